@@ -82,7 +82,10 @@ func server() -> Target {
 func fuzzer() -> Target {
     let target: Target = program(
         "kvfuzz", path: "Simulations/kvfuzz",
-        ["ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Database", "Harness"])
+        [
+            "ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Structures",
+            "Database", "Harness",
+        ])
     if Context.environment["CORACLE_FUZZ_PARSERS_ONLY"] == "1" {
         target.exclude = ["DatabaseFuzz.swift", "FrameFuzz.swift", "StateFileFuzz.swift", "StateFuzz.swift"]
         target.swiftSettings = settings + [.define("PARSERS_ONLY")]
@@ -123,13 +126,14 @@ let package = Package(
         library("RESP", ["Base"], optimized),
         library("Consensus", ["Base"], optimized),
         library("Lua", ["Base"]),
-        library("Database", ["Base", "RESP"]),
+        library("Structures", ["Base", "RESP"]),
+        library("Database", ["Base", "RESP", "Structures"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),
-        library("Commands", ["Base", "RESP", "Database", "Scripting"]),
+        library("Commands", ["Base", "RESP", "Structures", "Database", "Scripting"]),
         library("DistributedSnapshot", ["Base"], optimized),
         library("HTTP", ["Base"]),
         library("Storage", ["Base", "Consensus"], optimized),
-        library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database"]),
+        library("Node", ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database"]),
         library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]),
 
         // Command line parsing, with an interface like swift-argument-parser's.
@@ -144,11 +148,12 @@ let package = Package(
         server(),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        library("Transfer", ["Base", "RESP", "Database", "Client"]),
+        library("Transfer", ["Base", "RESP", "Structures", "Database", "Client"]),
         library(
             "Administration",
             [
-                "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database",
+                "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures",
+                "Database",
                 "Commands", "Node", "Restoring", "Posix", "Client", "Transfer",
             ], unoptimized),
         // kvctl starts the kvd in its own directory. The dependency makes `swift run kvctl` build both.
@@ -163,7 +168,8 @@ let package = Package(
         library(
             "Simulator", path: "Simulations/Simulator",
             [
-                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring",
+                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Commands", "Node",
+                "Restoring",
                 "ReferenceModel",
             ]),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),
@@ -175,7 +181,7 @@ let package = Package(
             ]),
 
         // Differential testing against a real Redis. kvdiff starts the kvd in its own directory.
-        library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Database", "Commands"]),
+        library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Structures", "Database", "Commands"]),
         program(
             "kvdiff", path: "Simulations/kvdiff",
             ["ArgumentParsing", "Base", "RESP", "Database", "Node", "Harness", "Differential", "kvd"]),
@@ -184,7 +190,8 @@ let package = Package(
         .testTarget(
             name: "TestSupport",
             dependencies: [
-                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node",
+                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Commands",
+                "Node",
                 "Restoring",
             ], path: "Tests/Support", swiftSettings: testSettings),
         tests("BaseTests", ["Base"]),
@@ -193,13 +200,17 @@ let package = Package(
         tests("ConsensusTests", ["Base", "Consensus"]),
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
-        tests("DatabaseTests", ["Base", "RESP", "Database", "Scripting", "Commands"]),
+        tests("StructuresTests", ["Base", "RESP", "Structures"]),
+        tests("DatabaseTests", ["Base", "RESP", "Structures", "Database", "Scripting", "Commands"]),
         tests("ScriptingTests", ["Base", "RESP", "Database", "Scripting", "Commands"], data: ["released-scripts.expected"]),
-        tests("CommandsTests", ["Base", "RESP", "Database", "Commands", "Differential"]),
+        tests("CommandsTests", ["Base", "RESP", "Structures", "Database", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),
         tests(
             "NodeTests",
-            ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Restoring"]),
+            [
+                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Commands",
+                "Node", "Restoring",
+            ]),
         tests(
             "RestoringTests", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node", "Restoring"]),
         tests("PosixTests", ["Base", "Storage", "Posix"]),

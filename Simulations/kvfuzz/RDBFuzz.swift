@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// Fuzzes RDB values and files with valid, damaged and forged input.
 ///

@@ -4,6 +4,7 @@ import Consensus
 import Database
 import Simulator
 import Storage
+import Structures
 
 /// Fuzzes state files that are damaged, truncated, reordered or forged. The reader and loader must either report an error or
 /// return exactly what was written.

@@ -2,6 +2,7 @@ import Base
 import Commands
 import Database
 import Simulator
+import Structures
 
 /// Serializes a point-in-time view of a state machine while commands change it, and loads the result with and without damage.
 ///

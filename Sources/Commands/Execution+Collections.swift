@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Helpers shared by the collection commands.
 extension ReplyWriter {

@@ -6,7 +6,7 @@ import Base
 /// table grows or shrinks. Picking a random rank gives a uniformly random entry.
 @usableFromInline package struct ByteStringTable {
     @usableFromInline package var tree: KeyedTree
-    @usableFromInline let seed: UInt64
+    @usableFromInline package let seed: UInt64
 
     /// A handle on an existing table.
     @inlinable @inline(__always)
@@ -15,8 +15,8 @@ import Base
         self.seed = seed
     }
 
-    @inline(__always) package var root: Page { tree.root }
-    @inline(__always) package var count: Int { tree.count }
+    @inlinable @inline(__always) package var root: Page { tree.root }
+    @inlinable @inline(__always) package var count: Int { tree.count }
 
     /// The leaf and index of `member`; nil if it does not exist. Valid until the next change.
     @inlinable @inline(__always)
@@ -41,19 +41,21 @@ import Base
     @inline(__always)
     mutating func removeValue(_ member: ByteView) -> Int? { tree.removeValue(hash(member, seed: seed), member) }
 
+    /// An aligned cursor has this many zero bits at its end.
+    @inlinable package static var alignedCursorBits: UInt64 { 20 }
     /// The number of leading hash bits in a cursor.
     private static let cursorBits: UInt64 = 48
 
     /// Calls `body` with about `count` entries from `cursor` on (0 is the beginning); returns the next cursor, or 0 at the end.
     /// An entry that exists from the first call to the last is seen exactly once.
     ///
-    /// - Parameter isAligned: whether the next cursor must be a multiple of `ScanCursor.positionStep`.
+    /// - Parameter isAligned: whether the next cursor must end in `alignedCursorBits` zeros.
     @usableFromInline func scan(from cursor: UInt64, count: Int, isAligned: Bool = false, _ body: (KeyedLeaf, Int) -> Void)
         -> UInt64
     {
         if cursor >> ByteStringTable.cursorBits != 0 { return 0 }
         let shift = 64 - ByteStringTable.cursorBits
-        let stepBits: UInt64 = isAligned ? ScanCursor.stepBits : 0
+        let stepBits: UInt64 = isAligned ? ByteStringTable.alignedCursorBits : 0
         var seen = 0
         var last: UInt64 = 0
         var next: UInt64 = 0

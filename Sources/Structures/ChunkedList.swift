@@ -1,21 +1,21 @@
 import Base
 
 /// The size limit of one list chunk: Redis's `list-max-listpack-size`.
-@usableFromInline struct ListChunkLimit: Equatable, Sendable {
+@usableFromInline package struct ListChunkLimit: Equatable, Sendable {
     /// Positive: the maximum number of elements. Negative: -1 to -5 for 4, 8, 16, 32, 64 KiB.
-    let rawValue: Int
+    package let rawValue: Int
 
-    init(_ rawValue: Int) { self.rawValue = rawValue }
+    package init(_ rawValue: Int) { self.rawValue = rawValue }
 
     @inline(__always)
-    init(_ limits: CollectionLimits) { self.init(limits.listSize) }
+    package init(_ limits: CollectionLimits) { self.init(limits.listSize) }
 
     /// The default: 8 KiB.
     @usableFromInline static let standard = ListChunkLimit(-2)
 
     /// Whether `bytes` (as Redis counts a listpack) or `count` elements are too many for one chunk.
     @inline(__always)
-    func isExceeded(bytes: Int, count: Int) -> Bool {
+    package func isExceeded(bytes: Int, count: Int) -> Bool {
         if rawValue >= 0 { return count > max(rawValue, 1) || bytes > 8192 }
         return bytes > 4096 << (min(-rawValue, 5) - 1)
     }

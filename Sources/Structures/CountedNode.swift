@@ -5,23 +5,23 @@ import Base
 ///
 /// Layout after the page header (count = children, level = height above the leaves): 16 total elements (Int), 24 three arrays of
 /// equal capacity: keys (UInt64), children (pointers), counts (Int).
-@usableFromInline struct CountedNode {
-    @usableFromInline let page: Page
+@usableFromInline package struct CountedNode {
+    @usableFromInline package let page: Page
 
     /// The maximum number of children. With 64, a million elements in leaves of about 60 need two levels.
-    static let childrenMax = 64
+    @inlinable package static var childrenMax: Int { 64 }
     /// A node with fewer children tries to merge with a neighbour.
     static let childrenMin = 16
 
-    @inlinable @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) package init(page: Page) { self.page = page }
 
     /// A node without children.
-    init(level: UInt8, capacity: Int) {
+    package init(level: UInt8, capacity: Int) {
         page = Page.allocate(.inner, level: level, bytes: 24 + 24 * min(max(capacity, 4), CountedNode.childrenMax + 1))
         total = 0
     }
 
-    @inlinable @inline(__always) var count: Int { page.count }
+    @inlinable @inline(__always) package var count: Int { page.count }
     @inlinable @inline(__always) var capacity: Int { (page.capacity - 24) / 24 }
 
     /// The number of elements in this subtree.
@@ -42,7 +42,7 @@ import Base
     }
 
     @inlinable @inline(__always)
-    func child(_ index: Int) -> Page {
+    package func child(_ index: Int) -> Page {
         check(index >= 0 && index < count, "a child index is within bounds")
         return Page(start: children.load(fromByteOffset: 8 * index, as: UnsafeMutableRawPointer.self))
     }
@@ -142,7 +142,7 @@ import Base
 
     /// Inserts a child and takes over its reference. Returns the node, which moves if it has to grow. The node must not be
     /// shared.
-    func inserting(_ child: Page, key: UInt64, count elements: Int, at index: Int) -> CountedNode {
+    package func inserting(_ child: Page, key: UInt64, count elements: Int, at index: Int) -> CountedNode {
         check(index >= 0 && index <= count && page.isUnique, "a child is inserted at a valid index of an unshared node")
         var node = self
         if count == capacity {

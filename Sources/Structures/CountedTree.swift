@@ -1,21 +1,21 @@
 import Base
 
 /// The path from the root of a counted tree to one leaf, so that a change can propagate back up.
-struct TreePath {
-    struct Step {
-        var node: Page
-        var index: Int32
+package struct TreePath {
+    @usableFromInline package struct Step {
+        package var node: Page
+        package var index: Int32
         /// Whether this node or an ancestor is shared, and so must be copied instead of changed.
         var isShared: Bool
     }
 
     /// Even with the minimum of 16 children per node, this depth allows more leaves than fit in memory.
-    static let depthMax = 9
+    @inlinable package static var depthMax: Int { 9 }
 
     private var steps: InlineArray<9, Step>
-    private(set) var depth = 0
+    package private(set) var depth = 0
     /// The page at the end of the path.
-    private(set) var leaf: Page
+    package private(set) var leaf: Page
     /// Whether the leaf or an ancestor is shared.
     private(set) var isLeafShared: Bool
     /// Whether the path took the first child at every level.
@@ -38,7 +38,7 @@ struct TreePath {
         check(leaf.isSame(treePath.leaf), "a tree path leads to its leaf")
     }
 
-    @inline(__always) subscript(level: Int) -> Step { steps[level] }
+    @inlinable @inline(__always) package subscript(level: Int) -> Step { steps[level] }
 
     /// Extends the path to child `index` of its last node.
     @inline(__always)
@@ -56,15 +56,15 @@ struct TreePath {
 
 /// The B+-tree logic shared by all leaf types: a root that is a leaf or a `CountedNode`, element counts per subtree, and
 /// copy-on-write updates. Leaves are not linked to each other, so a point-in-time view can share any subtree.
-@usableFromInline struct CountedTree {
-    @usableFromInline var root: Page
+@usableFromInline package struct CountedTree {
+    @usableFromInline package var root: Page
     /// The lowest level that the root may have: 1 keeps an inner root above a single leaf.
     @usableFromInline let rootLevelMin: UInt8
     /// The size limit of a leaf, if the tree is a list.
     @usableFromInline let chunkLimit: ListChunkLimit
 
     @inlinable @inline(__always)
-    init(root: Page, rootLevelMin: UInt8 = 0, chunkLimit: ListChunkLimit = .standard) {
+    package init(root: Page, rootLevelMin: UInt8 = 0, chunkLimit: ListChunkLimit = .standard) {
         self.root = root
         self.rootLevelMin = rootLevelMin
         self.chunkLimit = chunkLimit
@@ -72,7 +72,7 @@ struct TreePath {
 
     /// Number of elements in or below a page.
     @inlinable @inline(__always)
-    static func total(_ page: Page) -> Int { page.isInner ? CountedNode(page: page).total : page.count }
+    package static func total(_ page: Page) -> Int { page.isInner ? CountedNode(page: page).total : page.count }
 
     /// Smallest key in or below a page; 0 if there are no keys.
     @inline(__always)
@@ -86,14 +86,14 @@ struct TreePath {
         }
     }
 
-    static func height(_ page: Page) -> UInt8 { page.isInner ? page.level : 0 }
+    package static func height(_ page: Page) -> UInt8 { page.isInner ? page.level : 0 }
 
     /// Number of elements.
     @inlinable @inline(__always) var count: Int { CountedTree.total(root) }
 
     /// The leaf that holds element `rank`, and the index there. `rank == count` gives the position after the last element.
     @inlinable @inline(__always)
-    func locate(_ rank: Int) -> (leaf: Page, index: Int) {
+    package func locate(_ rank: Int) -> (leaf: Page, index: Int) {
         var page = root
         var rest = rank
         while page.isInner {
@@ -107,7 +107,7 @@ struct TreePath {
 
     /// The path to the leaf that holds element `rank`, and the index there.
     @inline(__always)
-    func path(to rank: Int) -> (path: TreePath, index: Int) {
+    package func path(to rank: Int) -> (path: TreePath, index: Int) {
         var path = TreePath(root: root)
         var rest = rank
         while path.leaf.isInner {

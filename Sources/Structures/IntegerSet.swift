@@ -4,12 +4,12 @@ import Base
 /// 8 bytes), which the widest one determines.
 ///
 /// Layout after the page header (level = width in bytes): from offset 16, the integers, ascending, little-endian.
-@usableFromInline struct IntegerSet {
-    @usableFromInline var page: Page
+@usableFromInline package struct IntegerSet {
+    @usableFromInline package var page: Page
 
     @inlinable static var dataOffset: Int { Page.headerBytes }
 
-    @inlinable @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) package init(page: Page) { self.page = page }
 
     /// An empty set.
     init() {
@@ -17,7 +17,7 @@ import Base
     }
 
     /// An empty set that stores each integer in `width` bytes.
-    init(width: Int) {
+    package init(width: Int) {
         check(width == 2 || width == 4 || width == 8, "integers have two, four or eight bytes")
         page = Page.allocate(.integerSet, level: UInt8(width), bytes: IntegerSet.capacity(for: 4 * width))
     }
@@ -26,17 +26,19 @@ import Base
     private static func capacity(for bytes: Int) -> Int { (dataOffset + bytes + 7) / 16 * 16 + 8 }
 
     /// Number of integers.
-    @inlinable @inline(__always) var count: Int { page.count }
+    @inlinable @inline(__always) package var count: Int { page.count }
 
     /// The size of one integer in bytes.
-    @inlinable @inline(__always) var width: Int { Int(page.level) }
+    @inlinable @inline(__always) package var width: Int { Int(page.level) }
 
     /// The integers as stored in memory (the body of Redis's intset format).
-    var bytes: ByteView { ByteView(start: UnsafeRawPointer(page.start) + IntegerSet.dataOffset, count: count * width) }
+    @inlinable package var bytes: ByteView {
+        ByteView(start: UnsafeRawPointer(page.start) + IntegerSet.dataOffset, count: count * width)
+    }
 
     /// The integer with this index in ascending order.
     @inlinable @inline(__always)
-    subscript(index: Int) -> Int64 {
+    package subscript(index: Int) -> Int64 {
         check(index >= 0 && index < count, "an index lies inside its set")
         return load(index, width: width)
     }
@@ -60,7 +62,7 @@ import Base
         }
     }
 
-    static func width(of value: Int64) -> Int {
+    package static func width(of value: Int64) -> Int {
         if value >= Int64(Int16.min) && value <= Int64(Int16.max) { return 2 }
         return value >= Int64(Int32.min) && value <= Int64(Int32.max) ? 4 : 8
     }
@@ -107,7 +109,7 @@ import Base
     }
 
     /// Adds `value`; false if it was already a member. The page must not be shared.
-    mutating func insert(_ value: Int64) -> Bool {
+    package mutating func insert(_ value: Int64) -> Bool {
         let needed = max(width, IntegerSet.width(of: value))
         let index = lowerBound(value)
         if needed == width && index < count && self[index] == value { return false }

@@ -1,11 +1,11 @@
 import Base
 
 /// A byte string to insert into a keyed leaf. `blob` is an existing page with these bytes that should be shared.
-struct KeyedElement {
-    let bytes: ByteView
-    let blob: Page?
+package struct KeyedElement {
+    package let bytes: ByteView
+    package let blob: Page?
 
-    @inline(__always) init(_ bytes: ByteView, blob: Page? = nil) {
+    @inlinable @inline(__always) package init(_ bytes: ByteView, blob: Page? = nil) {
         self.bytes = bytes
         self.blob = blob
     }
@@ -27,16 +27,16 @@ struct KeyedElement {
     @inlinable static var slotsOffset: Int { 24 }
     @inlinable static var slotBytes: Int { 10 }
     /// The longest element that can be stored inline.
-    @inlinable static var inlineBytesMax: Int { 254 }
+    @inlinable package static var inlineBytesMax: Int { 254 }
     /// A leaf is split before it exceeds this size.
     @inlinable static var bytesMax: Int { 2048 }
     /// A smaller leaf tries to merge with a neighbour.
     static let bytesMin = 512
 
-    @inlinable @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) package init(page: Page) { self.page = page }
 
     /// An empty leaf.
-    package init(hasValues: Bool, capacity: Int = 64) {
+    @usableFromInline package init(hasValues: Bool, capacity: Int = 64) {
         let bytes = min(KeyedLeaf.slotsOffset + capacity + capacity / 8, 65520)
         page = Page.allocate(.keyedLeaf, level: hasValues ? 1 : 0, bytes: (bytes + 7) / 16 * 16 + 8)
         heapBytes = 0
@@ -67,7 +67,7 @@ struct KeyedElement {
 
     // MARK: Reading
 
-    @inlinable @inline(__always) func key(_ index: Int) -> UInt64 { slot(index).loadUnaligned(as: UInt64.self) }
+    @inlinable @inline(__always) package func key(_ index: Int) -> UInt64 { slot(index).loadUnaligned(as: UInt64.self) }
 
     @inlinable @inline(__always)
     func entry(_ index: Int) -> UnsafeMutableRawPointer {
@@ -122,7 +122,7 @@ struct KeyedElement {
     }
 
     /// Calls `body` with every blob that the leaf refers to.
-    func forEachBlob(_ body: (Page) -> Void) {
+    package func forEachBlob(_ body: (Page) -> Void) {
         for index in 0..<count {
             let pointer = entry(index)
             if pointer.load(as: UInt8.self) == 255 { body(KeyedLeaf.blob(pointer)) }
@@ -177,7 +177,7 @@ struct KeyedElement {
     }
 
     /// The memory that an element of `count` bytes uses, including its blob if it needs one.
-    @inline(__always)
+    @inlinable @inline(__always)
     static func accountedBytes(_ count: Int, inlineMax: Int) -> Int {
         count > inlineMax ? 9 + allocatedBytes(Page.headerBytes + count) : 1 + count
     }

@@ -7,13 +7,13 @@ import Base
 /// three at a million. The tree grows and shrinks by one leaf at a time, so no single change takes long. A point-in-time copy
 /// costs one reference count on the root.
 @usableFromInline package struct KeyedTree {
-    @usableFromInline var tree: CountedTree
+    @usableFromInline package var tree: CountedTree
     /// The longest element stored inline; longer ones are blobs.
-    @usableFromInline let inlineMax: Int
+    @usableFromInline package let inlineMax: Int
 
     /// A handle on an existing tree.
     @inlinable @inline(__always)
-    init(root: Page, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
+    package init(root: Page, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
         tree = CountedTree(root: root)
         self.inlineMax = inlineMax
     }
@@ -23,10 +23,10 @@ import Base
         self.init(root: KeyedLeaf(hasValues: hasValues).page, inlineMax: inlineMax)
     }
 
-    @inlinable @inline(__always) var root: Page { tree.root }
+    @inlinable @inline(__always) package var root: Page { tree.root }
 
     /// Number of entries.
-    @inlinable @inline(__always) var count: Int { tree.count }
+    @inlinable @inline(__always) package var count: Int { tree.count }
 
     /// Whether the tree is too large for the L1 cache.
     @inlinable @inline(__always) var isLarge: Bool { count > 1 << 11 }
@@ -79,7 +79,7 @@ import Base
 
     /// The leaf and index of the entry (`key`, `member`); nil if it does not exist. Valid until the next change.
     @inlinable @inline(__always)
-    func find(_ key: UInt64, _ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? {
+    package func find(_ key: UInt64, _ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? {
         var page = root
         let isLarge = self.isLarge
         while page.isInner {
@@ -109,7 +109,7 @@ import Base
     }
 
     /// Number of entries whose key is less than `key`.
-    func countBelow(_ key: UInt64) -> Int {
+    package func countBelow(_ key: UInt64) -> Int {
         var page = root
         var rank = 0
         while page.isInner {
@@ -211,7 +211,7 @@ import Base
     }
 
     /// Inserts an entry. If it already exists and `replacing` is set, replaces its value.
-    mutating func put(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty, replacing: Bool = true) -> Put {
+    package mutating func put(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty, replacing: Bool = true) -> Put {
         let treePath = self.treePath(key, member.bytes)
         var leaf = KeyedLeaf(page: treePath.leaf)
         let found = leaf.lowerBound(key, member.bytes)

@@ -3,7 +3,7 @@ import Base
 /// Bulk-loads a keyed tree from entries in ascending order, without searching or moving any entry.
 ///
 /// Leaves and nodes are left slightly below full, so that the first later insertions don't split all of them.
-struct KeyedTreeBuilder {
+package struct KeyedTreeBuilder {
     private let hasValues: Bool
     private let inlineMax: Int
     /// The current leaf, and the current node on each level above it, lowest first.
@@ -15,7 +15,7 @@ struct KeyedTreeBuilder {
     /// The fill target of a node.
     private static let children = CountedNode.childrenMax * 7 / 8
 
-    init(hasValues: Bool, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
+    package init(hasValues: Bool, inlineMax: Int = KeyedLeaf.inlineBytesMax) {
         self.hasValues = hasValues
         self.inlineMax = inlineMax
         leaf = KeyedTreeBuilder.emptyLeaf(hasValues)
@@ -27,7 +27,7 @@ struct KeyedTreeBuilder {
     }
 
     /// Appends an entry, which must be greater than all earlier entries.
-    mutating func append(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty) {
+    package mutating func append(_ key: UInt64, _ member: KeyedElement, value: ByteView = .empty) {
         let count = leaf.count
         check(count == 0 || leaf.key(count - 1) <= key, "entries come in ascending order")
         let bytes = leaf.bytes(of: member, value, inlineMax: inlineMax) + KeyedLeaf.slotBytes
@@ -61,7 +61,7 @@ struct KeyedTreeBuilder {
     }
 
     /// Returns the root, which the caller then owns. The builder must not be used afterwards.
-    mutating func finish() -> Page {
+    package mutating func finish() -> Page {
         // Shrink the last leaf to fit.
         let last = leaf.rebuilt(0..<leaf.count)
         leaf.page.release()
@@ -78,7 +78,7 @@ struct KeyedTreeBuilder {
     }
 
     /// Releases the pages of an unfinished tree.
-    func discard() {
+    package func discard() {
         leaf.page.release()
         for node in nodes { node.page.release() }
     }

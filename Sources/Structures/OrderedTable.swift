@@ -5,12 +5,12 @@ import Base
 /// It has two keyed trees. `order` is keyed by score. `index` is keyed by the member's hash and stores the score as its value.
 /// Members of up to 31 bytes are stored in both trees; longer ones are stored once, in a blob that both refer to. For every
 /// member length this uses less memory than a skip list with a dictionary.
-@usableFromInline struct OrderedTable {
-    @usableFromInline var order: KeyedTree
-    @usableFromInline var index: ByteStringTable
+@usableFromInline package struct OrderedTable {
+    @usableFromInline package var order: KeyedTree
+    @usableFromInline package var index: ByteStringTable
 
     /// The longest member that is stored inline in both trees.
-    @inlinable static var inlineMax: Int { 31 }
+    @inlinable package static var inlineMax: Int { 31 }
 
     /// A handle on existing trees.
     @inlinable @inline(__always)
@@ -20,7 +20,7 @@ import Base
     }
 
     /// An empty table.
-    init(seed: UInt64) {
+    @inlinable package init(seed: UInt64) {
         self.init(order: KeyedLeaf(hasValues: false).page, index: KeyedLeaf(hasValues: true).page, seed: seed)
     }
 
@@ -35,11 +35,11 @@ import Base
 
     /// The score of a key.
     @inlinable @inline(__always)
-    static func score(_ key: UInt64) -> Double { Double(bitPattern: key >> 63 == 1 ? key & ~(1 << 63) : ~key) }
+    package static func score(_ key: UInt64) -> Double { Double(bitPattern: key >> 63 == 1 ? key & ~(1 << 63) : ~key) }
 
     /// The score of a member; nil if it does not exist.
     @inlinable @inline(__always)
-    func score(of member: ByteView) -> Double? {
+    package func score(of member: ByteView) -> Double? {
         guard let (leaf, place) = index.find(member) else { return nil }
         return OrderedTable.score(leaf.value(place).integer(at: 0, as: UInt64.self))
     }
@@ -52,7 +52,7 @@ import Base
     }
 
     /// Adds a new member.
-    mutating func insert(_ member: ByteView, score: Double) {
+    package mutating func insert(_ member: ByteView, score: Double) {
         let key = OrderedTable.key(score)
         let blob = member.count > OrderedTable.inlineMax ? Page.blob(member) : nil
         withBytes(of: key) { value in

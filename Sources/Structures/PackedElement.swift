@@ -33,7 +33,7 @@ import Base
 
     /// The value of `text` if it is a decimal that prints as the same text again: no plus sign, no leading zero, at most 20
     /// bytes.
-    @usableFromInline static func canonicalInteger(_ text: ByteView) -> Int64? {
+    @usableFromInline package static func canonicalInteger(_ text: ByteView) -> Int64? {
         let count = text.count
         if count == 0 || count > 20 { return nil }
         let bytes = text.start
@@ -81,7 +81,7 @@ import Base
     }
 
     /// A copy of the bytes. Not for hot paths.
-    var array: [UInt8] { withBytes { $0.array } }
+    package var array: [UInt8] { withBytes { $0.array } }
 }
 
 /// Calls `body` with the decimal text of `value`, formatted in a stack buffer.

@@ -6,7 +6,7 @@ import Base
 @usableFromInline package enum PackedEntry {
     /// The body size of the entry at `pointer`.
     @inlinable @inline(__always)
-    static func bodyBytes(_ pointer: UnsafeRawPointer) -> Int {
+    package static func bodyBytes(_ pointer: UnsafeRawPointer) -> Int {
         let lead = pointer.load(as: UInt8.self)
         if lead & 0x80 == 0 { return 1 }
         if lead & 0xC0 == 0x80 { return 1 + Int(lead & 0x3F) }
@@ -25,7 +25,7 @@ import Base
 
     /// The size of the backward length for a body of `body` bytes.
     @inlinable @inline(__always)
-    static func backBytes(_ body: Int) -> Int {
+    package static func backBytes(_ body: Int) -> Int {
         if body <= 127 { return 1 }
         if body < 16383 { return 2 }
         if body < 2_097_151 { return 3 }
@@ -50,7 +50,7 @@ import Base
 
     /// The element of the entry at `pointer`.
     @inlinable @inline(__always)
-    static func decode(_ pointer: UnsafeRawPointer) -> PackedElement {
+    package static func decode(_ pointer: UnsafeRawPointer) -> PackedElement {
         let lead = pointer.load(as: UInt8.self)
         if lead & 0x80 == 0 { return PackedElement(integer: Int64(lead)) }
         if lead & 0xC0 == 0x80 { return PackedElement(raw: ByteView(start: pointer + 1, count: Int(lead & 0x3F))) }
@@ -99,17 +99,17 @@ import Base
     }
 
     /// The body size of the entry for `element`.
-    @inline(__always)
-    static func bodyBytes(_ element: PackedElement) -> Int {
+    @inlinable @inline(__always)
+    package static func bodyBytes(_ element: PackedElement) -> Int {
         if element.isInteger { return integerBytes(element.integer) }
         return bodyBytes(ofCount: element.bytes.count)
     }
 
     /// The body size of the entry for a string of `count` bytes.
-    @inline(__always)
-    static func bodyBytes(ofCount count: Int) -> Int { count < 64 ? 1 + count : count < 4096 ? 2 + count : 5 + count }
+    @inlinable @inline(__always)
+    package static func bodyBytes(ofCount count: Int) -> Int { count < 64 ? 1 + count : count < 4096 ? 2 + count : 5 + count }
 
-    private static func integerBytes(_ value: Int64) -> Int {
+    @usableFromInline static func integerBytes(_ value: Int64) -> Int {
         if value >= 0 && value <= 127 { return 1 }
         if value >= -4096 && value <= 4095 { return 2 }
         if value >= -32768 && value <= 32767 { return 3 }
@@ -124,8 +124,8 @@ import Base
     }
 
     /// Writes the entry for `element`: `body` bytes, then the backward length.
-    @inline(__always)
-    static func encode(_ element: PackedElement, bodyBytes body: Int, to pointer: UnsafeMutableRawPointer) {
+    @inlinable @inline(__always)
+    package static func encode(_ element: PackedElement, bodyBytes body: Int, to pointer: UnsafeMutableRawPointer) {
         if element.isInteger {
             encode(integer: element.integer, bodyBytes: body, to: pointer)
         } else {
@@ -144,7 +144,7 @@ import Base
         encodeBack(body, to: pointer + body)
     }
 
-    private static func encode(integer value: Int64, bodyBytes body: Int, to pointer: UnsafeMutableRawPointer) {
+    @usableFromInline static func encode(integer value: Int64, bodyBytes body: Int, to pointer: UnsafeMutableRawPointer) {
         switch body {
         case 1:
             pointer.storeBytes(of: UInt8(value), as: UInt8.self)
@@ -170,8 +170,8 @@ import Base
         }
     }
 
-    @inline(__always)
-    private static func encodeBack(_ body: Int, to pointer: UnsafeMutableRawPointer) {
+    @inlinable @inline(__always)
+    static func encodeBack(_ body: Int, to pointer: UnsafeMutableRawPointer) {
         if body <= 127 {
             pointer.storeBytes(of: UInt8(body), as: UInt8.self)
             return

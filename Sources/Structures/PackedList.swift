@@ -11,20 +11,20 @@ import Base
 /// next change. Changes require an unshared page (`makeUnique`).
 ///
 /// Layout after the page header: 16 head (UInt32), 20 tail (UInt32), 24 on: gap, entries, free space.
-@usableFromInline struct PackedList {
-    @usableFromInline var page: Page
+@usableFromInline package struct PackedList {
+    @usableFromInline package var page: Page
 
     /// The offset after the header, where the gap or the first entry starts.
     static let dataOffset = 24
     /// The size of a Redis listpack's header and terminator. It is counted wherever a size decides the encoding.
-    static let frameBytes = 7
+    @inlinable package static var frameBytes: Int { 7 }
     /// The maximum total size of the entries of one list, equal to Redis's safety limit.
-    static let bytesMax = 1 << 30
+    package static let bytesMax = 1 << 30
 
-    @inlinable @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) package init(page: Page) { self.page = page }
 
     /// An empty list with room for `bytes` of entries.
-    init(capacity bytes: Int = 16) {
+    package init(capacity bytes: Int = 16) {
         page = Page.allocate(.packedList, bytes: PackedList.capacity(for: bytes))
         head = PackedList.dataOffset
         tail = PackedList.dataOffset
@@ -33,41 +33,41 @@ import Base
     /// Size of the allocation for `bytes` of entries: what the system's allocator would round up to anyway.
     private static func capacity(for bytes: Int) -> Int { (dataOffset + bytes + 7) / 16 * 16 + 8 }
 
-    @inlinable @inline(__always) var head: Int {
+    @inlinable @inline(__always) package var head: Int {
         get { Int(page.start.load(fromByteOffset: 16, as: UInt32.self)) }
         nonmutating set { page.start.storeBytes(of: UInt32(newValue), toByteOffset: 16, as: UInt32.self) }
     }
 
-    @inlinable @inline(__always) var tail: Int {
+    @inlinable @inline(__always) package var tail: Int {
         get { Int(page.start.load(fromByteOffset: 20, as: UInt32.self)) }
         nonmutating set { page.start.storeBytes(of: UInt32(newValue), toByteOffset: 20, as: UInt32.self) }
     }
 
     /// Number of elements.
-    @inlinable @inline(__always) var count: Int {
+    @inlinable @inline(__always) package var count: Int {
         get { page.count }
         nonmutating set { page.count = newValue }
     }
 
     /// Bytes of all entries.
-    @inline(__always) var byteCount: Int { tail - head }
+    @inlinable @inline(__always) package var byteCount: Int { tail - head }
 
     /// Position of the first element (`end` when there is none).
-    @inlinable @inline(__always) var first: Int { head }
+    @inlinable @inline(__always) package var first: Int { head }
 
     /// The position after the last element.
-    @inlinable @inline(__always) var end: Int { tail }
+    @inlinable @inline(__always) package var end: Int { tail }
 
     /// The entries as stored in memory, in the listpack entry format.
-    var entries: ByteView { ByteView(start: UnsafeRawPointer(page.start) + head, count: byteCount) }
+    @inlinable package var entries: ByteView { ByteView(start: UnsafeRawPointer(page.start) + head, count: byteCount) }
 
     // MARK: Reading
 
-    @inline(__always) func byte(_ offset: Int) -> UInt8 { page.start.load(fromByteOffset: offset, as: UInt8.self) }
+    @inline(__always) package func byte(_ offset: Int) -> UInt8 { page.start.load(fromByteOffset: offset, as: UInt8.self) }
 
     /// The element at `position`.
     @inlinable @inline(__always)
-    func element(at position: Int) -> PackedElement {
+    package func element(at position: Int) -> PackedElement {
         check(position >= head && position < tail, "an element is read at a position that exists")
         return PackedEntry.decode(UnsafeRawPointer(page.start) + position)
     }
@@ -120,7 +120,7 @@ import Base
 
     /// The position of the first element from `start` that equals `element`, skipping `skipping` elements after each comparison;
     /// nil if there is none. `element` must encode integers the same way as the list's elements.
-    @usableFromInline func find(_ element: PackedElement, from start: Int, skipping: Int = 0) -> Int? {
+    @usableFromInline package func find(_ element: PackedElement, from start: Int, skipping: Int = 0) -> Int? {
         if skipping == 0 && isPlain && !element.isInteger && element.bytes.count > 0 {
             return findPlain(element.bytes, from: start)
         }
@@ -176,8 +176,8 @@ import Base
     }
 
     /// Appends an element.
-    @inline(__always)
-    mutating func append(_ element: PackedElement) { insert(element, at: tail) }
+    @inlinable @inline(__always)
+    package mutating func append(_ element: PackedElement) { insert(element, at: tail) }
 
     /// Adds an element at either end, moving nothing if there is room. `body` is its size without the backward length. The page
     /// must not be shared.
@@ -204,7 +204,7 @@ import Base
     private mutating func pushGrowing(_ element: PackedElement, at position: Int) { insert(element, at: position) }
 
     /// Inserts an element in front of the one at `position` (or at the end) and returns its position.
-    @discardableResult
+    @usableFromInline @discardableResult
     mutating func insert(_ element: PackedElement, at position: Int) -> Int {
         let body = PackedEntry.bodyBytes(element)
         let gap = splice(at: position, removing: 0, inserting: body + PackedEntry.backBytes(body))
@@ -376,5 +376,16 @@ import Base
             position = self.position(before: position)
             check(position == expected, "backward and forward iteration visit the same entries")
         }
+    }
+}
+
+extension PackedList {
+    /// A list of `count` entries that are already canonically encoded. `isPlain` is as in `PackedList.isPlain`.
+    package init(entries: ByteView, count: Int, isPlain: Bool) {
+        self.init(capacity: entries.count)
+        (page.start + head).copyMemory(from: entries.start, byteCount: entries.count)
+        tail = head + entries.count
+        self.count = count
+        if !isPlain { page.blobs = 1 }
     }
 }

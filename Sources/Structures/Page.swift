@@ -2,7 +2,7 @@ import Base
 import Synchronization
 
 /// The contents of a page. The kind determines which other pages `release` must release.
-@usableFromInline enum PageKind: UInt8 {
+@usableFromInline package enum PageKind: UInt8 {
     /// A sequence of elements (`PackedList`).
     case packedList
     /// Sorted integers of one width (`IntegerSet`).
@@ -31,9 +31,9 @@ import Synchronization
 /// Layout (byte offsets): 0 reference count (UInt32), 4 capacity (UInt32, the size of the allocation), 8 kind, 9 level (0 for
 /// leaves) or integer width, 10 `blobs` (UInt16), 12 count of elements or children (UInt32). The rest depends on the kind.
 @usableFromInline package struct Page {
-    @usableFromInline let start: UnsafeMutableRawPointer
+    @usableFromInline package let start: UnsafeMutableRawPointer
 
-    @inlinable init(start: UnsafeMutableRawPointer) { self.start = start }
+    @inlinable package init(start: UnsafeMutableRawPointer) { self.start = start }
 
     /// The size of the header that all kinds of page share.
     @inlinable static var headerBytes: Int { 16 }
@@ -41,7 +41,9 @@ import Synchronization
     static let bytesMax = Int(UInt32.max)
 
     /// The null page, held by a value that has given up its page.
-    @inlinable @inline(__always) static var none: Page { Page(start: UnsafeMutableRawPointer(mutating: ByteView.empty.start)) }
+    @inlinable @inline(__always) package static var none: Page {
+        Page(start: UnsafeMutableRawPointer(mutating: ByteView.empty.start))
+    }
     /// Pages begin at multiples of this, so that the low bits of their addresses are free.
     static let alignment = 16
 
@@ -58,12 +60,12 @@ import Synchronization
         return Page(start: start)
     }
 
-    private var owners: UnsafeMutablePointer<Atomic<UInt32>> { start.assumingMemoryBound(to: Atomic<UInt32>.self) }
+    @inlinable var owners: UnsafeMutablePointer<Atomic<UInt32>> { start.assumingMemoryBound(to: Atomic<UInt32>.self) }
 
     /// Bytes of the allocation.
-    @inlinable @inline(__always) var capacity: Int { Int(start.load(fromByteOffset: 4, as: UInt32.self)) }
+    @inlinable @inline(__always) package var capacity: Int { Int(start.load(fromByteOffset: 4, as: UInt32.self)) }
 
-    @inlinable @inline(__always) var kind: PageKind {
+    @inlinable @inline(__always) package var kind: PageKind {
         switch start.load(fromByteOffset: 8, as: UInt8.self) {
         case PageKind.packedList.rawValue: .packedList
         case PageKind.integerSet.rawValue: .integerSet
@@ -79,20 +81,20 @@ import Synchronization
     @inlinable @inline(__always) var isInner: Bool { start.load(fromByteOffset: 8, as: UInt8.self) == PageKind.inner.rawValue }
 
     /// Height above the leaves, or the bytes of one integer in an integer set.
-    @inlinable @inline(__always) var level: UInt8 {
+    @inlinable @inline(__always) package var level: UInt8 {
         get { start.load(fromByteOffset: 9, as: UInt8.self) }
         nonmutating set { start.storeBytes(of: newValue, toByteOffset: 9, as: UInt8.self) }
     }
 
     /// For a keyed leaf, the number of elements stored in blobs. For a packed list, 0 if `PackedList.isPlain` is true, otherwise
     /// 1.
-    @inline(__always) var blobs: Int {
+    @inlinable @inline(__always) package var blobs: Int {
         get { Int(start.load(fromByteOffset: 10, as: UInt16.self)) }
         nonmutating set { start.storeBytes(of: UInt16(newValue), toByteOffset: 10, as: UInt16.self) }
     }
 
     /// Number of elements, entries, children or (in a blob) bytes.
-    @inlinable @inline(__always) var count: Int {
+    @inlinable @inline(__always) package var count: Int {
         get { Int(start.load(fromByteOffset: 12, as: UInt32.self)) }
         nonmutating set { start.storeBytes(of: UInt32(newValue), toByteOffset: 12, as: UInt32.self) }
     }
@@ -102,7 +104,7 @@ import Synchronization
     @inline(__always) var isUnique: Bool { owners.pointee.load(ordering: .acquiring) == 1 }
 
     /// Adds a reference.
-    @inline(__always) func retain() {
+    @inlinable @inline(__always) package func retain() {
         let before = owners.pointee.wrappingAdd(1, ordering: .relaxed).oldValue
         check(before > 0 && before < UInt32.max, "a page that is retained has an owner already")
     }

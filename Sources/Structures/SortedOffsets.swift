@@ -1,26 +1,31 @@
 import Base
 
 /// The offsets of a table's members, sorted by hash: a radix sort on the top bits, then an insertion sort.
-struct SortedOffsets {
-    struct Place {
-        let hash: UInt64
-        let offset: Int
+@usableFromInline package struct SortedOffsets {
+    @usableFromInline package struct Place {
+        @usableFromInline package let hash: UInt64
+        @usableFromInline package let offset: Int
+
+        @inlinable package init(hash: UInt64, offset: Int) {
+            self.hash = hash
+            self.offset = offset
+        }
     }
 
-    private var places: [Place]
+    @usableFromInline var places: [Place]
     /// Whether some hashes are equal, which usually means duplicate members.
-    let hasEqual: Bool
+    package let hasEqual: Bool
 
-    var count: Int { places.count }
+    @inlinable package var count: Int { places.count }
 
-    @inline(__always) subscript(index: Int) -> Place { places[index] }
+    @inlinable @inline(__always) package subscript(index: Int) -> Place { places[index] }
 
     /// The maximum bits per radix digit, so that the counters fit in the L1 cache.
     private static let digitBitsMax = 11
     /// If the insertion sort must move a hash further than this, the hashes are not evenly spread.
     private static let stepsMax = 32
 
-    init(_ unsorted: [Place]) {
+    package init(_ unsorted: [Place]) {
         var positions = unsorted
         if positions.count > 1 {
             // Use two radix digits, which together have a few more bits than the number of hashes needs.

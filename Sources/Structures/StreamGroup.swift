@@ -1,26 +1,32 @@
 import Base
 
 /// An entry that was delivered to a consumer and is not acknowledged yet.
-package struct StreamPending: Equatable, Sendable {
+@usableFromInline package struct StreamPending: Equatable, Sendable {
     /// The consumer's number within its group.
-    package var consumer: UInt64
+    @usableFromInline package var consumer: UInt64
     /// Milliseconds since 1970.
-    package var deliveryTime: Int64
-    package var deliveryCount: Int64
+    @usableFromInline package var deliveryTime: Int64
+    @usableFromInline package var deliveryCount: Int64
 
-    package init(consumer: UInt64, deliveryTime: Int64, deliveryCount: Int64) {
+    @inlinable package init(consumer: UInt64, deliveryTime: Int64, deliveryCount: Int64) {
         (self.consumer, self.deliveryTime, self.deliveryCount) = (consumer, deliveryTime, deliveryCount)
     }
 }
 
 /// A consumer of a group.
-package struct StreamConsumer: Equatable, Sendable {
+@usableFromInline package struct StreamConsumer: Equatable, Sendable {
     /// The consumer's number within its group; not visible to clients.
     package var number: UInt64
     /// The time of the consumer's last attempted read or claim, in milliseconds since 1970.
     package var seenTime: Int64
     /// The time of the consumer's last successful read or claim; -1 for never.
     package var activeTime: Int64
+
+    package init(number: UInt64, seenTime: Int64, activeTime: Int64) {
+        self.number = number
+        self.seenTime = seenTime
+        self.activeTime = activeTime
+    }
 }
 
 /// A consumer group: one page with the group's position and the roots of its four trees.
@@ -34,13 +40,13 @@ package struct StreamConsumer: Equatable, Sendable {
 /// Layout after the page header: 16 last delivered ID (two UInt64), 32 entries read (Int64, -1: unknown), 40 next consumer's
 /// number, 48 roots of pending, owned, consumers, names, 80 length of the name (UInt32), 84 unused, 88 bytes of consumers (Int),
 /// 96 name.
-package struct StreamGroup {
-    let page: Page
+@usableFromInline package struct StreamGroup {
+    @usableFromInline package let page: Page
     /// The stream's journal, in a group that `StreamValue.edit` has opened.
-    var journal: Unmanaged<EditJournal>?
+    unowned(unsafe) var journal: (any ValueJournal)?
 
-    private static let rootsOffset = 48
-    private static let nameOffset = 96
+    @inlinable static var rootsOffset: Int { 48 }
+    @inlinable static var nameOffset: Int { 96 }
 
     @inline(__always) init(page: Page) { self.page = page }
 
@@ -73,10 +79,10 @@ package struct StreamGroup {
 
     // MARK: Fields
 
-    private enum Tree: Int { case pending, owned, consumers, names }
+    @usableFromInline enum Tree: Int { case pending, owned, consumers, names }
 
-    @inline(__always)
-    private func tree(_ tree: Tree) -> KeyedTree {
+    @inlinable @inline(__always)
+    func tree(_ tree: Tree) -> KeyedTree {
         let offset = StreamGroup.rootsOffset + 8 * tree.rawValue
         return KeyedTree(root: Page(start: page.start.load(fromByteOffset: offset, as: UnsafeMutableRawPointer.self)))
     }
@@ -103,7 +109,7 @@ package struct StreamGroup {
     }
 
     /// The group's name; valid as long as the group is.
-    package var name: ByteView {
+    @inlinable package var name: ByteView {
         let count = Int(page.start.load(fromByteOffset: 80, as: UInt32.self))
         return ByteView(start: UnsafeRawPointer(page.start) + StreamGroup.nameOffset, count: count)
     }
@@ -134,13 +140,13 @@ package struct StreamGroup {
     }
 
     /// The number of stream entries that the group has read; -1 if unknown.
-    package var entriesRead: Int64 {
+    @inlinable package var entriesRead: Int64 {
         get { page.start.load(fromByteOffset: 32, as: Int64.self) }
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 32, as: Int64.self) }
     }
 
     /// The number that the next new consumer gets.
-    var nextConsumer: UInt64 {
+    @inlinable package var nextConsumer: UInt64 {
         get { page.start.load(fromByteOffset: 40, as: UInt64.self) }
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 40, as: UInt64.self) }
     }
@@ -162,7 +168,7 @@ package struct StreamGroup {
 
     // MARK: Consumers
 
-    package var consumerCount: Int { tree(.consumers).count }
+    @inlinable package var consumerCount: Int { tree(.consumers).count }
 
     private static func consumer(_ leaf: KeyedLeaf, _ index: Int) -> StreamConsumer {
         let value = leaf.value(index)
@@ -193,12 +199,12 @@ package struct StreamGroup {
     }
 
     /// Like `forEachConsumer(_:)`, from `rank` until `body` returns false.
-    func forEachConsumer(from rank: Int, _ body: (_ name: ByteView, StreamConsumer) -> Bool) {
+    package func forEachConsumer(from rank: Int, _ body: (_ name: ByteView, StreamConsumer) -> Bool) {
         tree(.consumers).forEach(from: rank) { leaf, index in body(leaf.member(index), StreamGroup.consumer(leaf, index)) }
     }
 
     /// The consumer with this number or the next greater one.
-    func firstConsumer(from number: UInt64) -> (name: ByteView, consumer: StreamConsumer)? {
+    package func firstConsumer(from number: UInt64) -> (name: ByteView, consumer: StreamConsumer)? {
         let names: KeyedTree = tree(.names)
         let rank: Int = names.countBelow(number)
         if rank == names.count { return nil }
@@ -207,7 +213,7 @@ package struct StreamGroup {
     }
 
     /// Whether a consumer with this number exists.
-    func hasConsumer(_ number: UInt64) -> Bool {
+    package func hasConsumer(_ number: UInt64) -> Bool {
         let names = tree(.names)
         let rank = names.countBelow(number)
         if rank == names.count { return false }
@@ -216,7 +222,7 @@ package struct StreamGroup {
     }
 
     /// Adds a consumer whose name and number are new.
-    func add(_ consumer: StreamConsumer, named name: ByteView) {
+    package func add(_ consumer: StreamConsumer, named name: ByteView) {
         put(consumer, named: name)
         let put = change(.names) { $0.put(consumer.number, KeyedElement(name)) }
         check(put == .inserted, "a consumer's number is new")
@@ -233,7 +239,7 @@ package struct StreamGroup {
 
     /// Stores a consumer's number and times under its name.
     package func put(_ consumer: StreamConsumer, named name: ByteView) {
-        journal?.takeUnretainedValue().changed(consumer, named: name)
+        journal?.changed(consumer, named: name)
         let value = (consumer.number.littleEndian, consumer.seenTime.littleEndian, consumer.activeTime.littleEndian)
         withUnsafeBytes(of: value) { value in
             _ = change(.consumers) { $0.put(StreamGroup.key(name), KeyedElement(name), value: ByteView(value)) }
@@ -243,7 +249,7 @@ package struct StreamGroup {
     /// Removes a consumer and its pending entries. Returns their number, or nil if the consumer does not exist.
     package func removeConsumer(named name: ByteView) -> Int? {
         guard let consumer = consumer(named: name) else { return nil }
-        journal?.takeUnretainedValue().removed(consumer: name)
+        journal?.removed(consumer: name)
         let pending = pendingCount(of: consumer)
         forEachOwned(consumer) { id in
             let removed = change(.pending) { tree in id.withSequence { tree.remove(id.milliseconds, $0) } }
@@ -261,7 +267,7 @@ package struct StreamGroup {
 
     // MARK: Pending entries
 
-    package var pendingCount: Int { tree(.pending).count }
+    @inlinable package var pendingCount: Int { tree(.pending).count }
 
     /// The number of entries that are pending for a consumer.
     package func pendingCount(of consumer: StreamConsumer) -> Int {
@@ -322,7 +328,7 @@ package struct StreamGroup {
 
     /// Adds or updates a pending entry. `old` is its previous value, from `pending(_:)`.
     package func put(_ id: StreamID, _ pending: StreamPending, old: StreamPending?) {
-        journal?.takeUnretainedValue().changed(id, pending)
+        journal?.changed(id, pending)
         let value = (pending.consumer.littleEndian, pending.deliveryTime.littleEndian, pending.deliveryCount.littleEndian)
         let put = withUnsafeBytes(of: value) { value in
             id.withSequence { sequence in
@@ -345,7 +351,7 @@ package struct StreamGroup {
             }
         }
         if let consumer { removeOwnership(id, consumer) }
-        if removed { journal?.takeUnretainedValue().removed(pending: id) }
+        if removed { journal?.removed(pending: id) }
         check(removed == (consumer != nil), "a pending entry has a consumer")
         return removed
     }
@@ -354,7 +360,7 @@ package struct StreamGroup {
     package func removePending(_ id: StreamID, _ old: StreamPending) {
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
         check(removed, "only an existing pending entry is removed")
-        journal?.takeUnretainedValue().removed(pending: id)
+        journal?.removed(pending: id)
         removeOwnership(id, old.consumer)
     }
 

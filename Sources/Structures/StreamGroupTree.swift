@@ -1,13 +1,13 @@
 import Base
 
 /// The consumer groups of a stream, ordered by name: a counted tree with one group per leaf.
-package struct StreamGroupTree {
+@usableFromInline package struct StreamGroupTree {
     /// Nil if there are no groups.
-    private var tree: CountedTree?
+    @usableFromInline var tree: CountedTree?
     /// The estimated memory of all groups.
-    private(set) var bytes = 0
+    package private(set) var bytes = 0
     /// The number of consumers and pending entries of all groups: the cost of freeing them.
-    private(set) var elements = 0
+    package private(set) var elements = 0
 
     init() {}
 
@@ -22,7 +22,7 @@ package struct StreamGroupTree {
 
     func release() { tree?.root.release() }
 
-    package var count: Int { tree?.count ?? 0 }
+    @inlinable package var count: Int { tree?.count ?? 0 }
 
     // MARK: Finding
 
@@ -56,13 +56,13 @@ package struct StreamGroupTree {
     }
 
     /// Calls `body` with the groups in the order of their names.
-    func forEach(_ body: (StreamGroup) -> Void) {
+    @usableFromInline func forEach(_ body: (StreamGroup) -> Void) {
         guard let tree else { return }
         for rank in 0..<tree.count { body(StreamGroup(page: tree.locate(rank).leaf)) }
     }
 
     /// The group at position `rank` in name order.
-    func group(at rank: Int) -> StreamGroup {
+    package func group(at rank: Int) -> StreamGroup {
         guard let tree, rank >= 0, rank < tree.count else {
             unreachable("a group's rank is within bounds")
         }
@@ -70,7 +70,7 @@ package struct StreamGroupTree {
     }
 
     /// The number of groups whose names come before `name`.
-    func countBelow(_ name: ByteView) -> Int {
+    package func countBelow(_ name: ByteView) -> Int {
         var (low, high): (Int, Int) = (0, count)
         while low < high {
             let middle: Int = (low + high) / 2

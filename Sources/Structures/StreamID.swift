@@ -23,7 +23,7 @@ import RESP
     }
 
     /// The next ID; nil after the last.
-    package var next: StreamID? {
+    @inlinable package var next: StreamID? {
         if sequence < .max { return StreamID(milliseconds: milliseconds, sequence: sequence + 1) }
         return milliseconds < .max ? StreamID(milliseconds: milliseconds + 1, sequence: 0) : nil
     }
@@ -63,14 +63,14 @@ import RESP
     }
 
     /// Calls `body` with the ID as 16 big-endian bytes, which preserves its sort order.
-    @inline(__always)
-    func withBytes<Result>(_ body: (ByteView) -> Result) -> Result {
+    @inlinable @inline(__always)
+    package func withBytes<Result>(_ body: (ByteView) -> Result) -> Result {
         withUnsafeBytes(of: (milliseconds.bigEndian, sequence.bigEndian)) { body(ByteView($0)) }
     }
 
     /// Decodes the 16 bytes that `withBytes` produces.
-    @inline(__always)
-    init(bytes: ByteView) {
+    @inlinable @inline(__always)
+    package init(bytes: ByteView) {
         check(bytes.count == 16, "an ID has 16 bytes")
         milliseconds = UInt64(bigEndian: bytes.start.loadUnaligned(as: UInt64.self))
         sequence = UInt64(bigEndian: bytes.start.loadUnaligned(fromByteOffset: 8, as: UInt64.self))

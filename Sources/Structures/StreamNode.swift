@@ -15,14 +15,14 @@ import RESP
 /// Layout after the page header (count = live entries): 16 tail (UInt32), 20 tombstones (UInt32), 24 base (two UInt64), 40 number
 /// of shared fields (UInt32), 44 where entries begin (UInt32), 48 first entry that is alive (UInt32), 52 unused, 56 on: elements,
 /// free space.
-package struct StreamNode {
-    var page: Page
+@usableFromInline package struct StreamNode {
+    @usableFromInline package var page: Page
 
-    static let dataOffset = 56
+    @inlinable static var dataOffset: Int { 56 }
     /// The maximum total size of one entry's fields and values, as in Redis.
     package static let entryBytesMax = 1 << 30
 
-    @inline(__always) init(page: Page) { self.page = page }
+    @inlinable @inline(__always) package init(page: Page) { self.page = page }
 
     /// An empty node: the root of an empty stream.
     static func empty() -> StreamNode { StreamNode(base: .zero, fieldCount: 0, bytes: dataOffset) }
@@ -43,7 +43,7 @@ package struct StreamNode {
     /// - Parameters:
     ///   - entriesOffset, firstAlive: relative to the start of `elements`.
     ///   - count: the number of live entries.
-    init(
+    package init(
         base: StreamID, fieldCount: Int, elements: ByteView, entriesOffset: Int, firstAlive: Int, count: Int, deadCount: Int
     ) {
         self.init(base: base, fieldCount: fieldCount, bytes: StreamNode.dataOffset + elements.count)
@@ -60,35 +60,35 @@ package struct StreamNode {
 
     // MARK: Header
 
-    @inline(__always) private func load(_ offset: Int) -> Int { Int(page.start.load(fromByteOffset: offset, as: UInt32.self)) }
-    @inline(__always) private func store(_ value: Int, _ offset: Int) {
+    @inlinable @inline(__always) func load(_ offset: Int) -> Int { Int(page.start.load(fromByteOffset: offset, as: UInt32.self)) }
+    @inlinable @inline(__always) func store(_ value: Int, _ offset: Int) {
         page.start.storeBytes(of: UInt32(value), toByteOffset: offset, as: UInt32.self)
     }
 
     /// The number of live entries.
-    @inline(__always) var count: Int { page.count }
+    @inlinable @inline(__always) package var count: Int { page.count }
 
     /// The offset after the last entry.
-    @inline(__always) private(set) var tail: Int {
+    @inlinable @inline(__always) package private(set) var tail: Int {
         get { load(16) }
         nonmutating set { store(newValue, 16) }
     }
 
     /// The number of tombstones.
-    @inline(__always) private(set) var deadCount: Int {
+    @inlinable @inline(__always) package private(set) var deadCount: Int {
         get { load(20) }
         nonmutating set { store(newValue, 20) }
     }
 
     /// The ID of the node's first entry, even if that entry was deleted.
-    @inline(__always) var base: StreamID {
+    @inlinable @inline(__always) package var base: StreamID {
         StreamID(
             milliseconds: page.start.load(fromByteOffset: 24, as: UInt64.self),
             sequence: page.start.load(fromByteOffset: 32, as: UInt64.self))
     }
 
     /// The number of shared fields.
-    @inline(__always) var fieldCount: Int { load(40) }
+    @inlinable @inline(__always) package var fieldCount: Int { load(40) }
 
     /// Offset of the first entry.
     @inline(__always) private(set) var entriesOffset: Int {
@@ -97,7 +97,7 @@ package struct StreamNode {
     }
 
     /// Offset of the first live entry.
-    @inline(__always) private(set) var firstAlive: Int {
+    @inlinable @inline(__always) package private(set) var firstAlive: Int {
         get { load(48) }
         nonmutating set { store(newValue, 48) }
     }
@@ -114,7 +114,7 @@ package struct StreamNode {
     }
 
     /// The elements as stored in memory, from the shared fields on.
-    var elements: ByteView {
+    @inlinable package var elements: ByteView {
         ByteView(start: UnsafeRawPointer(page.start) + StreamNode.dataOffset, count: tail - StreamNode.dataOffset)
     }
 
@@ -155,7 +155,7 @@ package struct StreamNode {
 
     /// The entry that begins at `offset`.
     @inline(__always)
-    func entry(at offset: Int) -> StreamEntry {
+    package func entry(at offset: Int) -> StreamEntry {
         let flags = UInt8(truncatingIfNeeded: integer(at: offset))
         let milliseconds = self.offset(after: offset)
         let sequence = self.offset(after: milliseconds)
@@ -183,7 +183,7 @@ package struct StreamNode {
     }
 
     /// The ID of the last entry, tombstones included.
-    var lastID: StreamID { entry(before: tail).id }
+    package var lastID: StreamID { entry(before: tail).id }
 
     /// The entry with this ID; nil if it does not exist or was deleted.
     func find(_ id: StreamID) -> StreamEntry? {
@@ -340,23 +340,23 @@ package struct StreamNode {
 
 /// One entry of a stream, as stored in its node; valid until the next change.
 package struct StreamEntry {
-    let node: StreamNode
+    package let node: StreamNode
     package let id: StreamID
     /// The entry's offset in the node.
-    let offset: Int
+    package let offset: Int
     /// The offset of the entry's first field, or of its first value if it uses the shared fields.
-    let content: Int
+    package let content: Int
     package let fieldCount: Int
-    let flags: UInt8
+    package let flags: UInt8
 
-    static let deletedFlag: UInt8 = 1
-    static let sharesFieldsFlag: UInt8 = 2
+    @inlinable package static var deletedFlag: UInt8 { 1 }
+    @inlinable package static var sharesFieldsFlag: UInt8 { 2 }
 
     @inline(__always) var isDeleted: Bool { flags & StreamEntry.deletedFlag != 0 }
-    @inline(__always) var sharesFields: Bool { flags & StreamEntry.sharesFieldsFlag != 0 }
+    @inline(__always) package var sharesFields: Bool { flags & StreamEntry.sharesFieldsFlag != 0 }
 
     /// The offset of the next entry.
-    @inline(__always) var end: Int {
+    @inline(__always) package var end: Int {
         var offset = content
         for _ in 0..<(sharesFields ? fieldCount : 2 * fieldCount) { offset = node.offset(after: offset) }
         return node.offset(after: offset)

@@ -5,13 +5,13 @@ import RESP
 ///
 /// Appending costs O(1) in practice, as the path to the last node stays in the cache. Finding an ID costs O(log n) plus a scan of
 /// one node. Node boundaries are part of the replicated state, because approximate trimming removes whole nodes.
-package struct StreamTree {
+@usableFromInline package struct StreamTree {
     /// In an empty stream, the root is an empty node.
-    private(set) var tree: CountedTree
+    package private(set) var tree: CountedTree
     /// The number of nodes that hold entries.
     package private(set) var nodeCount = 0
     /// The allocated size of the nodes, including allocator overhead.
-    private(set) var bytes = 0
+    package private(set) var bytes = 0
 
     /// An empty tree.
     init() { tree = CountedTree(root: StreamNode.empty().page) }
@@ -69,10 +69,10 @@ package struct StreamTree {
     }
 
     /// The node that contains `id` or would contain it.
-    func node(near id: StreamID) -> StreamNode { seek(id).node }
+    package func node(near id: StreamID) -> StreamNode { seek(id).node }
 
     /// The first node whose base is `id` or greater.
-    func firstNode(from id: StreamID) -> StreamNode? {
+    package func firstNode(from id: StreamID) -> StreamNode? {
         if count == 0 { return nil }
         let (node, before): (StreamNode, Int) = seek(id)
         if node.base >= id { return node }
@@ -80,7 +80,7 @@ package struct StreamTree {
     }
 
     /// The last ID in any node, tombstones included.
-    var lastStoredID: StreamID? { count == 0 ? nil : node(near: .last).lastID }
+    package var lastStoredID: StreamID? { count == 0 ? nil : node(near: .last).lastID }
 
     /// Whether deleted entries after `id` are still stored, and no others.
     package func endsWithDeletedEntry(after id: StreamID) -> Bool {
@@ -147,7 +147,7 @@ package struct StreamTree {
     }
 
     /// Calls `body` with every node, in order.
-    func forEachNode(_ body: (StreamNode) -> Void) {
+    @usableFromInline func forEachNode(_ body: (StreamNode) -> Void) {
         var before = 0
         while before < count {
             let node = StreamNode(page: tree.locate(before).leaf)

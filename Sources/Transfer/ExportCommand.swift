@@ -3,6 +3,7 @@ import Client
 import Database
 import Glibc
 import RESP
+import Structures
 
 /// `kvctl export FILE.rdb`: writes a cluster's keys to a file that redis-server can load.
 ///

@@ -2,6 +2,7 @@ import Base
 import Client
 import Database
 import RESP
+import Structures
 
 /// A value that is too large for one RESTORE. It is built under a temporary name and then renamed, so that its key arrives whole or
 /// not at all.

@@ -7,7 +7,7 @@ import Testing
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
-        "Commands", "Scripting", "Restoring",
+        "Commands", "Scripting", "Restoring", "Structures",
     ]
 
     /// What each module may import. Dependencies point down only.
@@ -15,14 +15,15 @@ import Testing
         "Base": ["CIntrinsics"],
         "RESP": ["Base"],
         "Consensus": ["Base"],
-        "Database": ["Base", "RESP", "Synchronization"],
+        "Structures": ["Base", "RESP", "Synchronization"],
+        "Database": ["Base", "RESP", "Structures", "Synchronization"],
         "Scripting": ["Base", "RESP", "Database", "Lua"],
-        "Commands": ["Base", "RESP", "Database", "Scripting"],
+        "Commands": ["Base", "RESP", "Database", "Structures", "Scripting"],
         "DistributedSnapshot": ["Base"],
         "HTTP": ["Base"],
         "Lua": ["Base"],
         "Storage": ["Base", "Consensus"],
-        "Node": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "HTTP", "Storage"],
+        "Node": ["Base", "RESP", "Consensus", "Database", "Structures", "DistributedSnapshot", "HTTP", "Storage"],
         "Restoring": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
         "ArgumentParsing": [],
         "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],
@@ -32,13 +33,14 @@ import Testing
             "Storage",
         ],
         "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
-        "Transfer": ["Base", "Client", "Database", "Glibc", "RESP"],
+        "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "RESP"],
         "Simulator": [
-            "Base", "RESP", "Commands", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Restoring",
+            "Base", "RESP", "Commands", "Consensus", "Database", "Structures", "DistributedSnapshot", "Storage", "Node",
+            "Restoring",
             "ReferenceModel",
         ],
         "ReferenceModel": [],
-        "Differential": ["Base", "RESP", "Commands", "Database"],
+        "Differential": ["Base", "RESP", "Commands", "Database", "Structures"],
         "Harness": ["Glibc"],
         "kvsim": [
             "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node",

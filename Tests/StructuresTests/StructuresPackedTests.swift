@@ -1,7 +1,7 @@
 import Base
 import Testing
 
-@testable import Database
+@testable import Structures
 @testable import TestSupport
 
 @Suite struct PackedListTests {

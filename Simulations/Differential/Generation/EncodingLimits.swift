@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// The size limits of the compact encodings, set on both sides before a sequence. Some sequences cross them with a few elements,
 /// and others use the defaults.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 // Values, members, numbers and ranges.
 extension Generator {

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// Generates values on both sides of the encoding thresholds (`FormBoundaries`): one large element or many small ones. Every
 /// sequence occasionally has such a command, and later commands work on the value that it created.

@@ -11,7 +11,7 @@ import tree
 from sites import Site
 
 # The mutated modules and their dependencies, lowest first.
-MODULES = ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]
+MODULES = ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Node"]
 TESTED = ("Commands", "Consensus", "Database", "DistributedSnapshot", "Node", "Restoring", "Scripting", "Storage")
 TEST_TARGETS = [f"{module}Tests" for module in TESTED]
 TEST_FOLDERS = [f"Tests/{name}" for name in (*TEST_TARGETS, "Support")] + ["docs/reference"]

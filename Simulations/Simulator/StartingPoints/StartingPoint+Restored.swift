@@ -4,6 +4,7 @@ import Database
 import Node
 import Restoring
 import Storage
+import Structures
 
 extension StartingPoint {
     /// A new cluster that starts from the restored state of each shard. Shards must already know their new size.

@@ -6,6 +6,7 @@ import DistributedSnapshot
 import Node
 import Restoring
 import Storage
+import Structures
 
 /// Archives the log through any node while faults strike, and recovers from the archive at the end
 /// (docs/internals/log-archive.md).

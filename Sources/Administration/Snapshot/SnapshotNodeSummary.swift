@@ -1,6 +1,7 @@
 import Base
 import Database
 import Node
+import Structures
 
 /// One node's state in a snapshot, as printed by `show` and `diff`.
 package struct SnapshotNodeSummary: Equatable, Sendable {

@@ -2,6 +2,7 @@ import Base
 import Database
 import RESP
 import Scripting
+import Structures
 
 // Searches around a position. All these commands share one search and differ only in their arguments.
 extension GeoCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Adding and reading positions and distances. Positions are stored as the scores of a sorted set (`GeoHash`).
 enum GeoCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Commands that get or set fields and, in the same step, change their TTLs or delete them (Redis 8.0).
 extension HashCommands {

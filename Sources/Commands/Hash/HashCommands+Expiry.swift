@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Expiry of hash fields (Redis 7.4). Expiry times are absolute, in milliseconds since 1970; a TTL counts from the log entry's
 // time.

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Incrementing fields, random fields, and scanning.
 extension HashCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Commands that read a hash or set whole fields.
 enum HashCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // PFSELFTEST. It uses its own values, not the database. Redis's test takes seconds; this one is short enough for a live server.
 extension HyperLogLogCommands {

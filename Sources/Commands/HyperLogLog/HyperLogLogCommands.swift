@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Cardinality estimation. `HyperLogLog` describes the encoding.
 enum HyperLogLogCommands {

@@ -2,6 +2,7 @@ import Base
 import Database
 import RESP
 import Scripting
+import Structures
 
 // Changing elements in the middle, and moving between lists.
 extension ListCommands {

@@ -2,6 +2,7 @@ import Base
 import Database
 import RESP
 import Scripting
+import Structures
 
 // LPOS.
 extension ListCommands {

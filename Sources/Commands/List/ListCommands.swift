@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Pushing, popping, and reading by index.
 enum ListCommands {

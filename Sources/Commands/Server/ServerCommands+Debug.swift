@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // DEBUG subcommands that work on the data.
 extension ServerCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Intersections, unions and differences of sets.
 extension SetCommands {

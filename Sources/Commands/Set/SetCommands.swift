@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Commands on single sets, and SMOVE.
 enum SetCommands {

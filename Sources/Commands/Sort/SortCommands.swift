@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // SORT. Ties are broken by the elements' bytes and then by their original order, so the result depends only on the data. Strings
 // are compared bytewise, regardless of the locale.

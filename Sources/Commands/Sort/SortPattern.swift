@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// A BY or GET pattern of SORT. It maps an element to a key, or to a field of a hash.
 struct SortPattern {

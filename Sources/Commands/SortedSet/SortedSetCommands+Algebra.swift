@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Unions, intersections and differences of sorted sets and sets.
 extension SortedSetCommands {

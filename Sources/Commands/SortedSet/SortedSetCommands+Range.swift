@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Reading, storing and removing ranges, and popping from either end.
 extension SortedSetCommands {

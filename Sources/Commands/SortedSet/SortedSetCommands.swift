@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Adding, removing and querying single members.
 enum SortedSetCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// A range of scores: "(1" is exclusive, "1" is inclusive.
 struct ScoreRange {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Deleting entries with regard to consumer groups: XDELEX and XACKDEL (Redis 8.2).
 extension StreamCommands {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // XGROUP: creating, repositioning and removing consumer groups and consumers.
 extension StreamCommands {

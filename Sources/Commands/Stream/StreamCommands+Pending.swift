@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Pending entries: XACK and XPENDING.
 extension StreamCommands {

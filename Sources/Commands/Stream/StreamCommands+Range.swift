@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Reading entries by their IDs.
 extension StreamCommands {

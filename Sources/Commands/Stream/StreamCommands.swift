@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // Adding, deleting and trimming entries, XLEN, and helpers shared by the stream commands.
 extension ReplyWriter {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// The parsed arguments of XREAD and XREADGROUP.
 struct StreamReadRequest {

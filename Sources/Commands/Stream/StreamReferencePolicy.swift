@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// How deleting an entry treats the consumer groups that still refer to it (Redis 8.2).
 enum StreamReferencePolicy {

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Permission checks at execution time. Each log item names its user, so all nodes reach the same decision.
 extension Execution {

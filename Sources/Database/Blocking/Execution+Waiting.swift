@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Blocking commands: BLPOP and its variants, and XREAD and XREADGROUP with BLOCK.
 ///

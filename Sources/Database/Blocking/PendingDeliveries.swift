@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Pending deliveries: elements that blocking commands popped for clients that have not received them yet.
 ///

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// A blocked command. Its arguments are stored only in its system key.
 package final class Waiter {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The clients blocked on one key for one value type, in arrival order.
 ///

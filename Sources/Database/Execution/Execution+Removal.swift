@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Keys that are removed without a command: by expiry or eviction.
 extension Execution {

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// The context of a command's body: its arguments, its reply, the selected database, and the time and random numbers of its log
 /// entry. A state machine reuses one instance for all commands.

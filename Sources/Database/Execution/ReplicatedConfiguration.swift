@@ -1,3 +1,5 @@
+import Structures
+
 /// The cluster version and the replicated parameters that command bodies follow. Only log entries and the loading of a state change them.
 @usableFromInline package struct ReplicatedConfiguration {
     @usableFromInline private(set) var version: ClusterVersion = .newest

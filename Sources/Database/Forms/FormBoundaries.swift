@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The boundaries at which a value's encoding ("form") changes: the last size, count or integer of each encoding. They are found
 /// by probing the code that chooses the encoding.

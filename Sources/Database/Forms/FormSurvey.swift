@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Finds which encodings a state uses.
 ///

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // The index of hashes with field TTLs, ordered by their earliest field expiry. It is a sorted set of keys, so the order depends
 // only on expiry times and names. Indexed keys carry a flag, so other keys need no lookup.

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Growth and shrinking of the table.
 extension Keyspace {

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// How a string is stored, as OBJECT ENCODING shows it.
 package enum StringForm: Sendable {

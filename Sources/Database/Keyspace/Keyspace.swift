@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// One of the numbered databases: keys, values and expiry times.
 ///

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The lazy-free queue. Flushed databases and large deleted collections are freed in bounded steps, so that no log entry stalls.
 package final class LazyFreeQueue {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Wraps small collections in objects while a command uses them.
 ///

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Converts between the cursors of SCAN, HSCAN, SSCAN and ZSCAN and *positions*, which are the first 48 bits of a hash.
 ///
@@ -7,8 +8,8 @@ import Base
 /// range still means a position, so a scan can continue across the upgrade. The range is narrow because an older cursor that
 /// happens to lie in it (one in 2^20) is misread.
 enum ScanCursor {
-    static let stepBits: UInt64 = 20
-    static let positionStep: UInt64 = 1 << stepBits
+    static var stepBits: UInt64 { ByteStringTable.alignedCursorBits }
+    static var positionStep: UInt64 { 1 << stepBits }
     private static let shortBase: UInt64 = 90_000_000_000_000
     static let shortRange: Range<UInt64> = shortBase..<shortBase + Keyspace.positionEnd / positionStep
 }

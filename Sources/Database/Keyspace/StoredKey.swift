@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// One key with its value: a reference to a single allocation that the keyspace owns.
 ///

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Sizes for the `MemoryBudget`. They depend on content alone, unlike `memoryBytes`, and so are the same on every replica.
 

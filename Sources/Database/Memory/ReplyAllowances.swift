@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Bounds the stored data that the writes of one log entry return, since cluster version 6 (docs/internals/memory.md).
 ///

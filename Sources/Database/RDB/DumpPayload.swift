@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The payload format of DUMP and RESTORE: type and value, then the RDB version (UInt16) and a checksum of everything before it
 /// (CRC64), both little-endian.

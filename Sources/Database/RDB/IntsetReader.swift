@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Reads an intset: the integer width (UInt32: 2, 4 or 8), the count (UInt32), then the integers in ascending order.
 struct IntsetReader: PackedReader {

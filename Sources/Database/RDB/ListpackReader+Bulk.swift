@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // The fast path for loading a listpack. Redis's listpack for a small hash, set or sorted set has the same entries as a
 // `PackedList`. So it can be validated in one pass and copied, instead of adding each element with a search for duplicates.
@@ -162,16 +163,5 @@ extension ListpackReader {
             position += scoreBody + PackedEntry.backBytes(scoreBody)
         }
         return true
-    }
-}
-
-extension PackedList {
-    /// A list of `count` entries that are already canonically encoded. `isPlain` is as in `PackedList.isPlain`.
-    init(entries: ByteView, count: Int, isPlain: Bool) {
-        self.init(capacity: entries.count)
-        (page.start + head).copyMemory(from: entries.start, byteCount: entries.count)
-        tail = head + entries.count
-        self.count = count
-        if !isPlain { page.blobs = 1 }
     }
 }

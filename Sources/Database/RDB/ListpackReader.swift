@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Parses a score.
 func score(fromText text: ByteView) throws(RDBError) -> Double {

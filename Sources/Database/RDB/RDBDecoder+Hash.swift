@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Hashes with field TTLs, and hashes whose field names are stored separately (templates).
 extension RDBDecoder {

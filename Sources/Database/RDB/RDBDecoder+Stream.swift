@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Streams: listpack nodes of entries, the stream's position, and its groups. Nodes are re-encoded element by element, so that
 // they are canonical in memory. Counts, IDs and the owners of pending entries are cross-checked wherever the format repeats them.

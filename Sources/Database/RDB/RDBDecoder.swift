@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// A decoded RDB value.
 package enum RDBValue {

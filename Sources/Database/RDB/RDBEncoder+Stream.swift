@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 extension RDBEncoder {
     /// Appends a stream in the Redis 7.0 format, which does not store when a consumer was last active.

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Writes values in the RDB encodings that Redis 7.0 and later can read. The output depends only on the value, its encoding and
 /// the seed, so it is the same on every node.
@@ -134,20 +135,6 @@ extension RDBEncoder {
             writer.number(expiryTime.map { UInt64($0 - earliest) + 1 } ?? 0)
             writer.string(field)
             writer.string(value)
-        }
-    }
-}
-
-extension ListValue {
-    /// Calls `body` with the list's chunks, front to back.
-    func forEachChunk(_ body: (PackedList) -> Void) {
-        if isPacked { return body(PackedList(page: page)) }
-        var index = 0
-        while index < count {
-            let (leaf, inside) = CountedTree(root: page).locate(index)
-            check(inside == 0, "advancing by a whole chunk lands on a chunk's first element")
-            body(PackedList(page: leaf))
-            index += leaf.count
         }
     }
 }

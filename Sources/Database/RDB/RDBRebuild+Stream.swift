@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 // Rebuilds streams entry by entry. An untrimmed stream is often too large for one RESTORE.
 extension RDBRebuild {

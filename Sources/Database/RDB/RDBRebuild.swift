@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Turns a value that is too large for one RESTORE into commands that build it incrementally.
 package enum RDBRebuild {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Reads the members of a large set, or the fields and values of a large hash, into a table.
 ///

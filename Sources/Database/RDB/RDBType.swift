@@ -1,3 +1,5 @@
+import Structures
+
 /// The RDB value types. The low byte of a raw value is the type byte in the format.
 package enum RDBType: UInt16, Sendable, CaseIterable {
     case string = 0

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Encodes one value of an RDB file incrementally, so that a large value doesn't stall the node.
 ///

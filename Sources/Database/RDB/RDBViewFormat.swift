@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Makes a point-in-time view (`StateView`) produce an RDB file instead of a serialized state.
 ///

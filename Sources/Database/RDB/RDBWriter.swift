@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Appends lengths, strings and numbers in the RDB format to a buffer.
 package struct RDBWriter {

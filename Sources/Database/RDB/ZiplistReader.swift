@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Reads a ziplist, the packed form before Redis 7: total bytes (UInt32), offset of the last entry (UInt32), count (UInt16,
 /// 65535: unknown), entries, 0xFF. An entry has the previous entry's length, its own encoding and length, and the data.

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Reads a zipmap, the packed form of hashes before Redis 2.6: the number of pairs (one byte, 254 and more: unknown), alternating
 /// fields and values, then 0xFF. Each field and value is preceded by its length. A value's length is followed by the count of

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Loads a chunked list from state format version 1.
 ///

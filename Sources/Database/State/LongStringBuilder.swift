@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Loads a long string straight into its entry, so that the loader does not hold a second copy.
 final class LongStringBuilder: ValueBuilder {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The open point-in-time views (`StateView`) of a state, and the copy-on-write that keeps them consistent.
 ///

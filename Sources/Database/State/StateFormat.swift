@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // The format of a serialized state, used in state files and in each node's part of a distributed snapshot. Little-endian;
 // "number" is LEB128, "signed" a zigzag number.

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Lookahead that `ListBuilderOfVersion1` uses to find the end of a list.
 extension StateLoader {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Builds a state machine from a serialized state that arrives in chunks. The input is untrusted: the result is either a valid
 /// state or an error with a position, and memory use is proportional to the bytes received.

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Why reading an item stopped.
 enum StateReadError: Error {

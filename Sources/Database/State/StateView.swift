@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// A point-in-time view of the state, from which a state file or a node's part of a distributed snapshot is written.
 ///

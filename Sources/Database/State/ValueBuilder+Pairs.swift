@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Loads a sorted set in the packed or the table form.
 final class SortedSetBuilder: ValueBuilder {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Loads a stream: its position, its nodes, and its groups with their consumers and pending entries.
 final class StreamBuilder: ValueBuilder {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Builds a collection incrementally from a serialized state. Any input gives either a valid value or an error.
 class ValueBuilder {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The encoder's position within a stream.
 struct StreamCursor {
@@ -131,35 +132,5 @@ extension ValueEncoder {
             return true
         }
         return !isCut
-    }
-}
-
-extension Digest {
-    /// Mixes in a node of a stream; `elements` is the digest of its elements.
-    mutating func append(_ node: StreamNode, elements: Digest) {
-        append(node.base.milliseconds)
-        append(node.base.sequence)
-        append(UInt64(node.count))
-        append(UInt64(node.deadCount))
-        append(elements)
-    }
-
-    /// Mixes in a group's position.
-    mutating func append(positionOf group: StreamGroup) {
-        for value in [group.lastID.milliseconds, group.lastID.sequence, UInt64(bitPattern: group.entriesRead)] { append(value) }
-    }
-
-    mutating func append(_ consumer: StreamConsumer, name: Digest) {
-        append(name)
-        append(UInt64(bitPattern: consumer.seenTime))
-        append(UInt64(bitPattern: consumer.activeTime))
-    }
-
-    mutating func append(_ id: StreamID, _ pending: StreamPending, consumer: Digest) {
-        append(id.milliseconds)
-        append(id.sequence)
-        append(UInt64(bitPattern: pending.deliveryTime))
-        append(UInt64(bitPattern: pending.deliveryCount))
-        append(consumer)
     }
 }

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Encodes one value incrementally and computes the digest of its content.
 ///

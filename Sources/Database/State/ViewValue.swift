@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// A key of a point-in-time view whose value is large enough to be encoded incrementally.
 final class ViewValue {

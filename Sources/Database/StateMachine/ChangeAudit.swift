@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Checks, for tests, that every changed key was reported with `Execution.noteChange`. WATCH, blocked commands and client
 /// tracking rely on those reports. A command that omits one does so on every replica, so comparing digests can't find the bug.

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a line to `all`.
 package struct ClusterParameter: Sendable {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Computes a state machine's digest incrementally, for a checker that asks after every entry. It rereads only keys whose version
 /// changed.

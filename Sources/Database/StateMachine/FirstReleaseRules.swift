@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// The write rules of release 85dbb67, where they differ from those of later releases.
 ///

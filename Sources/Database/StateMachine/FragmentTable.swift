@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Partly applied large commands. They are replicated state. Each node has at most one, because it numbers the fragments of a
 /// command consecutively.

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Tracks which numbered proposals of a node's current incarnation are applied, so that each executes once (docs/design.md,
 /// section 5). It is a class, so that the open entry can count each item without going through the table.

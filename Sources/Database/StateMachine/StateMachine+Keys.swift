@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Access to individual keys, for tools that compare states.
 extension StateMachine {

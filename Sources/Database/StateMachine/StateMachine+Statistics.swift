@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 // Metrics and digests for INFO, DEBUG DIGEST and replica comparison.
 extension StateMachine {

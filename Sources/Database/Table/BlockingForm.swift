@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Where a blocking command has its keys and its timeout, and what it waits for: the `blocking:` of its definition. A sharded
 /// cluster needs it to wait for keys of several shards, and to send a blocked command after a slot that has moved.

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// KV.ONCE executes a command once per id. A retry with the same id, through any node, gets the original reply. So after a
 /// connection failure, a client can safely resend a command that got no reply.

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// WATCH. Watches are replicated, keyed by `ClientReference`, and change only through log entries. So a watch survives leader
 /// changes and restarts of other nodes, and sees every change of its key.

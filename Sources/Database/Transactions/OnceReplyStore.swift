@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// The stored replies of KV.ONCE: their system keys, and the windows that bound them. `Execution+Once` describes the format.
 final class OnceReplyStore {

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// A KV.ONCE id and the digest of its command.
 struct OnceID: Equatable {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// The state of the periodic comparison of replicas (docs/internals/divergence.md): when a round is due, this node's digest, and
 /// the results.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// Compares the digests that replicas report for the same log index (docs/internals/divergence.md).
 ///

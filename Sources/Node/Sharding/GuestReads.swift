@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// Serves reads that have no connection on this node: those of guests, and this shard's part of a command for all shards. They share
 /// the read index of the node's own reads, and are linearizable.

@@ -2,6 +2,7 @@ import Base
 import Database
 import DistributedSnapshot
 import Storage
+import Structures
 
 /// A node's part of a distributed snapshot, read from its file, for checkers and tools. Every byte is verified during reading,
 /// and the sections are checked against each other at the end.

@@ -29,9 +29,9 @@
     static let streamNodeBytesMax = 1 << 20
 
     /// Redis's defaults.
-    package init() {}
+    @inlinable package init() {}
 }
 
 /// The memory that the system allocator uses for `bytes`: 8 bytes of overhead, rounded up to a multiple of 16.
-@inline(__always)
-func allocatedBytes(_ bytes: Int) -> Int { max(32, (bytes + 8 + 15) / 16 * 16) }
+@inlinable @inline(__always)
+package func allocatedBytes(_ bytes: Int) -> Int { max(32, (bytes + 8 + 15) / 16 * 16) }

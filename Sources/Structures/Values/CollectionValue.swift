@@ -1,20 +1,22 @@
 import Base
 
-/// A value that is not a string: list, set, sorted set, hash, stream. The keyspace holds one reference to it.
+/// A value that is not a string: list, set, sorted set, hash, stream. Its holder has one reference to it.
 ///
-/// It is a class hierarchy rather than a protocol: dispatch is one indirect call, and a reference fits in one word of the
-/// `StoredKey`. Subclasses are `final`, change in place, and don't use their key, TTL or database. The keyspace holds no empty
-/// collections: the command that removes the last element deletes the key (in `Execution.changed(_:at:)`). Only streams may be
-/// empty (`staysEmpty`).
+/// It is a class hierarchy rather than a protocol: dispatch is one indirect call, and a reference fits in one word. Subclasses are
+/// `final`, change in place, and know no key, TTL or database. The holder deletes a collection when its last element is removed.
+/// Only streams may be empty (`staysEmpty`).
 @usableFromInline package class CollectionValue {
-    /// The size that the keyspace has accounted for this value. Only `Keyspace` sets it.
-    final var accountedBytes = 0
-    /// The key that holds this value; nil outside a keyspace. Only `Keyspace` sets it.
-    final var entry: StoredKey?
-    /// Whether the value is in `OpenValues`, which then holds the reference instead of the entry.
-    final var isOpen = false
-    /// Set while a move sends the value in fragments. Every change in place must be reported to it.
-    final var journal: EditJournal?
+    // The holder keeps its notes in the next three fields, which saves it an allocation. This module does not read them.
+
+    /// The size that the holder has accounted for this value.
+    package final var accountedBytes: Int = 0
+    /// The address at which the holder keeps this value; nil if it has no holder.
+    package final var holder: UnsafeMutableRawPointer?
+    /// Whether the holder has made this object for a bare page, and will take the page back.
+    package final var isOpen: Bool = false
+
+    /// Set while the value is copied in fragments. Every change in place must be reported to it.
+    package final var journal: (any ValueJournal)?
 
     package init() {}
 
@@ -42,16 +44,16 @@ import Base
         unreachable("a collection subclass overrides its memory size")
     }
 
-    /// Whether the value is just one page, which the entry can store without this object (`OpenValues`).
-    var isBarePage: Bool { false }
+    /// Whether the value is just one page, which the holder can store without this object.
+    package var isBarePage: Bool { false }
 
     /// Transfers the page and its reference to the caller. Requires `isBarePage`.
-    func detachPage() -> Page {
+    package func detachPage() -> Page {
         unreachable("only a bare-page value detaches its page")
     }
 
     /// Adopts a page that a value of the same type gave up. Requires that this value has no page.
-    func take(_ page: Page) { unreachable("only a type that supports bare pages adopts one") }
+    package func take(_ page: Page) { unreachable("only a type that supports bare pages adopts one") }
 
     /// The reply of OBJECT ENCODING.
     package var encodingName: StaticString {
@@ -70,7 +72,7 @@ import Base
     }
 
     /// Whether a copy still shares all its pages with the original, which means that neither has changed.
-    func sharesContent(with other: CollectionValue) -> Bool {
+    package func sharesContent(with other: CollectionValue) -> Bool {
         unreachable("a collection subclass overrides `sharesContent`")
     }
 

@@ -4,9 +4,9 @@ import Base
 /// until the end of a log entry removes them.
 @usableFromInline package final class FieldExpiries {
     /// The fields, with their expiry times as scores: milliseconds since 1970, which a double holds exactly.
-    @usableFromInline let order: SortedSetValue
+    @usableFromInline package let order: SortedSetValue
     /// The seed of the hash function.
-    @usableFromInline let seed: UInt64
+    @usableFromInline package let seed: UInt64
     /// The earliest expiry time; `Int64.max` if there is none.
     @usableFromInline private(set) var earliest = Int64.max
     /// The log time that decides which fields are visible.
@@ -15,10 +15,10 @@ import Base
     private var visibleRanks: [Int]?
 
     /// The latest allowed expiry time, in milliseconds since 1970: the year 4199, as in Redis 7.4.
-    package static let expiryTimeMax: Int64 = 0x3FFF_FFFF_FFFF
+    @inlinable package static var expiryTimeMax: Int64 { 0x3FFF_FFFF_FFFF }
     private static let limits = CollectionLimits()
 
-    init(seed: UInt64) {
+    package init(seed: UInt64) {
         self.seed = seed
         order = SortedSetValue()
     }
@@ -40,7 +40,7 @@ import Base
     var count: Int { order.count }
 
     /// Whether the TTLs are stored in the small (packed) form.
-    var isPacked: Bool { order.isPacked }
+    package var isPacked: Bool { order.isPacked }
 
     /// The memory used, in bytes.
     var memoryBytes: Int { 96 + order.memoryBytes }
@@ -50,10 +50,10 @@ import Base
     // MARK: queries
 
     /// A field's expiry time; nil if it has no TTL.
-    @inlinable func expiryTime(of field: ByteView) -> Int64? { order.score(of: field, seed: seed).map { Int64($0) } }
+    @inlinable package func expiryTime(of field: ByteView) -> Int64? { order.score(of: field, seed: seed).map { Int64($0) } }
 
     /// Sets the current time.
-    func setReaderTime(at time: Int64) {
+    @usableFromInline func setReaderTime(at time: Int64) {
         if time == readerTime { return }
         readerTime = time
         visibleRanks = nil
@@ -86,7 +86,7 @@ import Base
 
     // MARK: changing
 
-    func set(_ field: ByteView, to expiryTime: Int64) {
+    package func set(_ field: ByteView, to expiryTime: Int64) {
         check(expiryTime >= 0 && expiryTime <= FieldExpiries.expiryTimeMax, "a field's expiry time is within its limit")
         let old = order.score(of: field, seed: seed)
         order.put(field, score: Double(expiryTime), old: old, seed: seed, limits: FieldExpiries.limits)

@@ -4,16 +4,16 @@ import Base
 extension HashValue {
     /// The field TTLs if any field has expired; otherwise nil.
     @inlinable @inline(__always)
-    var activeExpiries: FieldExpiries? {
+    package var activeExpiries: FieldExpiries? {
         guard let expiryTimes, expiryTimes.hidesFields else { return nil }
         return expiryTimes
     }
 
     /// The earliest expiry time of any field, in milliseconds since 1970; nil if no field has a TTL.
-    var earliestFieldExpiryTime: Int64? { expiryTimes?.earliest }
+    @inlinable package var earliestFieldExpiryTime: Int64? { expiryTimes?.earliest }
 
     /// Sets the current time. Fields that have expired by then are hidden.
-    func setReaderTime(at time: Int64) { expiryTimes?.setReaderTime(at: time) }
+    @inlinable package func setReaderTime(at time: Int64) { expiryTimes?.setReaderTime(at: time) }
 
     /// Whether a field is stored, even if it has expired.
     func storesField(_ field: ByteView, seed: UInt64) -> Bool {
@@ -25,7 +25,7 @@ extension HashValue {
     }
 
     /// The expiry time of an existing field; nil if it has none.
-    package func expiryTime(ofField field: ByteView) -> Int64? { expiryTimes?.expiryTime(of: field) }
+    @inlinable package func expiryTime(ofField field: ByteView) -> Int64? { expiryTimes?.expiryTime(of: field) }
 
     /// Sets the expiry time of an existing field, in milliseconds since 1970.
     package func setExpiry(_ expiryTime: Int64, ofField field: ByteView, seed: UInt64, now: Int64) {
@@ -65,7 +65,7 @@ extension HashValue {
     }
 
     /// Removes up to `limit` expired fields, earliest first; returns how many.
-    func removeExpiredFields(limit: Int, seed: UInt64) -> Int {
+    package func removeExpiredFields(limit: Int, seed: UInt64) -> Int {
         var removed = 0
         while removed < limit, let expiryTimes = activeExpiries, let field = expiryTimes.first {
             field.withView { field in

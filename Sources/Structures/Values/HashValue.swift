@@ -4,11 +4,11 @@ import Base
 /// order of the fields' hashes ("hashtable").
 @usableFromInline package final class HashValue: CollectionValue {
     /// A packed list, or the root of a table. Owned.
-    @usableFromInline private(set) var page: Page
+    @usableFromInline package private(set) var page: Page
     /// The size of all fields, values and their slots. Zero while the hash is packed.
     private var tableBytes = 0
     /// The field TTLs; nil if no field has one.
-    @usableFromInline var expiryTimes: FieldExpiries?
+    @usableFromInline package var expiryTimes: FieldExpiries?
 
     /// An empty hash, which the caller must fill immediately.
     package override init() {
@@ -25,13 +25,13 @@ import Base
     }
 
     /// Takes ownership of a page.
-    init(page: Page) {
+    package init(page: Page) {
         self.page = page
         super.init()
     }
 
     /// Takes ownership of a table's root. `bytes` is the size of all fields and values.
-    init(table root: Page, bytes: Int) {
+    package init(table root: Page, bytes: Int) {
         page = root
         tableBytes = bytes
         super.init()
@@ -39,9 +39,9 @@ import Base
 
     deinit { if !page.isNone { page.release() } }
 
-    override var isBarePage: Bool { isPacked && expiryTimes == nil }
+    package override var isBarePage: Bool { isPacked && expiryTimes == nil }
 
-    override func detachPage() -> Page {
+    package override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         check(tableBytes == 0, "a packed hash has no table bytes accounted")
         let given = page
@@ -49,7 +49,7 @@ import Base
         return given
     }
 
-    override func take(_ page: Page) {
+    package override func take(_ page: Page) {
         check(self.page.isNone, "a value has one page")
         self.page = page
     }
@@ -59,7 +59,7 @@ import Base
     @inlinable @inline(__always) package var isPacked: Bool { page.kind == .packedList }
 
     /// The number of stored fields, including expired ones that are not yet removed.
-    @inline(__always) var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
+    @inlinable @inline(__always) package var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
     /// The number of unexpired fields.
     package override var count: Int { storedCount - (activeExpiries?.expiredCount ?? 0) }
@@ -84,7 +84,7 @@ import Base
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    override func sharesContent(with other: CollectionValue) -> Bool {
+    package override func sharesContent(with other: CollectionValue) -> Bool {
         guard let other = other as? HashValue, page.isSame(other.page) else { return false }
         guard let expiryTimes else { return other.expiryTimes == nil }
         return other.expiryTimes.map { expiryTimes.sharesContent(with: $0) } ?? false
@@ -129,7 +129,7 @@ import Base
 
     /// Like `forEach`, but includes fields that have expired and are not yet removed.
     @inlinable @inline(__always)
-    func forEachStored(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
+    package func forEachStored(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
         if isPacked {
             let list = PackedList(page: page)
             var position = list.first
@@ -147,7 +147,7 @@ import Base
     }
 
     /// As `forEachStored(_:)`, from field `rank` on, until `body` returns false.
-    @inlinable func forEachStored(from rank: Int, _ body: (_ field: PackedElement, _ value: PackedElement) -> Bool) {
+    @inlinable package func forEachStored(from rank: Int, _ body: (_ field: PackedElement, _ value: PackedElement) -> Bool) {
         if isPacked {
             let list = PackedList(page: page)
             var position = list.position(ofIndex: 2 * rank)
@@ -259,7 +259,7 @@ import Base
         return true
     }
 
-    static func entryBytes(_ field: Int, _ value: Int) -> Int {
+    package static func entryBytes(_ field: Int, _ value: Int) -> Int {
         KeyedLeaf.accountedBytes(field, inlineMax: KeyedLeaf.inlineBytesMax) + 10
             + KeyedLeaf.accountedBytes(value, inlineMax: KeyedLeaf.inlineBytesMax)
     }

@@ -6,7 +6,7 @@ import Base
     @usableFromInline package enum End { case head, tail }
 
     /// A packed list, or the root of a chunked one. Owned.
-    @usableFromInline private(set) var page: Page
+    @usableFromInline package private(set) var page: Page
     /// The total size of the entries of a chunked list.
     private var chunkedBytes = 0
 
@@ -24,13 +24,13 @@ import Base
     }
 
     /// Takes ownership of a page.
-    init(page: Page) {
+    package init(page: Page) {
         self.page = page
         super.init()
     }
 
     /// Takes ownership of a chunked list's root. `bytes` is the size of all entries.
-    init(chunked root: Page, bytes: Int) {
+    package init(chunked root: Page, bytes: Int) {
         page = root
         chunkedBytes = bytes
         super.init()
@@ -38,9 +38,9 @@ import Base
 
     deinit { if !page.isNone { page.release() } }
 
-    override var isBarePage: Bool { isPacked }
+    package override var isBarePage: Bool { isPacked }
 
-    override func detachPage() -> Page {
+    package override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         check(chunkedBytes == 0, "a packed list has no chunk bytes accounted")
         let given = page
@@ -48,7 +48,7 @@ import Base
         return given
     }
 
-    override func take(_ page: Page) {
+    package override func take(_ page: Page) {
         check(self.page.isNone, "a value has one page")
         self.page = page
     }
@@ -73,7 +73,7 @@ import Base
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    override func sharesContent(with other: CollectionValue) -> Bool {
+    package override func sharesContent(with other: CollectionValue) -> Bool {
         guard let other = other as? ListValue else { return false }
         return page.isSame(other.page)
     }
@@ -267,5 +267,19 @@ import Base
             return true
         }
         check(bytes == chunkedBytes, "a list's byte count matches its entries")
+    }
+}
+
+extension ListValue {
+    /// Calls `body` with the list's chunks, front to back.
+    package func forEachChunk(_ body: (PackedList) -> Void) {
+        if isPacked { return body(PackedList(page: page)) }
+        var index = 0
+        while index < count {
+            let (leaf, inside) = CountedTree(root: page).locate(index)
+            check(inside == 0, "advancing by a whole chunk lands on a chunk's first element")
+            body(PackedList(page: leaf))
+            index += leaf.count
+        }
     }
 }

@@ -3,19 +3,9 @@ import Base
 /// An unretained, read-only reference to a set's content: an integer set, a packed list, or a table's root. It is valid until the
 /// set is changed or freed.
 @usableFromInline package struct SetContent {
-    @usableFromInline let page: Page
+    @usableFromInline package let page: Page
 
-    @inlinable @inline(__always) init(page: Page) { self.page = page }
-
-    /// The content of a key that holds a set.
-    @inline(__always)
-    package init(of entry: StoredKey) {
-        check(entry.holds(.set), "only a set has a set's page")
-        self.page =
-            entry.barePage
-            ?? Unmanaged<CollectionValue>.fromOpaque(entry.collectionField)
-            ._withUnsafeGuaranteedRef { unsafeDowncast($0, to: SetValue.self).page }
-    }
+    @inlinable @inline(__always) package init(page: Page) { self.page = page }
 
     @inlinable @inline(__always) package var encoding: SetValue.Encoding {
         switch page.kind {

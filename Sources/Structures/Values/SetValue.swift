@@ -4,7 +4,7 @@ import Base
 /// Large: a table in the order of the members' hashes ("hashtable").
 @usableFromInline package final class SetValue: CollectionValue {
     /// An integer set, a packed list, or the root of a table. Owned.
-    @usableFromInline private(set) var page: Page
+    @usableFromInline package private(set) var page: Page
     /// The size of all members and their slots. Zero unless the set is a table.
     private var tableBytes = 0
 
@@ -38,13 +38,13 @@ import Base
     }
 
     /// Takes ownership of a page.
-    init(page: Page) {
+    package init(page: Page) {
         self.page = page
         super.init()
     }
 
     /// Takes ownership of a table's root. `bytes` is the size of all members.
-    init(table root: Page, bytes: Int) {
+    package init(table root: Page, bytes: Int) {
         page = root
         tableBytes = bytes
         super.init()
@@ -52,9 +52,9 @@ import Base
 
     deinit { if !page.isNone { page.release() } }
 
-    override var isBarePage: Bool { encoding != .hashtable }
+    package override var isBarePage: Bool { encoding != .hashtable }
 
-    override func detachPage() -> Page {
+    package override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         check(tableBytes == 0, "a packed set has no table bytes accounted")
         let given = page
@@ -62,14 +62,14 @@ import Base
         return given
     }
 
-    override func take(_ page: Page) {
+    package override func take(_ page: Page) {
         check(self.page.isNone, "a value has one page")
         self.page = page
     }
 
     package override class var type: ValueType { .set }
 
-    @inlinable @inline(__always) var encoding: Encoding { content.encoding }
+    @inlinable @inline(__always) package var encoding: Encoding { content.encoding }
 
     package override var count: Int { CountedTree.total(page) }
 
@@ -97,7 +97,7 @@ import Base
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    override func sharesContent(with other: CollectionValue) -> Bool {
+    package override func sharesContent(with other: CollectionValue) -> Bool {
         guard let other = other as? SetValue else { return false }
         return page.isSame(other.page)
     }
@@ -125,7 +125,7 @@ import Base
     package func forEach(_ body: (PackedElement) -> Bool) { content.forEach(body) }
 
     /// As `forEach(_:)`, from member `rank` on.
-    func forEach(from rank: Int, _ body: (PackedElement) -> Bool) {
+    @inlinable package func forEach(from rank: Int, _ body: (PackedElement) -> Bool) {
         switch encoding {
         case .intset:
             let set = IntegerSet(page: page)
@@ -342,7 +342,7 @@ import Base
         page = table.root
     }
 
-    static func entryBytes(_ member: Int) -> Int {
+    @inlinable package static func entryBytes(_ member: Int) -> Int {
         KeyedLeaf.accountedBytes(member, inlineMax: KeyedLeaf.inlineBytesMax) + 10
     }
 

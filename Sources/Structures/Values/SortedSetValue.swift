@@ -6,9 +6,9 @@ import Base
 /// Ranks count in ascending order of (score, member bytes). A score is never NaN; -0 is kept as 0.
 @usableFromInline package final class SortedSetValue: CollectionValue {
     /// A packed list, or the root of `OrderedTable.order`. Owned.
-    @usableFromInline var page: Page
+    @usableFromInline package var page: Page
     /// The root of `OrderedTable.index`; `Page.none` in the small form. Owned.
-    @usableFromInline var indexPage = Page.none
+    @usableFromInline package var indexPage = Page.none
     /// The accounted size of all members in the large form.
     private var indexBytes = 0
 
@@ -34,13 +34,13 @@ import Base
     }
 
     /// Takes ownership of a page.
-    init(page: Page) {
+    package init(page: Page) {
         self.page = page
         super.init()
     }
 
     /// Takes ownership of a table's trees. `bytes` is the size of all members.
-    init(table: OrderedTable, bytes: Int) {
+    package init(table: OrderedTable, bytes: Int) {
         page = table.order.root
         indexPage = table.index.root
         indexBytes = bytes
@@ -52,16 +52,16 @@ import Base
         if !indexPage.isNone { indexPage.release() }
     }
 
-    override var isBarePage: Bool { isPacked }
+    package override var isBarePage: Bool { isPacked }
 
-    override func detachPage() -> Page {
+    package override func detachPage() -> Page {
         check(isBarePage, "only a small value is a bare page")
         let given = page
         page = .none
         return given
     }
 
-    override func take(_ page: Page) {
+    package override func take(_ page: Page) {
         check(self.page.isNone, "a value has one page")
         self.page = page
     }
@@ -69,7 +69,7 @@ import Base
     package override class var type: ValueType { .sortedSet }
 
     @inlinable @inline(__always) package var isPacked: Bool { indexPage.isNone }
-    @inlinable @inline(__always) var list: PackedList { PackedList(page: page) }
+    @inlinable @inline(__always) package var list: PackedList { PackedList(page: page) }
 
     @usableFromInline package override var count: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
@@ -94,7 +94,7 @@ import Base
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    override func sharesContent(with other: CollectionValue) -> Bool {
+    package override func sharesContent(with other: CollectionValue) -> Bool {
         guard let other = other as? SortedSetValue else { return false }
         return page.isSame(other.page) && indexPage.start == other.indexPage.start
     }
@@ -113,8 +113,8 @@ import Base
     // MARK: Scores in packed lists
 
     /// Encodes a score for a packed list: as an integer if it is one, otherwise as the eight bytes of the double.
-    @inline(__always)
-    static func withElement<Result>(of score: Double, _ body: (PackedElement) -> Result) -> Result {
+    @inlinable @inline(__always)
+    package static func withElement<Result>(of score: Double, _ body: (PackedElement) -> Result) -> Result {
         if score.magnitude < 9_007_199_254_740_992 && score == Double(Int64(score)) {
             return body(PackedElement(integer: Int64(score)))
         }
@@ -444,7 +444,7 @@ import Base
         indexBytes = bytes
     }
 
-    static func entryBytes(_ member: Int) -> Int {
+    package static func entryBytes(_ member: Int) -> Int {
         // Two slots, the score in the index, and the member twice or its blob once.
         let inline = member <= OrderedTable.inlineMax
         return 20 + 9 + (inline ? 2 + 2 * member : 18 + allocatedBytes(Page.headerBytes + member))

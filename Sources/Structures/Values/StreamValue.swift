@@ -20,12 +20,12 @@ import RESP
         package init() {}
     }
 
-    package private(set) var entries: StreamTree
-    package private(set) var groups: StreamGroupTree
+    @usableFromInline package private(set) var entries: StreamTree
+    @usableFromInline package private(set) var groups: StreamGroupTree
     package private(set) var position = Position()
     /// The change counter when the groups last changed, for open views. Group changes don't update the key's version. Not
     /// replicated.
-    var metadataVersion: UInt64 = 0
+    package var metadataVersion: UInt64 = 0
 
     /// An empty stream.
     package override init() {
@@ -89,7 +89,7 @@ import RESP
     }
 
     /// The first part of the digest, which covers the position.
-    var positionDigest: Digest {
+    package var positionDigest: Digest {
         var digest = Digest()
         for id in [position.firstID, position.lastID, position.maxDeletedID] {
             digest.append(id.milliseconds)
@@ -99,7 +99,7 @@ import RESP
         return digest
     }
 
-    override func sharesContent(with other: CollectionValue) -> Bool {
+    package override func sharesContent(with other: CollectionValue) -> Bool {
         guard let other = other as? StreamValue else { return false }
         return entries.tree.root.isSame(other.entries.tree.root) && groups.isSame(as: other.groups) && position == other.position
     }
@@ -181,7 +181,7 @@ import RESP
     @inline(__always)
     package func edit(_ name: ByteView) -> StreamGroupTree.Edit? {
         guard var edit = groups.edit(name) else { return nil }
-        if let journal, journal.select(edit.group) { edit.group.journal = .passUnretained(journal) }
+        if let journal, journal.select(edit.group) { edit.group.journal = journal }
         return edit
     }
 
@@ -226,7 +226,7 @@ import RESP
     private var isDense: Bool { position.maxDeletedID == .zero || position.maxDeletedID < position.firstID }
 
     /// The number of entries ever added up to and including `id`; nil if it can't be determined.
-    func entriesAdded(upTo id: StreamID) -> Int64? {
+    package func entriesAdded(upTo id: StreamID) -> Int64? {
         let added = Int64(bitPattern: position.entriesAdded)
         if added == 0 { return 0 }
         if count == 0 && id <= position.lastID { return added }
@@ -279,16 +279,16 @@ import RESP
     // MARK: Serialization
 
     /// Calls `body` with every node of entries, in order.
-    func forEachNode(_ body: (StreamNode) -> Void) { entries.forEachNode(body) }
+    @inlinable package func forEachNode(_ body: (StreamNode) -> Void) { entries.forEachNode(body) }
 
     /// Calls `body` with every group in the order of their names.
-    package func forEachGroup(_ body: (StreamGroup) -> Void) { groups.forEach(body) }
+    @inlinable package func forEachGroup(_ body: (StreamGroup) -> Void) { groups.forEach(body) }
 
     /// Appends a node of entries and takes ownership of it. Does not update `position`.
-    func add(_ node: StreamNode) { entries.add(node) }
+    package func add(_ node: StreamNode) { entries.add(node) }
 
     /// Updates `position.firstID` after entries were added or removed directly.
-    func findFirst() { position.firstID = entries.firstID ?? .zero }
+    package func findFirst() { position.firstID = entries.firstID ?? .zero }
 
     /// Crashes if an invariant is violated.
     func _checkInvariants() {

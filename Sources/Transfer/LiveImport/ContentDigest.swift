@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// A digest of what a DUMP payload contains. It doesn't depend on the encoding, so it is equal for Redis and Coracle.
 ///

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// A key as DUMP and PEXPIRETIME return it.
 package struct DumpedKey {

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Hash field TTLs follow log time. An expired field is invisible even before it is removed.

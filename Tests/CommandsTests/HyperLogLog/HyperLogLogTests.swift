@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// The expected bytes and counts come from Redis 7.0.15.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// The indexes of blocked and watching clients do no needless work and keep nothing after their clients.

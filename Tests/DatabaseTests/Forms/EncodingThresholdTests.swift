@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Checks the size thresholds that the generators use against the encodings that values really get.

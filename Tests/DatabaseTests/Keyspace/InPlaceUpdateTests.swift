@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Most updates touch only one leaf and the counts above it, or one end of a list. These fast paths must give the same result as

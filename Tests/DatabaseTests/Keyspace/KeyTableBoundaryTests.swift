@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// The hash table, the expiry heap and the lazy-free queue at their exact limits.

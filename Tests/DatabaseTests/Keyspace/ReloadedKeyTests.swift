@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// What a key keeps when it is rewritten, or loaded from a state file.

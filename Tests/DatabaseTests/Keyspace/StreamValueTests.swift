@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// A simple reference model of a stream.

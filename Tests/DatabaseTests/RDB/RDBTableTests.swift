@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Bulk loading of large sets and hashes from sorted hash values, and listpacks that are adopted without decoding.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 import Testing
 
 @testable import TestSupport

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// What a shard reads from its log, from other shards and from state files, on both sides of each limit.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Nodes of different releases apply the same log, compare their digests, and verify each other's state files by them. So the digest

@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// States as each release wrote them, built by hand from the description in `StateFormat` (docs/internals/stored-formats.md).

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// States that are written by hand from the format's description. Their block hashes are valid, so only the loader's own checks stand

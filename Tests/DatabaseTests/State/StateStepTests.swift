@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// The exact steps in which a state is encoded and read, and the memory that a view holds meanwhile.

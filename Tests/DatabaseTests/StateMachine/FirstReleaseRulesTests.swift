@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Entries of format 2 must have the same effect as in release 85dbb67. `test_upgrade.py` compares with its binary.

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 import Testing
 
 @testable import Node

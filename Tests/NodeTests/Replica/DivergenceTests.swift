@@ -3,6 +3,7 @@ import Consensus
 import Database
 import Node
 import Storage
+import Structures
 import Testing
 
 @testable import TestSupport

@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import RESP
+import Structures
 import Testing
 
 @testable import Node

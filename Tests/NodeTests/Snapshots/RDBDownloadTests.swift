@@ -1,6 +1,7 @@
 import Base
 import Database
 import Node
+import Structures
 import Testing
 
 @testable import TestSupport

@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import Structures
 import Testing
 
 /// Encodes and loads a state, as for a state file.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 
 /// Runs random commands on a machine, and encodes point-in-time views of it between the commands.
 final class StateViewRun {

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Runs the two-phase commit of the transactions whose home is this shard (docs/internals/cross-shard-commands.md).
 ///

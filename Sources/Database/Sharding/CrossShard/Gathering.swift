@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Executes a transaction's gathered commands at its home, once all keys are locked.
 ///

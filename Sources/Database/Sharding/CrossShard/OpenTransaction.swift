@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// A transaction that this shard coordinates, from its request until all shards have executed their shares.
 ///

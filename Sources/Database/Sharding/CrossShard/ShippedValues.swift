@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// A copy of a key's value and expiry time, outside of any keyspace.
 struct DetachedValue {

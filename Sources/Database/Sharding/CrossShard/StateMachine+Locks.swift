@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 // How locks affect the items of the log, and reads.
 extension StateMachine {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import Storage
+import Structures
 
 /// Reads back and verifies a file that this node has written. The node relies on a file only after it has been decoded completely
 /// and its digest matches that of the point-in-time view. Until then the node does not compact the log, delete the previous file

@@ -1,6 +1,7 @@
 import Base
 import Database
 import Storage
+import Structures
 
 /// Decodes a state file or a snapshot part from a stream of bytes. It verifies every chunk, builds the database (or only decodes
 /// it), and keeps the other sections as bytes. All code that loads such a file uses this type.

@@ -3,6 +3,7 @@ import Consensus
 import Database
 import RESP
 import Storage
+import Structures
 
 /// Reads a state file and the log after it from disk into a fresh state machine, in slices, as a restart would.
 final class StateReplay {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// A well-formed command that blocks while none of its keys has data.
 struct BlockingCommand {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 /// What a blocking command needs to know about one key. It is the reply to a guest's read with `GuestReadOptions.probe`.
 ///

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Structures
 
 /// A blocking command with keys in several shards, on the node that has its connection.
 final class CrossShardWait {

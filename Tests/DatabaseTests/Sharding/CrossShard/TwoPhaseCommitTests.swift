@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Each test also runs with a state that is saved and loaded after every entry.

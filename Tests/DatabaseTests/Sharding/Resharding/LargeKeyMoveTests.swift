@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Shard 1 gives all slots to shard 0, in steps that split most keys.

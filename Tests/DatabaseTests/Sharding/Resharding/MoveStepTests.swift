@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 @testable import TestSupport
 
 /// Shard 0 gets single steps of a move or of a change of the shards, and the test plays the other shards.

@@ -2,6 +2,7 @@ import Base
 import Commands
 import Database
 import RESP
+import Structures
 import Testing
 
 @testable import Node

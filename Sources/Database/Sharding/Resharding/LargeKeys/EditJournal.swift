@@ -1,9 +1,10 @@
 import Base
 import RESP
+import Structures
 
 /// Follows one large key in the source of a move. The value reports each change, and the journal keeps those that concern the part
 /// that has been sent. It holds no edits between log entries, so only its cursor is replicated state.
-final class EditJournal {
+final class EditJournal: ValueJournal {
     /// The journals whose keys have changed since edits were last sent.
     final class Batch {
         /// Beyond this, a key is sent again from its start.

@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// How much of a large key the source has sent. It depends on the content alone, so it means the same on every replica.
 ///

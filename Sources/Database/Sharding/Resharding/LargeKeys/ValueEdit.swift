@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// One change to the target's copy of a large key. The first copy and the clients' later writes both travel as edits.
 ///

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Applies one message's edits to one hidden key. It validates them, so that no message can break a value's invariants.
 final class ValueEditor {

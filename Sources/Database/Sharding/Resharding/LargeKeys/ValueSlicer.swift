@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Appends the next part of a large key to a step's edits, and advances its cursor.
 struct ValueSlicer {
