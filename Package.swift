@@ -84,7 +84,7 @@ func fuzzer() -> Target {
         "kvfuzz", path: "Simulations/kvfuzz",
         [
             "ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Structures",
-            "Database", "Harness",
+            "Database", "Forms", "Harness",
         ])
     if Context.environment["CORACLE_FUZZ_PARSERS_ONLY"] == "1" {
         target.exclude = ["DatabaseFuzz.swift", "FrameFuzz.swift", "StateFileFuzz.swift", "StateFuzz.swift"]
@@ -162,13 +162,17 @@ let package = Package(
         // Worker processes and port reservations for the test programs.
         library("Harness", path: "Simulations/Harness"),
 
+        // The encodings of values, for generators and checkers.
+        library("Forms", path: "Simulations/Forms", ["Base", "Structures", "Database"]),
+
         // What clients must see. It depends on nothing, so it shares no code with the product.
         library("ReferenceModel", path: "Simulations/ReferenceModel"),
         // Runs the real node on simulated machines.
         library(
             "Simulator", path: "Simulations/Simulator",
             [
-                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Commands", "Node",
+                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms", "Commands",
+                "Node",
                 "Restoring",
                 "ReferenceModel",
             ]),
@@ -176,21 +180,23 @@ let package = Package(
         program(
             "kvsim", path: "Simulations/kvsim",
             [
-                "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "Harness",
+                "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Forms", "Commands", "Node", "Harness",
                 "PlantedFaults", "Simulator",
             ]),
 
         // Differential testing against a real Redis. kvdiff starts the kvd in its own directory.
-        library("Differential", path: "Simulations/Differential", ["Base", "RESP", "Structures", "Database", "Commands"]),
+        library(
+            "Differential", path: "Simulations/Differential", ["Base", "RESP", "Structures", "Database", "Forms", "Commands"]),
         program(
             "kvdiff", path: "Simulations/kvdiff",
-            ["ArgumentParsing", "Base", "RESP", "Database", "Node", "Harness", "Differential", "kvd"]),
+            ["ArgumentParsing", "Base", "RESP", "Database", "Forms", "Node", "Harness", "Differential", "kvd"]),
 
         // The drivers that the tests share, and the trait `.long`.
         .testTarget(
             name: "TestSupport",
             dependencies: [
-                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Commands",
+                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms",
+                "Commands",
                 "Node",
                 "Restoring",
             ], path: "Tests/Support", swiftSettings: testSettings),
@@ -201,7 +207,7 @@ let package = Package(
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
         tests("StructuresTests", ["Base", "RESP", "Structures"]),
-        tests("DatabaseTests", ["Base", "RESP", "Structures", "Database", "Scripting", "Commands"]),
+        tests("DatabaseTests", ["Base", "RESP", "Structures", "Database", "Forms", "Scripting", "Commands"]),
         tests("ScriptingTests", ["Base", "RESP", "Database", "Scripting", "Commands"], data: ["released-scripts.expected"]),
         tests("CommandsTests", ["Base", "RESP", "Structures", "Database", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),
@@ -222,10 +228,10 @@ let package = Package(
                 "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "ReferenceModel",
                 "Simulator",
             ]),
-        tests("DifferentialTests", ["Base", "RESP", "Database", "Commands", "Differential", "kvdiff"]),
+        tests("DifferentialTests", ["Base", "RESP", "Database", "Forms", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("ClientTests", ["RESP", "Client"]),
-        tests("TransferTests", ["Base", "RESP", "Database", "Client", "Transfer"]),
+        tests("TransferTests", ["Base", "RESP", "Structures", "Database", "Client", "Transfer"]),
         tests(
             "AdministrationTests",
             ["ArgumentParsing", "Base", "RESP", "Database", "Commands", "Client", "Transfer", "Administration", "kvctl"]),

@@ -1,5 +1,6 @@
 import Database
 import Differential
+import Forms
 
 /// The summary printed at the end of a run.
 struct Summary {

@@ -1,6 +1,7 @@
 import Base
 import Database
 import Differential
+import Forms
 import Glibc
 import Harness
 

@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import Forms
 import Simulator
 import Structures
 

@@ -8,6 +8,7 @@
 import ArgumentParsing
 import Base
 import Database
+import Forms
 import Glibc
 import Harness
 

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Forms
 import Glibc
 import Harness
 import Simulator

@@ -21,6 +21,6 @@
 // - `SystemKeyKind` and `Deliveries` (`System/`): *system keys*, which hold replicated state other than user data, and
 //   messages that a command sends to other clients.
 // - `DeclaredError` and `ErrorText` (`Errors/`): the errors that clients tell apart, in every module, and their texts.
-// - `FormBoundaries` and `StoredForm` (`Forms/`): the sizes at which values change their encoding, for test generators.
+// - `ShardState` (`Sharding/`): a shard's slots and outboxes, its transactions across shards, and its moves of slots.
 //
 // Sources: docs/design.md, sections 4, 5 and 9, and the behaviour of Redis 7.2.

@@ -35,15 +35,16 @@ import Testing
         "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
         "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "RESP"],
         "Simulator": [
-            "Base", "RESP", "Commands", "Consensus", "Database", "Structures", "DistributedSnapshot", "Storage", "Node",
+            "Base", "RESP", "Commands", "Consensus", "Database", "Forms", "Structures", "DistributedSnapshot", "Storage", "Node",
             "Restoring",
             "ReferenceModel",
         ],
+        "Forms": ["Base", "Database", "Structures"],
         "ReferenceModel": [],
-        "Differential": ["Base", "RESP", "Commands", "Database", "Structures"],
+        "Differential": ["Base", "RESP", "Commands", "Database", "Forms", "Structures"],
         "Harness": ["Glibc"],
         "kvsim": [
-            "ArgumentParsing", "Base", "Consensus", "Database", "DistributedSnapshot", "Glibc", "Harness", "Node",
+            "ArgumentParsing", "Base", "Consensus", "Database", "Forms", "DistributedSnapshot", "Glibc", "Harness", "Node",
             "Commands", "PlantedFaults", "Simulator",
             "Storage",
         ],
@@ -134,7 +135,7 @@ import Testing
     @Test func pureModulesStayPure() throws {
         let files = try Tree.files(
             LintTests.pure.map { "Sources/\($0)" } + [
-                "Simulations/Simulator", "Simulations/ReferenceModel", "Simulations/Differential",
+                "Simulations/Simulator", "Simulations/ReferenceModel", "Simulations/Differential", "Simulations/Forms",
             ])
         #expect(files.count > 20, "the source files must be found")
         let found = files.flatMap { LintTests.violations($0, LintTests.bannedInPure) }

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Forms
 import RESP
 
 /// The options for generating sequences.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Forms
 import Structures
 
 // Values, members, numbers and ranges.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Forms
 import Structures
 
 /// The type that a key usually holds. Each kind has a few keys, and commands occasionally use a key of another kind.

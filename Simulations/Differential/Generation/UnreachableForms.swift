@@ -1,4 +1,5 @@
 import Database
+import Forms
 
 /// Stored encodings that no sequence can produce, each with the reason. `kvsim` and `kvfuzz` cover them.
 package enum UnreachableForms {

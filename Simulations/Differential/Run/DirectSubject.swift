@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import Forms
 import RESP
 
 /// A bare state machine, without a node. Consecutive commands share log entries, and the sequence's number determines how many.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Forms
 import Structures
 
 /// Generates values on both sides of the encoding thresholds (`FormBoundaries`): one large element or many small ones. Every

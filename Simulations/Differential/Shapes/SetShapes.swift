@@ -1,4 +1,5 @@
 import Database
+import Forms
 
 // Shapes of the set commands.
 enum SetShapes {

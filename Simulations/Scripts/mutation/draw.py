@@ -15,13 +15,14 @@ MODULES = ["Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage"
 TESTED = ("Commands", "Consensus", "Database", "DistributedSnapshot", "Node", "Restoring", "Scripting", "Storage")
 TEST_TARGETS = [f"{module}Tests" for module in TESTED]
 TEST_FOLDERS = [f"Tests/{name}" for name in (*TEST_TARGETS, "Support")] + ["docs/reference"]
+SIMULATION_FOLDERS = [f"Simulations/{name}" for name in ("Differential", "Forms", "Scenarios")]
 ERROR = re.compile(r"^(Sources/[^:\n]+):(\d+):(\d+): error: (.*)", re.MULTILINE)
 # Both builds have the same options, so building the tests does not rebuild the product.
 BUILD = ["swift", "build", "-c", "release", "-debug-info-format", "none", "-Xswiftc", "-enable-testing"]
 # What each build makes, and the folders that its results depend on.
 BUILDS = {
     "kvsim": (["--product", "kvsim"], ["Sources", "Simulations"]),
-    "tests": (["--build-tests"], ["Sources", "Simulations/Differential", "Simulations/Scenarios", *TEST_FOLDERS]),
+    "tests": (["--build-tests"], ["Sources", *SIMULATION_FOLDERS, *TEST_FOLDERS]),
 }
 
 

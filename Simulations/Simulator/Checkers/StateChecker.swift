@@ -2,6 +2,7 @@ import Base
 import Commands
 import Consensus
 import Database
+import Forms
 import Node
 import Storage
 

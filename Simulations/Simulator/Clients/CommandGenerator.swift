@@ -1,6 +1,7 @@
 import Base
 import Commands
 import Database
+import Forms
 import Structures
 
 /// Draws commands of all families from the command table. Their effects have no model; the replicas are compared instead.

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Forms
 
 /// The counters of a run.
 package struct RunStatistics: Equatable, Sendable {

@@ -3,6 +3,7 @@ import Commands
 import Consensus
 import Database
 import DistributedSnapshot
+import Forms
 import Node
 import Restoring
 import Storage

@@ -163,4 +163,7 @@ package final class Keyspace {
             index += 1 << (directoryDepth - Int(word >> 48))
         }
     }
+
+    /// Calls `body` with every stored key, including expired ones.
+    package func forEachEntry(_ body: (StoredKey) -> Void) { forEachSubtable { $0.forEachEntry(body) } }
 }

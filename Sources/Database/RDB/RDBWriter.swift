@@ -60,7 +60,7 @@ package struct RDBWriter {
     package func string(_ text: String) { Array(text.utf8).withView { string($0) } }
 
     /// Writes an integer's decimal text as a string.
-    func string(decimal value: Int64) {
+    package func string(decimal value: Int64) {
         if integer(value) { return }
         withDecimal(value) { string($0) }
     }

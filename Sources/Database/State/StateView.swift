@@ -25,7 +25,7 @@ package final class StateView {
     }
 
     /// A string of this size or more is not copied before a change; the view keeps its allocation instead.
-    static let longStringBytes = 1 << 14
+    package static let longStringBytes = 1 << 14
     /// Larger collections are encoded incrementally.
     static let smallCollectionBytes = 1 << 12
     /// When `pending` exceeds this size, a new buffer is started.
@@ -305,7 +305,7 @@ package final class StateView {
 
     /// Whether a string is pinned instead of copied.
     @inline(__always)
-    static func isLong(_ entry: StoredKey) -> Bool {
+    package static func isLong(_ entry: StoredKey) -> Bool {
         entry.isString && !entry.flags.contains(.integer) && entry.lengthField >= longStringBytes
     }
 

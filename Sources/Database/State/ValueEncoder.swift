@@ -15,7 +15,7 @@ import Structures
 ///
 /// The shape of a list's tree is preserved because it determines which chunks merge later, and DUMP and OBJECT ENCODING expose
 /// that. An element longer than `Digest.chunkBytes` is encoded in chunks.
-struct ValueEncoder {
+package struct ValueEncoder {
     let seed: UInt64
     /// The `StateForm` written in the entry's header. The encoder never derives it from the value again.
     let form: UInt8
@@ -78,7 +78,7 @@ struct ValueEncoder {
     }
 
     /// An integer starts with an odd number: 2 * zigzag + 3 or, if that is too large, 1 followed by eight bytes.
-    private static func append(integer: Int64, _ output: ByteBuffer) {
+    package static func append(integer: Int64, _ output: ByteBuffer) {
         let zigzag = StateFormat.zigzag(integer)
         if zigzag < 1 << 62 {
             output.append(variable: (zigzag + 1) << 1 | 1)

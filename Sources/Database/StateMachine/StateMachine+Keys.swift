@@ -7,9 +7,7 @@ extension StateMachine {
     /// valid until the state changes.
     package func forEachEntry(_ database: Int, _ body: (StoredKey) -> Void) {
         check(open == nil, "no read runs while an entry is being applied")
-        execution.keyspaces[database].forEachSubtable { subtable in
-            for index in 0..<Subtable.slots { if let entry = subtable.entry(at: index) { body(entry) } }
-        }
+        execution.keyspaces[database].forEachEntry(body)
     }
 
     /// Looks up a key; nil if it does not exist.

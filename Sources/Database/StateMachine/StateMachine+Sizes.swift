@@ -7,4 +7,7 @@ extension StateMachine {
         guard let entry = execution.keyspaces[database].find(key) else { return 0 }
         return entry.isString ? entry.stringCount : entry.collectionBytes / max(1, entry.elementCount)
     }
+
+    /// Whether only some fragments of a command have been applied.
+    package var hasUnfinishedLargeCommand: Bool { !fragments.partials.isEmpty }
 }

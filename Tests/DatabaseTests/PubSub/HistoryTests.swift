@@ -1,5 +1,6 @@
 import Base
 import Commands
+import Forms
 import RESP
 import Testing
 

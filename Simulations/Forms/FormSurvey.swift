@@ -1,4 +1,5 @@
 import Base
+import Database
 import Structures
 
 /// Finds which encodings a state uses.
@@ -15,19 +16,17 @@ package struct FormSurvey {
     package init(_ machine: StateMachine) {
         limits = machine.execution.limits
         if limits != CollectionLimits() { forms.insert(.changedParameter) }
-        if !machine.fragments.partials.isEmpty { forms.insert(.fragmentedCommand) }
+        if machine.hasUnfinishedLargeCommand { forms.insert(.fragmentedCommand) }
         if machine.execution.databases.count(where: { $0.count > 0 }) > 1 { forms.insert(.severalDatabases) }
         for (number, keyspace) in machine.execution.databases.enumerated() where keyspace.count > 0 {
-            keyspace.forEachSubtable { subtable in
-                for index in 0..<Subtable.slots { if let entry = subtable.entry(at: index) { note(entry, in: number) } }
-            }
+            keyspace.forEachEntry { note($0, in: number) }
         }
     }
 
     private mutating func note(_ entry: StoredKey, in database: Int) {
         var shape = Digest(entry.key, seed: UInt64(database))
         shape.append(Digest(ByteView(entry.encodingName), seed: 0))
-        if entry.hasExpiry { forms.insert(.keyWithExpiry) }
+        if entry.expiryTime != nil { forms.insert(.keyWithExpiry) }
         if entry.isString { note(string: entry) } else { note(entry.collection, &shape) }
         layout.add(shape)
     }

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import TestSupport
+@testable import Transfer
 
 /// Values that are too large for one RESTORE are rebuilt with commands.
 @Suite struct RDBRebuildTests {

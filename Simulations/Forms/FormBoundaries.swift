@@ -1,4 +1,5 @@
 import Base
+import Database
 import Structures
 
 /// The boundaries at which a value's encoding ("form") changes: the last size, count or integer of each encoding. They are found
@@ -171,12 +172,7 @@ package struct FormBoundaries: Sendable {
     package static let integers: [Int64] = {
         let forms: [@Sendable (Int64) -> Int] = [
             { PackedEntry.totalBytes(PackedElement(integer: $0)) }, { IntegerSet.width(of: $0) },
-            { number in
-                written { buffer in
-                    var encoder = ValueEncoder(seed: 0, form: StateForm.packed)
-                    _ = encoder.element(PackedElement(integer: number), buffer)
-                }
-            },
+            { number in written { ValueEncoder.append(integer: number, $0) } },
             { number in written { RDBWriter($0).string(decimal: number) } },
         ]
         // Every encoding ends next to a power of two.

@@ -1,4 +1,5 @@
 import Base
+import Database
 
 extension StateMachine {
     /// The result of serializing a state and loading it again.
@@ -26,7 +27,7 @@ extension StateMachine {
         let written = FormSurvey(self)
         let machine: StateMachine
         do throws(StateFormatError) {
-            let loader = StateLoader(table: table.all)
+            let loader = StateLoader(table: execution.table.all)
             try loader.load(bytes.view)
             machine = try loader.finish()
         } catch {
