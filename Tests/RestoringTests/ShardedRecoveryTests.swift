@@ -141,7 +141,8 @@ import Testing
     @Test(arguments: [false, true]) func lostShareIsReported(isCommitted: Bool) throws {
         let states = try recover(stopped(interrupted { isCommitted ? $0.isCommitted : $0.locked.count == 2 }))
         let id = try #require(TransactionSummary(states[1])?.shares.first?.id)
-        states[1].shard?.transactions.participant.receive(TransactionMessage(kind: .release, id: id), from: .first)
+        states[1].shard?.transactions.participant.receive(
+            TransactionMessage(kind: .release, id: id), from: .first, states[1].execution)
         let problem =
             isCommitted
             ? "is committed, but shard 1 has not executed its share and never will" : "counts on locks that shard 1 does not hold"
@@ -152,7 +153,7 @@ import Testing
         let states = try recover(stopped(interrupted { $0.locked.count == 2 }))
         let store = try #require(states[0].shard?.transactions.coordinator.store)
         let transaction = try #require(store.all.first)
-        store.remove(transaction)
+        store.remove(transaction, states[0].execution)
         try expectEqual(
             check(states).problems,
             (0..<3).map {

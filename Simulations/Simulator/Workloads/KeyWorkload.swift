@@ -112,7 +112,7 @@ final class KeyWorkload: Component {
         for (shard, group) in zip(options.shards, startingPoint.groups) {
             // A transaction across shards that was open in the cut may still commit. A follower may not have seen it yet.
             guard let state = (options.isSharded ? world.leader(of: shard)?.node : node)?.machine,
-                state.appliedTerm > group.entryTerm, !state.isSuspended, state.shard?.transactions.isIdle != false
+                state.appliedTerm > group.entryTerm, !state.isSuspended, state.areTransactionsIdle
             else { return }
             states.append(state)
         }

@@ -158,11 +158,11 @@ extension Execution {
 
     private func serve(_ line: KeyWaitList) {
         let deferred: DeferredWork? = heldLocks == nil ? nil : shard?.transactions.deferred
-        if deferred?.skips(line) == true { return }
+        if deferred?.skips(line, self) == true { return }
         var walk = line.walk
         while let (sequence, queue) = walk.step() {
             // The waiter may already be answered, along with an earlier one that has the same KV.ONCE id.
-            if let waiter = waiters[sequence], deferred?.skips(waiter, in: line) != true {
+            if let waiter = waiters[sequence], deferred?.skips(waiter, in: line, self) != true {
                 select(line.database)
                 let exists = line.key.withView { peek($0)?.holds(line.type) ?? false }
                 // If the key has no data for this waiter, it has none for later waiters. But XREADGROUP must still fail if its

@@ -194,7 +194,7 @@ extension Execution {
         var first: ByteReader = reader
         let slot: Int? = commands > 0 && shard?.mayBounce == true ? slot(ofStoredCommand: reader) : nil
         if let deferred = shard?.transactions.deferred,
-            heldLocks != nil && deferred.isLocked(&first) || slot.flatMap({ shard?.moves.isSwitching($0) }) == true
+            heldLocks != nil && deferred.isLocked(&first, self) || slot.flatMap({ shard?.moves.isSwitching($0) }) == true
         {
             deferred.requeuer.append(to: copy)
             copy.append(record.dropFirst(ClientReference.byteCount))
@@ -203,7 +203,7 @@ extension Execution {
         }
         copy.append(record.dropFirst(reader.offset - 2))
         removeSystemKey(.pendingDelivery, sequenceKey(sequence))
-        if let slot, shard?.moves.forwardRequeue(copy.view, slot: slot) == true { return }
+        if let slot, shard?.moves.forwardRequeue(copy.view, slot: slot, self) == true { return }
         origin.setClient(client)
         select(Int(database))
         reader = ByteReader(copy.view.dropFirst(2))

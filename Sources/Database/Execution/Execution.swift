@@ -373,7 +373,7 @@ import Structures
         let stamp = stamp()
         selected._withUnsafeGuaranteedRef { $0.metadataChanged(entry, value, stamp: stamp) }
         if changeTracker.observers.contains(.groups) { deliveries.changed(key) }
-        if changeTracker.observers.contains(.moves) { shard?.moves.noteChange(key, in: database) }
+        if changeTracker.observers.contains(.moves) { shard?.moves.noteChange(key, in: database, self) }
     }
 
     /// As `changed(_:at:)`, after expiry times of hash fields were set or removed.
@@ -395,7 +395,7 @@ import Structures
 
     /// Sets or removes the expiry time (milliseconds since 1970) of an existing key.
     package func setExpiry(_ key: ByteView, _ expiryTime: Int64?) {
-        if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: 0..<0) }
+        if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: 0..<0, self) }
         keyspace.setExpiry(key, expiryTime, stamp: stamp())
         noteChange(key)
     }
@@ -409,7 +409,7 @@ import Structures
     package func mutableString(
         _ key: ByteView, entry: StoredKey?, byteCount: Int, writing range: Range<Int>, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
-        if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: range) }
+        if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: range, self) }
         if isChange || clusterVersion < .second { noteChange(key) }
         if entry == nil { notify(.new, "new", key) }
         if let entry {

@@ -15,7 +15,7 @@ struct ShardChannelHost {
         }
         defer { execution.endCommand() }
         let slots: [Int] = request.channels.map { $0.withView(KeySlot.of) }
-        if !slots.allSatisfy(shard.moves.owns) { return answer(.notOwner) }
+        if !slots.allSatisfy(shard.owns) { return answer(.notOwner) }
         if request.kind == .unsubscribe {
             for channel in request.channels { channel.withView { _ = execution.removeSubscription(.shard, $0, client) } }
             return answer(.done)

@@ -67,8 +67,8 @@ package final class ShardState {
     package internal(set) var scriptFlushes: UInt64 = 0
     package let outboxes: Outboxes = Outboxes()
     package let transactions: CrossShardTransactions
-    package let moves: SlotMoves
-    let bounces: Bounces
+    package let moves: SlotMoves = SlotMoves()
+    let bounces: Bounces = Bounces()
     /// Whether no node can have another idea of this shard's slots.
     private var hasInitialSlots: Bool = true
     /// The keys that the running script may use.
@@ -78,16 +78,21 @@ package final class ShardState {
     /// Set while such a transaction's gathered commands run.
     var gathering: Gathering?
 
-    fileprivate init(_ record: ShardRecord, _ execution: Execution) {
+    fileprivate init(_ record: ShardRecord) {
         self.record = record
-        transactions = CrossShardTransactions(execution, record)
-        moves = SlotMoves(execution)
-        bounces = Bounces(execution, moves)
+        transactions = CrossShardTransactions(record)
         followRecord()
     }
 
     /// False if every command that arrives here can be executed here.
     @inline(__always) var mayBounce: Bool { !hasInitialSlots || !moves.isIdle || !bounces.clients.isEmpty }
+
+    /// Whether the shard has the slot's current data.
+    @inline(__always) func owns(_ slot: Int) -> Bool { record.slots.owner(ofSlot: slot) == record.shard }
+
+    /// Whether commands in the log may use the slot.
+    @inline(__always)
+    func serves(_ slot: Int) -> Bool { owns(slot) && !(moves.store.move.isFrozen && moves.store.move.slots.contains(slot)) }
 
     /// Whether a move is under way, or the shard is being removed.
     package var isChanging: Bool { !moves.isIdle || record.status == .leaving }
@@ -122,9 +127,15 @@ package final class ShardState {
 }
 
 extension Execution {
+    /// For code that runs only in a sharded cluster.
+    var shardState: ShardState {
+        guard let shard else { unreachable("only a shard runs this code") }
+        return shard
+    }
+
     func setShardRecord(_ record: ShardRecord) {
         record.encoded.withView { setSystemKey(.shard, .empty, $0) }
-        if let shard { shard.set(record) } else { shard = ShardState(record, self) }
+        if let shard { shard.set(record) } else { shard = ShardState(record) }
     }
 
     /// Stores the report in `value`, unless it is older than the stored one or comes from a shard with another identity.
@@ -185,7 +196,7 @@ struct ShardSystemTable: SystemTable {
 
     static func index(_ execution: Execution) {
         guard let record = execution.systemValue(kind, .empty).flatMap(ShardRecord.init) else { return }
-        let shard: ShardState = ShardState(record, execution)
+        let shard: ShardState = ShardState(record)
         execution.forEachSystemKey(kind) { key, value, _ in
             if !key.isEmpty, let members = ShardMembers(value) { shard.store(members) }
         }

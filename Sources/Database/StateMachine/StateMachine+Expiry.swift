@@ -10,7 +10,7 @@ extension StateMachine {
         if !execution.configuration.removesExpiredKeys || mayHaveLockedExpiredKeys, let passive = nextPassiveExpiryTime {
             next = min(next ?? .max, passive)
         }
-        if let timeout = execution.shard?.transactions.nextTimeout { next = min(next ?? .max, timeout) }
+        if let timeout = execution.shard?.transactions.nextTimeout(execution) { next = min(next ?? .max, timeout) }
         if let timeout = execution.shard?.moves.nextTimeout { next = min(next ?? .max, timeout) }
         if let trim = execution.nextHistoryTrim { next = min(next ?? .max, trim) }
         guard let next else { return nil }

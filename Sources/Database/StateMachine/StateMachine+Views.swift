@@ -34,7 +34,7 @@ extension StateMachine {
         execution.origin.beginEntry(appliedIndex, format: CommandBatch.version, time: time)
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
         // A move must send the keys again that have just got elements back, and no entry ends to store their names.
-        execution.shard?.moves.saveChanges()
+        execution.shard?.moves.saveChanges(execution)
         sessions.removeAll { !isSenderOfMessages($0) }
         fragments = FragmentTable()
     }

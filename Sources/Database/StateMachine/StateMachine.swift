@@ -300,7 +300,7 @@ import RESP
         check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
         removeExpiredAndSettle()
         execution.trimHistory()
-        if execution.isSharded { execution.shard?.moves.saveChanges() }
+        if execution.isSharded { execution.shard?.moves.saveChanges(execution) }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
         feeds?.endEntry(entry.index, self)

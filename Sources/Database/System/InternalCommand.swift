@@ -134,9 +134,11 @@ extension StateMachine {
         if internalCommand == .changeSetting { return changeSetting(reply) }
         if internalCommand == .publishRelayed { return publishRelayed() }
         if internalCommand == .transactionRequested {
-            return shard?.transactions.coordinator.begin(arguments)?.write(to: reply) ?? ()
+            return shard?.transactions.coordinator.begin(arguments, execution)?.write(to: reply) ?? ()
         }
-        if internalCommand == .transactionMessage { return shard?.transactions.receive(arguments, from: item.owner) ?? () }
+        if internalCommand == .transactionMessage {
+            return shard?.transactions.receive(arguments, from: item.owner, execution) ?? ()
+        }
         if internalCommand == .shardRequest { return executeShardRequest(reply) }
         if internalCommand == .shardMessage { return receiveShardMessage() }
         if internalCommand == .subscriptionRequest {
@@ -165,12 +167,12 @@ extension StateMachine {
         where !numbers.isEmpty && shard.map { numbers.count == 2 || $0.bounces.clients.contains(client(numbers[0])) } == true:
             execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
-        case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]))
+        case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]), execution)
         case .moveStep where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .sixth:
             var budget: MoveBudget = MoveBudget()
             (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
             budget.wholeBytesMax = numbers.count == 4 ? Int(min(numbers[3], 16 << 20)) : nil
-            shard?.moves.step(of: numbers[0], budget)
+            shard?.moves.step(of: numbers[0], budget, execution)
         case .claimDelivery where numbers.count == 2:
             execution.deliveries.claimed(by: client(numbers[1]), execution.isPendingDelivery(numbers[0], to: client(numbers[1])))
         case .nodeAbsent where numbers.count == 4:

@@ -183,9 +183,9 @@ extension StateMachine {
 
     /// Removes the state of all connections of a node's earlier incarnations.
     func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation) {
-        execution.shard?.transactions.forgetClients(of: owner, before: incarnation)
+        execution.shard?.transactions.forgetClients(of: owner, before: incarnation, execution)
         for client in BouncedClientSystemTable.clients(of: owner, before: incarnation, execution) {
-            shard?.bounces.resume(client)
+            shard?.bounces.resume(client, execution)
         }
         clientsClosing(of: owner, before: incarnation)
     }

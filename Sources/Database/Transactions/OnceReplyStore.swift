@@ -69,7 +69,9 @@ final class OnceReplyStore {
         _ execution: Execution
     ) {
         execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
-        if let moves = execution.shard?.moves, let entry = execution.systemEntry(kind, key) { moves.noteStoredReply(entry) }
+        if let moves = execution.shard?.moves, let entry = execution.systemEntry(kind, key) {
+            moves.noteStoredReply(entry, execution)
+        }
         if kind == .onceReply {
             sharedWindow.add(execution.changes, key, bytes: key.count + value.count)
             return removeOldest(execution)

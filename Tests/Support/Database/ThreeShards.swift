@@ -101,5 +101,5 @@ final class ThreeShards {
 
     func set(_ parameter: String, _ value: Int) { for shard in shards { shard.run("kv.set-parameter \(parameter) \(value)") } }
 
-    var isIdle: Bool { shards.allSatisfy { $0.state.transactions.isIdle && $0.state.transactions.lockCount == 0 } }
+    var isIdle: Bool { shards.allSatisfy { $0.machine.areTransactionsIdle && $0.state.transactions.lockCount == 0 } }
 }

@@ -6,29 +6,31 @@ import Structures
 ///
 /// A transaction waits for locks in one shard at a time, and meanwhile holds locks only in lower shards. So there is no deadlock.
 final class Coordinator {
-    private unowned let execution: Execution
     private let shard: ShardID
     private let mail: TransactionMail
     private let participant: Participant
     let store: TransactionStore
 
-    init(_ execution: Execution, _ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant) {
-        (self.execution, shard, self.mail, self.participant) = (execution, record.shard, mail, participant)
-        store = TransactionStore(execution, locks)
+    init(_ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant) {
+        shard = record.shard
+        self.mail = mail
+        self.participant = participant
+
+        store = TransactionStore(locks)
     }
 
     // MARK: beginning
 
     /// Executes `InternalCommand.transactionRequested`. Returns nil if the reply comes later.
-    func begin(_ arguments: Arguments) -> TransactionReply? {
+    func begin(_ arguments: Arguments, _ execution: Execution) -> TransactionReply? {
         let item: StateMachine.Item = execution.item
         guard let request = TransactionRequest(arguments, execution.table) else { return .refused(Coordinator.unreadable) }
-        if let error = refusal(of: request) { return .refused(Coordinator.error(error, for: request)) }
+        if let error = refusal(of: request, execution) { return .refused(Coordinator.error(error, for: request)) }
         execution.select(item.database)
-        let once: OnceID? = request.onceID.flatMap { onceID($0, of: request) }
+        let once: OnceID? = request.onceID.flatMap { onceID($0, of: request, execution) }
         // The id may have moved with its slot.
-        if once?.slot.flatMap({ execution.shard?.moves.serves($0) }) == false { return .moved }
-        if let reply = immediateReply(to: request, once) { return .executed(reply: reply, database: item.database) }
+        if once?.slot.flatMap({ execution.shard?.serves($0) }) == false { return .moved }
+        if let reply = immediateReply(to: request, once, execution) { return .executed(reply: reply, database: item.database) }
         if let error = once.flatMap(execution.refusal(ofNew:)) {
             execution.statistics.memoryRefusals += 1
             return .refused(Coordinator.error(error, for: request))
@@ -44,15 +46,17 @@ final class Coordinator {
         guard let record = execution.shard?.record, record.status == .member,
             transaction.plan.shards.allSatisfy({ $0.rawValue < record.slots.shardCount })
         else { return .moved }
-        if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: encoded.count, to: $0) }).first {
+        if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: encoded.count, to: $0, execution) })
+            .first
+        {
             return .refused(Coordinator.error(error, for: request))
         }
         if transaction.scripts(for: nil, execution) == nil {
             return .refused(Coordinator.error(execution.crossShard.refusal(ofLarge: "scripts"), for: request))
         }
         transaction.time = execution.now.microseconds
-        store.add(transaction)
-        advance(transaction)
+        store.add(transaction, execution)
+        advance(transaction, execution)
         return nil
     }
 
@@ -62,7 +66,7 @@ final class Coordinator {
         request.isMulti ? TransactionItem.abortPrefix + text : text
     }
 
-    private func refusal(of request: TransactionRequest) -> String? {
+    private func refusal(of request: TransactionRequest, _ execution: Execution) -> String? {
         if let reason = request.onceID.flatMap(Execution.rejectionReason) { return reason.description }
         let limit: TransactionLimit = TransactionLimit(execution, announced: request.limit)
         if request.arguments.byteCount > limit.bytes { return limit.refusal(ofLarge: "arguments") }
@@ -81,20 +85,20 @@ final class Coordinator {
     }
 
     /// The only command of a request that is no MULTI block.
-    private func command(of request: TransactionRequest) -> (command: Command, arguments: Arguments)? {
+    private func command(of request: TransactionRequest, _ execution: Execution) -> (command: Command, arguments: Arguments)? {
         guard !request.isMulti, let range = request.commands.first else { return nil }
         let arguments: Arguments = Arguments()
         arguments.take(request.arguments.views, from: range.lowerBound, count: range.count)
         return execution.table.command(for: arguments.views).map { ($0.takeUnretainedValue(), arguments) }
     }
 
-    private func onceID(_ id: ByteView, of request: TransactionRequest) -> OnceID? {
+    private func onceID(_ id: ByteView, of request: TransactionRequest, _ execution: Execution) -> OnceID? {
         if request.isMulti { return execution.onceID(id, ofTransaction: request.arguments) }
-        return command(of: request).map { execution.onceID(id, of: $0.command, $0.arguments) }
+        return command(of: request, execution).map { execution.onceID(id, of: $0.command, $0.arguments) }
     }
 
     /// The stored reply of a KV.ONCE, or the error for a missing script, which must not be stored.
-    private func immediateReply(to request: TransactionRequest, _ once: OnceID?) -> [UInt8]? {
+    private func immediateReply(to request: TransactionRequest, _ once: OnceID?, _ execution: Execution) -> [UInt8]? {
         let reply: [UInt8] = ByteBuffer.bytes { buffer in
             let writer: ReplyWriter = ReplyWriter(versionNeutralIn: buffer)
             if let once, !(request.isMulti && execution.mayReuseID(once, watches: !request.watched.isEmpty)),
@@ -102,7 +106,7 @@ final class Coordinator {
             {
                 return
             }
-            if let (command, arguments) = command(of: request), execution.isScriptMissing(command, arguments) {
+            if let (command, arguments) = command(of: request, execution), execution.isScriptMissing(command, arguments) {
                 execution.inOneSlice { execution.call(command, arguments.views, reply: writer) }
             }
         }
@@ -111,7 +115,7 @@ final class Coordinator {
 
     // MARK: locking
 
-    func receive(_ message: TransactionMessage, from sender: ShardID) {
+    func receive(_ message: TransactionMessage, from sender: ShardID, _ execution: Execution) {
         // An aborted transaction has released every shard that it had asked.
         guard let transaction = store[message.id], let position = transaction.plan.shards.firstIndex(of: sender),
             transaction.steps[position] == .asked
@@ -121,25 +125,25 @@ final class Coordinator {
         case (.locked, false):
             transaction.steps[position] = .locked
             // The first byte says that there is no error.
-            if message.payload.count > 1 { store.setPayload(field, of: transaction, to: message.payload) }
-            if let error = excess(of: transaction, "values") { return abort(transaction, error) }
+            if message.payload.count > 1 { store.setPayload(field, of: transaction, to: message.payload, execution) }
+            if let error = excess(of: transaction, "values", execution) { return abort(transaction, error, execution) }
         case (.busy, false):
             transaction.steps[position] = .busy
             execution.statistics.lockConflicts += 1
-        case (.moved, false): return abort(transaction, .moved)
-        case (.lostWatch, false): return abortForWatch(transaction)
-        case (.refused, false): return abort(transaction, String(decoding: message.payload, as: UTF8.self))
+        case (.moved, false): return abort(transaction, .moved, execution)
+        case (.lostWatch, false): return abortForWatch(transaction, execution)
+        case (.refused, false): return abort(transaction, String(decoding: message.payload, as: UTF8.self), execution)
         case (.done, true), (.doneWithoutReplies, true):
             transaction.steps[position] = .done
-            store.setPayload(field, of: transaction, to: message.payload)
-            if message.kind != .done || excess(of: transaction, "replies") != nil { transaction.hasLostReplies = true }
-            if transaction.hasLostReplies { store.removePayloads(of: transaction) }
+            store.setPayload(field, of: transaction, to: message.payload, execution)
+            if message.kind != .done || excess(of: transaction, "replies", execution) != nil { transaction.hasLostReplies = true }
+            if transaction.hasLostReplies { store.removePayloads(of: transaction, execution) }
         default: return
         }
-        advance(transaction)
+        advance(transaction, execution)
     }
 
-    private func excess(of transaction: OpenTransaction, _ what: String) -> String? {
+    private func excess(of transaction: OpenTransaction, _ what: String, _ execution: Execution) -> String? {
         let limit: TransactionLimit = TransactionLimit(execution, announced: transaction.request.limit)
         // Replies that have arrived are kept, because they can't be refused any more.
         let bytesMax: Int = transaction.isCommitted ? execution.crossShard.bytesMax : limit.bytes
@@ -153,47 +157,48 @@ final class Coordinator {
 
     /// Takes the next step once all shards have answered. It tries the remaining shards all at once. If one is busy, it gives
     /// up the higher ones and waits there.
-    private func advance(_ transaction: OpenTransaction) {
-        if transaction.steps.contains(.asked) { return store.saveProgress(of: transaction) }
-        if transaction.isCommitted { return finish(transaction) }
-        guard let next = transaction.steps.firstIndex(where: { $0 != .locked }) else { return decide(transaction) }
+    private func advance(_ transaction: OpenTransaction, _ execution: Execution) {
+        if transaction.steps.contains(.asked) { return store.saveProgress(of: transaction, execution) }
+        if transaction.isCommitted { return finish(transaction, execution) }
+        guard let next = transaction.steps.firstIndex(where: { $0 != .locked }) else { return decide(transaction, execution) }
         let rest: Range<Int> = next..<transaction.steps.count
         // Waiting at the home takes no round of messages.
         if transaction.steps[next] == .busy || rest.count == 1 || transaction.plan.shards[next] == shard {
-            for later in rest.dropFirst() { release(later, of: transaction) }
-            ask(next, of: transaction, .lock)
+            for later in rest.dropFirst() { release(later, of: transaction, execution) }
+            ask(next, of: transaction, .lock, execution)
         } else {
-            for position in rest { ask(position, of: transaction, .tryLock) }
+            for position in rest { ask(position, of: transaction, .tryLock, execution) }
         }
-        store.saveProgress(of: transaction)
+        store.saveProgress(of: transaction, execution)
     }
 
-    private func ask(_ position: Int, of transaction: OpenTransaction, _ kind: TransactionMessage.Kind) {
+    private func ask(_ position: Int, of transaction: OpenTransaction, _ kind: TransactionMessage.Kind, _ execution: Execution) {
         let target: ShardID = transaction.plan.shards[position]
         transaction.steps[position] = .asked
         mail.send(
             TransactionMessage(kind: kind, id: transaction.id, payload: transaction.share(of: target, execution).encoded),
-            to: target)
+            to: target, execution)
     }
 
-    private func release(_ position: Int, of transaction: OpenTransaction) {
+    private func release(_ position: Int, of transaction: OpenTransaction, _ execution: Execution) {
         let (target, step): (ShardID, OpenTransaction.Step) = (transaction.plan.shards[position], transaction.steps[position])
         transaction.steps[position] = .unasked
         guard step == .asked || step == .locked else { return }
-        mail.send(TransactionMessage(kind: .release, id: transaction.id), to: target)
-        store.setPayload(UInt8(target.rawValue), of: transaction, to: [])
+        mail.send(TransactionMessage(kind: .release, id: transaction.id), to: target, execution)
+        store.setPayload(UInt8(target.rawValue), of: transaction, to: [], execution)
     }
 
     // MARK: deciding
 
-    private func decide(_ transaction: OpenTransaction) {
-        if transaction.plan.gatheredKeys.isEmpty { return commit(transaction, replies: [], changes: [:]) }
+    private func decide(_ transaction: OpenTransaction, _ execution: Execution) {
+        if transaction.plan.gatheredKeys.isEmpty { return commit(transaction, replies: [], changes: [:], execution) }
         var votes: [Gathering.Vote] = []
         for target in transaction.plan.shards where target != shard {
-            let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction) ?? ByteView("\0")
+            let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction, execution) ?? ByteView("\0")
             let watches: Bool = transaction.request.watched.contains(target)
             guard let vote = Gathering.Vote(payload, of: target, watches: watches, seed: execution.seed) else {
-                return abort(transaction, "ERR the values from shard \(target) can't be read; the command was not executed")
+                return abort(
+                    transaction, "ERR the values from shard \(target) can't be read; the command was not executed", execution)
             }
             votes.append(vote)
         }
@@ -201,103 +206,103 @@ final class Coordinator {
             execution, home: shard, keys: transaction.gatheredKeys, votes: votes,
             limit: TransactionLimit(execution, announced: transaction.request.limit), mail)
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
-            [self] outcome in
+            [self, unowned execution] outcome in
             switch outcome {
-            case .executed(let replies, let changes): commit(transaction, replies: replies, changes: changes)
-            case .refused(let error): abort(transaction, error)
-            case .lostWatch: abortForWatch(transaction)
+            case .executed(let replies, let changes): commit(transaction, replies: replies, changes: changes, execution)
+            case .refused(let error): abort(transaction, error, execution)
+            case .lostWatch: abortForWatch(transaction, execution)
             }
         }
     }
 
-    private func commit(_ transaction: OpenTransaction, replies: [UInt8], changes: [ShardID: [UInt8]]) {
+    private func commit(_ transaction: OpenTransaction, replies: [UInt8], changes: [ShardID: [UInt8]], _ execution: Execution) {
         execution.statistics.transactionsCommitted += 1
         (transaction.isCommitted, transaction.time) = (true, execution.now.microseconds)
         transaction.mayWaitAgain = transaction.plan.steps.contains { $0.command.runsScript }
-        store.removePayloads(of: transaction)
-        store.setPayload(OpenTransaction.gatheredField, of: transaction, to: replies)
+        store.removePayloads(of: transaction, execution)
+        store.setPayload(OpenTransaction.gatheredField, of: transaction, to: replies, execution)
         for (position, target) in transaction.plan.shards.enumerated() {
             // The reply need not wait for a shard that has nothing to do.
             let hasWork: Bool = changes[target] != nil || transaction.hasCommands(in: target)
             transaction.steps[position] = hasWork ? .asked : .done
             mail.send(
                 TransactionMessage(kind: hasWork ? .commit : .release, id: transaction.id, payload: changes[target] ?? []),
-                to: target)
+                to: target, execution)
         }
-        advance(transaction)
+        advance(transaction, execution)
     }
 
-    private func finish(_ transaction: OpenTransaction) {
+    private func finish(_ transaction: OpenTransaction, _ execution: Execution) {
         let reply: [UInt8] =
-            transaction.reply(execution) { store.payload($0, of: transaction) }
-            ?? ByteBuffer.bytes { ReplyWriter($0).error(text: lostRepliesError(of: transaction)) }
+            transaction.reply(execution) { store.payload($0, of: transaction, execution) }
+            ?? ByteBuffer.bytes { ReplyWriter($0).error(text: lostRepliesError(of: transaction, execution)) }
         if let once = transaction.once { reply.withView { execution.remember(once, $0, as: .shaped) } }
-        end(transaction, .executed(reply: reply, database: transaction.plan.database))
+        end(transaction, .executed(reply: reply, database: transaction.plan.database), execution)
     }
 
-    private func lostRepliesError(of transaction: OpenTransaction) -> String {
+    private func lostRepliesError(of transaction: OpenTransaction, _ execution: Execution) -> String {
         if let limit = transaction.request.limit { return ErrorText.replyTooLarge(limit: limit.bytes, wasExecuted: true) }
         return ErrorText.repliesLostAcrossShards(limit: execution.crossShard.bytesMax)
     }
 
     // MARK: aborting
 
-    private func abort(_ transaction: OpenTransaction, _ error: String) {
-        abort(transaction, .refused(Coordinator.error(error, for: transaction.request)))
+    private func abort(_ transaction: OpenTransaction, _ error: String, _ execution: Execution) {
+        abort(transaction, .refused(Coordinator.error(error, for: transaction.request)), execution)
     }
 
-    private func abortForWatch(_ transaction: OpenTransaction) {
+    private func abortForWatch(_ transaction: OpenTransaction, _ execution: Execution) {
         if let once = transaction.once { execution.rememberLostWatch(once) }
         let reply: [UInt8] = ByteBuffer.bytes { ReplyWriter(versionNeutralIn: $0).nullArray() }
-        abort(transaction, .executed(reply: reply, database: transaction.item.database))
+        abort(transaction, .executed(reply: reply, database: transaction.item.database), execution)
     }
 
-    private func abort(_ transaction: OpenTransaction, _ reply: TransactionReply) {
+    private func abort(_ transaction: OpenTransaction, _ reply: TransactionReply, _ execution: Execution) {
         check(!transaction.isCommitted, "a committed transaction is never aborted")
         if case .moved = reply {
             execution.statistics.commandsBounced += 1
         } else {
             execution.statistics.transactionsAborted += 1
         }
-        for position in transaction.steps.indices { release(position, of: transaction) }
-        end(transaction, reply)
+        for position in transaction.steps.indices { release(position, of: transaction, execution) }
+        end(transaction, reply, execution)
     }
 
-    private func end(_ transaction: OpenTransaction, _ reply: TransactionReply) {
+    private func end(_ transaction: OpenTransaction, _ reply: TransactionReply, _ execution: Execution) {
         if !transaction.isAnswered { mail.answer(transaction.item, reply) }
-        store.remove(transaction)
+        store.remove(transaction, execution)
     }
 
     /// A shard that is being removed has no shares, and so owes no committed transaction an answer.
-    func abortTransactions(with removed: ShardID) {
+    func abortTransactions(with removed: ShardID, _ execution: Execution) {
         for transaction in store.all where !transaction.isCommitted && transaction.plan.shards.contains(removed) {
-            abort(transaction, .moved)
+            abort(transaction, .moved, execution)
         }
     }
 
     /// Aborts the oldest transaction or, if it is committed, stops its client's wait.
-    func timeOutOldest() {
+    func timeOutOldest(_ execution: Execution) {
         guard let transaction = store.oldest else { return }
         if transaction.mayWaitAgain {
             (transaction.mayWaitAgain, transaction.time) = (false, execution.now.microseconds)
-            return store.saveProgress(of: transaction)
+            return store.saveProgress(of: transaction, execution)
         }
         if transaction.isCommitted {
             mail.answer(transaction.item, .overdue)
             transaction.isAnswered = true
-            return store.saveProgress(of: transaction)
+            return store.saveProgress(of: transaction, execution)
         }
         execution.statistics.lockTimeouts += 1
         let missing: [ShardID] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked }.map(\.0)
-        abort(transaction, ErrorText.lockTimeout(in: missing, milliseconds: execution.crossShard.timeoutMilliseconds))
+        abort(transaction, ErrorText.lockTimeout(in: missing, milliseconds: execution.crossShard.timeoutMilliseconds), execution)
     }
 
     /// The transactions of a node's earlier incarnations continue, but are not answered.
-    func forgetOrigin(_ owner: NodeID, before incarnation: Incarnation) {
+    func forgetOrigin(_ owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         for transaction in store.all
         where transaction.item.owner == owner && transaction.item.incarnation < incarnation && !transaction.isAnswered {
             transaction.isAnswered = true
-            store.saveProgress(of: transaction)
+            store.saveProgress(of: transaction, execution)
         }
     }
 }

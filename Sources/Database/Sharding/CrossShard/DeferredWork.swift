@@ -4,7 +4,6 @@ import RESP
 /// Changes that no log item asks for, and that must wait while their keys are locked: serving blocked clients, and requeueing the
 /// elements of pending deliveries. Each unlock retries them.
 final class DeferredWork {
-    private unowned let execution: Execution
     private let locks: LockTable
     /// A pending delivery that waits to be undone belongs to this client, which does not exist.
     let requeuer: ClientReference
@@ -12,30 +11,30 @@ final class DeferredWork {
     private var skipped: Set<[UInt8]> = []
     private let arguments: Arguments = Arguments()
 
-    init(_ execution: Execution, shard: ShardID, _ locks: LockTable) {
-        (self.execution, self.locks) = (execution, locks)
+    init(shard: ShardID, _ locks: LockTable) {
+        self.locks = locks
         requeuer = ClientReference(owner: shard.sender, incarnation: Incarnation(1), connection: 0)
     }
 
-    var isEmpty: Bool { skipped.isEmpty && !execution.indexes.pendingDeliveries.has(requeuer) }
+    func isEmpty(_ execution: Execution) -> Bool { skipped.isEmpty && !execution.indexes.pendingDeliveries.has(requeuer) }
 
     /// Whether the clients that are blocked on a key must be skipped, because the key is locked.
-    func skips(_ line: KeyWaitList) -> Bool {
+    func skips(_ line: KeyWaitList, _ execution: Execution) -> Bool {
         guard line.key.withView({ locks.isHeld(LockSet.tag(of: $0, seed: execution.seed)) }) else { return false }
-        noteSkipped(line)
+        noteSkipped(line, execution)
         return true
     }
 
     /// Whether a blocked client must be skipped, because another key of its command is locked.
-    func skips(_ waiter: Waiter, in line: KeyWaitList) -> Bool {
+    func skips(_ waiter: Waiter, in line: KeyWaitList, _ execution: Execution) -> Bool {
         var reader: ByteReader = ByteReader(execution.systemValue(.waiter, execution.sequenceKey(waiter.sequence)) ?? .empty)
-        guard WaiterHeader(&reader) != nil, isLocked(&reader) else { return false }
-        noteSkipped(line)
+        guard WaiterHeader(&reader) != nil, isLocked(&reader, execution) else { return false }
+        noteSkipped(line, execution)
         return true
     }
 
     /// Whether the `StoredArguments` at the reader's position name a locked key.
-    func isLocked(_ reader: inout ByteReader) -> Bool {
+    func isLocked(_ reader: inout ByteReader, _ execution: Execution) -> Bool {
         guard StoredArguments.read(&reader, into: arguments), let command = execution.table.command(for: arguments.views) else {
             return false
         }
@@ -44,12 +43,12 @@ final class DeferredWork {
         return locks.isHeld(wanted)
     }
 
-    private func noteSkipped(_ line: KeyWaitList) {
+    private func noteSkipped(_ line: KeyWaitList, _ execution: Execution) {
         let name: [UInt8] = [UInt8(line.database)] + line.key
         if skipped.insert(name).inserted { name.withView { execution.setSystemKey(.skippedKey, $0, .empty) } }
     }
 
-    func retry() {
+    func retry(_ execution: Execution) {
         if execution.indexes.pendingDeliveries.has(requeuer) {
             execution.undoDeliveries(execution.indexes.pendingDeliveries.newestFirst(of: requeuer))
         }
@@ -62,7 +61,7 @@ final class DeferredWork {
         }
     }
 
-    func load() { execution.forEachSystemKey(.skippedKey) { key, _, _ in skipped.insert(key.array) } }
+    func load(_ execution: Execution) { execution.forEachSystemKey(.skippedKey) { key, _, _ in skipped.insert(key.array) } }
 }
 
 struct SkippedKeySystemTable: SystemTable {
@@ -72,5 +71,5 @@ struct SkippedKeySystemTable: SystemTable {
         state.shard != nil && !key.isEmpty && key[0] < Execution.databases && value.isEmpty
     }
 
-    static func index(_ execution: Execution) { execution.shard?.transactions.deferred.load() }
+    static func index(_ execution: Execution) { execution.shard?.transactions.deferred.load(execution) }
 }

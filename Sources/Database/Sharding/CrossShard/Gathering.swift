@@ -145,7 +145,7 @@ final class Gathering {
             if values.isEmpty { continue }
             let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(ErrorText.drainLimitEnd) : !vote.memoryError.isEmpty
             if growth > 0 && isFull { return .refused(vote.memoryError) }
-            if let error = mail.refusal(ofBytes: values.count, to: vote.shard) { return .refused(error) }
+            if let error = mail.refusal(ofBytes: values.count, to: vote.shard, execution) { return .refused(error) }
             changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
             (room, totalGrowth) = (room - values.count, totalGrowth + growth)
         }

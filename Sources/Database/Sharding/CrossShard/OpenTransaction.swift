@@ -210,5 +210,5 @@ struct TransactionSystemTable: SystemTable {
             }
     }
 
-    static func index(_ execution: Execution) { execution.shard?.transactions.coordinator.store.load() }
+    static func index(_ execution: Execution) { execution.shard?.transactions.coordinator.store.load(execution) }
 }

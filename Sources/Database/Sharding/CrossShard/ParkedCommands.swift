@@ -22,7 +22,6 @@ final class ParkedCommands {
     /// What a parked item takes besides its own bytes.
     private static let overheadBytes: Int = 256
 
-    private unowned let execution: Execution
     private let locks: LockTable
     private var byClient: [ClientReference: RingBuffer<UInt64>] = [:]
     private var order: OrderedSet<UInt64> = OrderedSet()
@@ -30,12 +29,12 @@ final class ParkedCommands {
     private var byteCount: Int = 0
     private let arguments: Arguments = Arguments()
 
-    init(_ execution: Execution, _ locks: LockTable) { (self.execution, self.locks) = (execution, locks) }
+    init(_ locks: LockTable) { self.locks = locks }
 
     var count: Int { order.count }
     var clients: [ClientReference] { byClient.keys.ordered() }
 
-    private var isOverLimit: Bool { byteCount > execution.transactionBytesMax }
+    private func isOverLimit(_ execution: Execution) -> Bool { byteCount > execution.transactionBytesMax }
 
     func contains(_ sequence: UInt64) -> Bool { order.contains(sequence) }
 
@@ -47,11 +46,11 @@ final class ParkedCommands {
     /// Parks the item if it must wait.
     ///
     /// - Parameter command: nil unless the item is a known command.
-    func park(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments) -> Bool {
+    func park(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, _ execution: Execution) -> Bool {
         guard let client = ParkedCommands.client(of: item, arguments) else { return false }
         var wanted: LockSet = LockSet()
         if byClient.isEmpty || byClient[client] == nil {
-            guard let blocking = blockingLocks(item, command, arguments) else { return false }
+            guard let blocking = blockingLocks(item, command, arguments, execution) else { return false }
             wanted = blocking
         }
         let isRefused: Bool =
@@ -66,11 +65,11 @@ final class ParkedCommands {
             let record: Record = Record(
                 client: client, number: item.number, since: execution.now.microseconds, isRefused: isRefused, locks: wanted,
                 item: encoded.view)
-            store(record, as: sequence)
+            store(record, as: sequence, execution)
             index(record, as: sequence)
         }
         // The connection that exceeds the limit loses its own waiting commands.
-        if isRefused || isOverLimit, let first = byClient[client]?.first { locks.wake(first) }
+        if isRefused || isOverLimit(execution), let first = byClient[client]?.first { locks.wake(first) }
         execution.statistics.lockWaits += 1
         return true
     }
@@ -88,13 +87,15 @@ final class ParkedCommands {
     }
 
     /// The locks that an item must wait for; nil if it can run.
-    private func blockingLocks(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments) -> LockSet? {
+    private func blockingLocks(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, _ execution: Execution)
+        -> LockSet?
+    {
         if let command, command.placement == .firstKey {
             let tag: UInt64 = LockSet.tag(of: arguments[1], seed: execution.seed)
             return locks.isHeld(tag) ? LockSet(tags: [tag]) : nil
         }
         // A retry waits only for its id. In the queues of its keys it would hold up the first attempt, which has that id.
-        if locks.idCount > 0, let id = onceID(of: item, command, arguments) {
+        if locks.idCount > 0, let id = onceID(of: item, command, arguments, execution) {
             let tag: UInt64 = LockSet.tag(ofID: id, user: item.user, seed: execution.seed)
             if locks.isHeld(tag) { return LockSet(tags: [tag]) }
         }
@@ -110,7 +111,9 @@ final class ParkedCommands {
         return wanted
     }
 
-    private func onceID(of item: StateMachine.Item, _ command: Command?, _ arguments: Arguments) -> ByteView? {
+    private func onceID(of item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, _ execution: Execution)
+        -> ByteView?
+    {
         if item.kind == .transaction { return TransactionItem.Reader(arguments)?.id }
         if item.kind == .internalCommand { return TransactionRequest(arguments, execution.table)?.onceID }
         return command?.kind == .once ? arguments[1] : nil
@@ -119,55 +122,60 @@ final class ParkedCommands {
     // MARK: resuming
 
     /// Removes and returns the first command of a connection, unless it must still wait.
-    func resume(_ sequence: UInt64) -> ResumedItem? {
-        var record: Record = record(sequence)
+    func resume(_ sequence: UInt64, _ execution: Execution) -> ResumedItem? {
+        var record: Record = record(sequence, execution)
         let item: StateMachine.Item = decode(record)
-        if record.isRefused { return take(sequence, error: limitError) }
+        if record.isRefused { return take(sequence, error: limitError(execution), execution) }
         let command: Command? = item.kind == .command ? execution.table.command(for: arguments.views)?.takeUnretainedValue() : nil
-        guard let wanted = blockingLocks(item, command, arguments) else { return take(sequence, error: nil) }
-        if isOverLimit { return take(sequence, error: limitError) }
+        guard let wanted = blockingLocks(item, command, arguments, execution) else {
+            return take(sequence, error: nil, execution)
+        }
+        if isOverLimit(execution) { return take(sequence, error: limitError(execution), execution) }
         if wanted == record.locks { return nil }
         record.locks = wanted
-        store(record, as: sequence)
+        store(record, as: sequence, execution)
         locks.enqueue(sequence, for: wanted)
         return nil
     }
 
-    private var limitError: String { execution.refusal(ofStoring: "commands that wait for locks", in: shard) }
-
-    /// Removes and returns the oldest command, with an error for its reply.
-    func timeOutOldest() -> ResumedItem? {
-        guard let oldest = order.first else { return nil }
-        execution.statistics.lockTimeouts += 1
-        return take(oldest, error: ErrorText.keyStaysLocked(in: shard, milliseconds: execution.crossShard.timeoutMilliseconds))
+    private func limitError(_ execution: Execution) -> String {
+        execution.refusal(ofStoring: "commands that wait for locks", in: execution.shardState.record.shard)
     }
 
-    private func take(_ sequence: UInt64, error: String?) -> ResumedItem {
-        let record: Record = record(sequence)
+    /// Removes and returns the oldest command, with an error for its reply.
+    func timeOutOldest(_ execution: Execution) -> ResumedItem? {
+        guard let oldest = order.first else { return nil }
+        execution.statistics.lockTimeouts += 1
+        return take(
+            oldest,
+            error: ErrorText.keyStaysLocked(
+                in: execution.shardState.record.shard, milliseconds: execution.crossShard.timeoutMilliseconds), execution)
+    }
+
+    private func take(_ sequence: UInt64, error: String?, _ execution: Execution) -> ResumedItem {
+        let record: Record = record(sequence, execution)
         let resumed: ResumedItem = ResumedItem(
             record.item, of: record.client, number: record.number, outcome: error.map { .refuse($0) } ?? .execute)
         execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.since)
         let client: ClientReference = record.client
         check(byClient[client]?.popFirst() == sequence, "a connection's commands resume in order")
         if let next = byClient[client]?.first { locks.wake(next) } else { byClient[client] = nil }
-        remove(sequence)
+        remove(sequence, execution)
         return resumed
     }
 
     /// Drops the commands of a node's earlier incarnations. None of them was answered.
-    func drop(of owner: NodeID, before incarnation: Incarnation) {
+    func drop(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         for client in clients where client.owner == owner && client.incarnation < incarnation {
-            while let sequence = byClient[client]?.popFirst() { remove(sequence) }
+            while let sequence = byClient[client]?.popFirst() { remove(sequence, execution) }
             byClient[client] = nil
         }
     }
 
     // MARK: storage
 
-    private var shard: ShardID { execution.shard?.record.shard ?? .first }
-
     /// Valid until the next change.
-    private func record(_ sequence: UInt64) -> Record {
+    private func record(_ sequence: UInt64, _ execution: Execution) -> Record {
         guard let record = execution.systemValue(.parkedCommand, execution.sequenceKey(sequence)).flatMap(Record.init) else {
             unreachable("a parked command has a system key")
         }
@@ -181,7 +189,7 @@ final class ParkedCommands {
         return item
     }
 
-    private func store(_ record: Record, as sequence: UInt64) {
+    private func store(_ record: Record, as sequence: UInt64, _ execution: Execution) {
         let value: ByteBuffer = ByteBuffer(capacity: record.item.count + 64)
         record.client.append(to: value)
         value.append(integer: record.number)
@@ -200,19 +208,19 @@ final class ParkedCommands {
         byteCount += record.item.count + ParkedCommands.overheadBytes
     }
 
-    private func remove(_ sequence: UInt64) {
-        byteCount -= record(sequence).item.count + ParkedCommands.overheadBytes
+    private func remove(_ sequence: UInt64, _ execution: Execution) {
+        byteCount -= record(sequence, execution).item.count + ParkedCommands.overheadBytes
         order.remove(sequence)
         times[sequence] = nil
         locks.dequeue(sequence)
         execution.removeSystemKey(.parkedCommand, execution.sequenceKey(sequence))
     }
 
-    func load() {
+    func load(_ execution: Execution) {
         var sequences: [UInt64] = []
         execution.forEachSystemKey(.parkedCommand) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian)
         }
-        for sequence in sequences.ordered() { index(record(sequence), as: sequence) }
+        for sequence in sequences.ordered() { index(record(sequence, execution), as: sequence) }
     }
 }
 
@@ -237,5 +245,5 @@ struct ParkedCommandSystemTable: SystemTable {
             && StateMachine.Item(record.item, of: record.client, number: record.number, into: state.arguments) != nil
     }
 
-    static func index(_ execution: Execution) { execution.shard?.transactions.parked.load() }
+    static func index(_ execution: Execution) { execution.shard?.transactions.parked.load(execution) }
 }

@@ -29,7 +29,6 @@ final class Participant {
         var key: [UInt8] { [UInt8(home.rawValue)] + withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } }
     }
 
-    private unowned let execution: Execution
     private let shard: ShardID
     private let locks: LockTable
     private let mail: TransactionMail
@@ -38,8 +37,11 @@ final class Participant {
     private var waiting: [UInt64: Name] = [:]
     private var byteCount: Int = 0
 
-    init(_ execution: Execution, shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork) {
-        (self.execution, self.shard, self.locks, self.mail, self.deferred) = (execution, shard, locks, mail, deferred)
+    init(shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork) {
+        self.shard = shard
+        self.locks = locks
+        self.mail = mail
+        self.deferred = deferred
     }
 
     var count: Int { records.count }
@@ -53,47 +55,52 @@ final class Participant {
     /// When this shard locked the keys of a transaction that it coordinates.
     func lockTime(of id: UInt64) -> WallTime? { records[Name(home: shard, id: id)].map { WallTime(microseconds: $0.time) } }
 
-    func receive(_ message: TransactionMessage, from home: ShardID) {
+    func receive(_ message: TransactionMessage, from home: ShardID, _ execution: Execution) {
         let name: Name = Name(home: home, id: message.id)
         switch message.kind {
-        case .lock, .tryLock: if records[name] == nil { add(message.payload, as: name, mayWait: message.kind == .lock) }
-        case .commit: if let record = records[name], record.isLocked { commit(record, name, changes: message.payload) }
-        default: remove(name)
+        case .lock, .tryLock:
+            if records[name] == nil { add(message.payload, as: name, mayWait: message.kind == .lock, execution) }
+        case .commit: if let record = records[name], record.isLocked { commit(record, name, changes: message.payload, execution) }
+        default: remove(name, execution)
         }
     }
 
     // MARK: voting
 
-    private func add(_ encoded: [UInt8], as name: Name, mayWait: Bool) {
+    private func add(_ encoded: [UInt8], as name: Name, mayWait: Bool, _ execution: Execution) {
         guard let share = encoded.withView(Share.init) else {
-            return refuse(name, "ERR shard \(shard) can't read the transaction")
+            return refuse(name, "ERR shard \(shard) can't read the transaction", execution)
         }
         if byteCount + encoded.count > execution.transactionBytesMax {
-            return refuse(name, execution.refusal(ofStoring: "open transactions", in: shard))
+            return refuse(name, execution.refusal(ofStoring: "open transactions", in: shard), execution)
         }
-        if let refusal = refusal(of: share) { return vote(refusal, name) }
+        if let refusal = refusal(of: share, execution) { return vote(refusal, name, execution) }
         let record: Record = Record(
             sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false, locks: share.locks(execution),
             encodedShare: encoded)
-        if !locks.mustWait(for: record.locks, sequence: record.sequence) { return lock(record, share, name) }
-        if !mayWait { return vote(.busy, name) }
+        if !locks.mustWait(for: record.locks, sequence: record.sequence) { return lock(record, share, name, execution) }
+        if !mayWait { return vote(.busy, name, execution) }
         execution.statistics.lockWaits += 1
-        store(record, name)
+        store(record, name, execution)
     }
 
     /// Lets a waiting share take its locks, if it can.
-    func resume(_ sequence: UInt64) {
+    func resume(_ sequence: UInt64, _ execution: Execution) {
         guard let name = waiting[sequence], let record = records[name], !locks.mustWait(for: record.locks, sequence: sequence)
         else {
             return
         }
         execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
         let share: Share = record.share
-        if let refusal = refusal(of: share) { vote(refusal, name) } else { lock(record, share, name) }
-        if records[name]?.isLocked != true { remove(name) }
+        if let refusal = refusal(of: share, execution) {
+            vote(refusal, name, execution)
+        } else {
+            lock(record, share, name, execution)
+        }
+        if records[name]?.isLocked != true { remove(name, execution) }
     }
 
-    private func refusal(of share: Share) -> TransactionMessage.Kind? {
+    private func refusal(of share: Share, _ execution: Execution) -> TransactionMessage.Kind? {
         if let state = execution.shard, state.mayBounce || share.coverage != 0, !share.isServed(by: state, execution.table) {
             return .moved
         }
@@ -101,29 +108,29 @@ final class Participant {
     }
 
     /// Makes the last checks, and takes the locks if they pass.
-    private func lock(_ record: Record, _ share: Share, _ name: Name) {
+    private func lock(_ record: Record, _ share: Share, _ name: Name, _ execution: Execution) {
         if let error = share.memoryRefusal(execution) ?? share.scriptRefusal(execution) {
             execution.statistics.memoryRefusals += 1
-            return refuse(name, error)
+            return refuse(name, error, execution)
         }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
         let memoryError: String = share.gatheredKeys.isEmpty ? "" : execution.growthRefusal
         Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
         let limit: TransactionLimit = TransactionLimit(execution, announced: share.limit)
-        if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload, bytesMax: limit.bytes) {
-            return refuse(name, limit.refusal(ofLarge: "values"))
+        if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload, bytesMax: limit.bytes, execution) {
+            return refuse(name, limit.refusal(ofLarge: "values"), execution)
         }
-        if let error = mail.refusal(ofBytes: payload.count, to: name.home) { return refuse(name, error) }
+        if let error = mail.refusal(ofBytes: payload.count, to: name.home, execution) { return refuse(name, error, execution) }
         // The slots must not leave before the command has run.
-        if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped") }
+        if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped", execution) }
         var locked: Record = record
         (locked.isLocked, locked.time) = (true, execution.now.microseconds)
-        store(locked, name)
-        vote(.locked, name, withExtendedLifetime(payload) { payload.view.array })
+        store(locked, name, execution)
+        vote(.locked, name, payload: withExtendedLifetime(payload) { payload.view.array }, execution)
     }
 
     /// Appends the keys in all databases, because a command may select any of them.
-    private func appendValues(of keys: [[UInt8]], to buffer: ByteBuffer, bytesMax: Int) -> Bool {
+    private func appendValues(of keys: [[UInt8]], to buffer: ByteBuffer, bytesMax: Int, _ execution: Execution) -> Bool {
         let limit: Int = buffer.count + bytesMax
         return execution.databases.indices.allSatisfy { database in
             let keyspace: Keyspace = execution.keyspaces[database]
@@ -139,33 +146,35 @@ final class Participant {
         }
     }
 
-    private func refuse(_ name: Name, _ error: String) { vote(.refused, name, Array(error.utf8)) }
+    private func refuse(_ name: Name, _ error: String, _ execution: Execution) {
+        vote(.refused, name, payload: Array(error.utf8), execution)
+    }
 
-    private func vote(_ kind: TransactionMessage.Kind, _ name: Name, _ payload: [UInt8] = []) {
-        mail.send(TransactionMessage(kind: kind, id: name.id, payload: payload), to: name.home)
+    private func vote(_ kind: TransactionMessage.Kind, _ name: Name, payload: [UInt8] = [], _ execution: Execution) {
+        mail.send(TransactionMessage(kind: kind, id: name.id, payload: payload), to: name.home, execution)
     }
 
     // MARK: committing
 
-    private func commit(_ record: Record, _ name: Name, changes: [UInt8]) {
+    private func commit(_ record: Record, _ name: Name, changes: [UInt8], _ execution: Execution) {
         if changes.count >= 8 {
             let outer: StateMachine.Item = execution.item
             var item: StateMachine.Item = outer
             item.tracksAccess = record.share.tracksAccess
             execution.origin.setItem(item)
-            changes.withView(storeChanges)
+            changes.withView { storeChanges($0, execution) }
             execution.origin.setItem(outer)
         }
         let room: Int = Outboxes.bytesMax - (execution.shard?.outboxes[name.home].byteCount ?? 0)
         let run: ShareRun = ShareRun(
             record.share, replyBytesMax: min(execution.crossShard.bytesMax, max(room, 64 << 10)), execution)
-        run.start(at: WallTime(microseconds: record.time)) { [self] replies in
-            vote(replies == nil ? .doneWithoutReplies : .done, name, replies ?? [])
-            remove(name)
+        run.start(at: WallTime(microseconds: record.time)) { [self, unowned execution] replies in
+            vote(replies == nil ? .doneWithoutReplies : .done, name, payload: replies ?? [], execution)
+            remove(name, execution)
         }
     }
 
-    private func storeChanges(_ payload: ByteView) {
+    private func storeChanges(_ payload: ByteView, _ execution: Execution) {
         let growth: Int64 = payload.integer(at: 0, as: Int64.self)
         execution.charge(bytes: Int(Int32(clamping: growth)))
         for record in ShippedValues.records(in: payload.dropFirst(8), seed: execution.seed) ?? [] {
@@ -180,7 +189,7 @@ final class Participant {
 
     // MARK: storage
 
-    private func store(_ record: Record, _ name: Name) {
+    private func store(_ record: Record, _ name: Name, _ execution: Execution) {
         let value: [UInt8] = ByteBuffer.bytes { value in
             value.append(integer: record.sequence)
             value.append(integer: record.time)
@@ -200,17 +209,17 @@ final class Participant {
         locks.dequeue(record.sequence)
     }
 
-    private func remove(_ name: Name) {
+    private func remove(_ name: Name, _ execution: Execution) {
         guard let record = records.removeValue(forKey: name) else { return }
         byteCount -= record.encodedShare.count
         name.key.withView { _ = execution.removeSystemKey(.share, $0) }
         waiting[record.sequence] = nil
         if !record.isLocked { return locks.dequeue(record.sequence) }
         locks.release(record.locks)
-        deferred.retry()
+        deferred.retry(execution)
     }
 
-    func load() {
+    func load(_ execution: Execution) {
         execution.forEachSystemKey(.share) { key, value, _ in
             guard let record = Record(value) else { unreachable("a stored share can be decoded") }
             index(record, Name(home: ShardID(Int(key[0])), id: key.integer(at: 1, as: UInt64.self).bigEndian))
@@ -241,5 +250,5 @@ struct ShareSystemTable: SystemTable {
         return state.isTime(record.time) && record.sequence <= state.changes && sequences.insert(record.sequence).inserted
     }
 
-    static func index(_ execution: Execution) { execution.shard?.transactions.participant.load() }
+    static func index(_ execution: Execution) { execution.shard?.transactions.participant.load(execution) }
 }

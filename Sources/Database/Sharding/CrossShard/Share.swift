@@ -74,7 +74,7 @@ struct Share {
         {
             return false
         }
-        return (needs.slots + gatheredKeys.map { $0.withView(KeySlot.of) }).allSatisfy(shard.moves.serves)
+        return (needs.slots + gatheredKeys.map { $0.withView(KeySlot.of) }).allSatisfy(shard.serves)
     }
 
     /// The error if the memory budget does not admit the commands.

@@ -1,7 +1,8 @@
 import Base
 import RESP
 
-/// Executes the commands of a share and collects their replies. A script may suspend it.
+/// Executes the commands of a share and collects their replies. A script may suspend it, so it keeps the `Execution` until
+/// it has finished.
 final class ShareRun {
     private unowned let execution: Execution
     private let share: Share

@@ -14,18 +14,18 @@ extension StateMachine {
         if transactions.locks.takeUnlock() { removeExpiredAndSettle() }
         while true {
             resumed = nil
-            if transactions.hasWork, let item = transactions.nextResumedItem() {
+            if transactions.hasWork, let item = transactions.nextResumedItem(execution) {
                 resume(item)
             } else if nextLoggedItem() {
-                if transactions.mayPark, transactions.parked.park(current, resolvedCommand, arguments) {
+                if transactions.mayPark, transactions.parked.park(current, resolvedCommand, arguments, execution) {
                     cursor.itemIsOpen = false
                     if current.connection != 0 { feeds?.append(.parked, current.number, 0, to: current.client) { _ in } }
                     continue
                 }
-            } else if let item = transactions.nextItemAtEnd() {
+            } else if let item = transactions.nextItemAtEnd(execution) {
                 resume(item)
             } else {
-                if !shard.moves.isIdle { shard.moves.advance() }
+                if !shard.moves.isIdle { shard.moves.advance(execution) }
                 ShardLayout(self).advance()
                 return false
             }
@@ -36,8 +36,8 @@ extension StateMachine {
 
     private func bounceCurrentItem(_ bounces: Bounces) -> Bool {
         switch outcome {
-        case .execute: bounces.bounce(current, resolvedCommand, arguments, error: nil)
-        case .refuse(let error): bounces.bounce(current, nil, arguments, error: error)
+        case .execute: bounces.bounce(current, resolvedCommand, arguments, error: nil, execution)
+        case .refuse(let error): bounces.bounce(current, nil, arguments, error: error, execution)
         case .answer: false
         }
     }
@@ -90,7 +90,7 @@ extension StateMachine {
     ///
     /// - Parameter command: nil for a `TransactionItem`.
     package func isLocked(_ command: Command?, _ arguments: Arguments) -> Bool {
-        if let shard, shard.mayBounce, !isOwned(command, arguments, shard.moves) { return true }
+        if let shard, shard.mayBounce, !isOwned(command, arguments, shard) { return true }
         guard let locks = execution.heldLocks else { return false }
         if command?.placement == .firstKey { return locks.isHeld(LockSet.tag(of: arguments[1], seed: seed)) }
         var wanted: LockSet = LockSet()
@@ -98,9 +98,9 @@ extension StateMachine {
         return locks.isHeld(wanted)
     }
 
-    private func isOwned(_ command: Command?, _ arguments: Arguments, _ moves: SlotMoves) -> Bool {
-        if command?.placement == .firstKey { return moves.owns(KeySlot.of(arguments[1])) }
-        return ItemSlots(arguments, isMulti: command == nil, table).slots.allSatisfy(moves.owns)
+    private func isOwned(_ command: Command?, _ arguments: Arguments, _ shard: ShardState) -> Bool {
+        if command?.placement == .firstKey { return shard.owns(KeySlot.of(arguments[1])) }
+        return ItemSlots(arguments, isMulti: command == nil, table).slots.allSatisfy(shard.owns)
     }
 
     /// A value that is the same at two times only if the keys did not change in between. It is not replicated, and only values of

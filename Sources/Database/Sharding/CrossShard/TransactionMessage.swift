@@ -60,18 +60,17 @@ extension TransactionMessage {
 
 /// Sends the messages and replies of transactions. Those that stay in this shard are executed before the entry ends.
 final class TransactionMail {
-    private unowned let execution: Execution
     private let shard: ShardID
     private var local: RingBuffer<ResumedItem> = RingBuffer()
     private let arguments: Arguments = Arguments()
 
-    init(_ execution: Execution, shard: ShardID) { (self.execution, self.shard) = (execution, shard) }
+    init(shard: ShardID) { self.shard = shard }
 
     var hasLocal: Bool { !local.isEmpty }
 
     func takeLocal() -> ResumedItem? { local.popFirst() }
 
-    func send(_ message: TransactionMessage, to target: ShardID) {
+    func send(_ message: TransactionMessage, to target: ShardID, _ execution: Execution) {
         arguments.replace(with: message.words)
         // This frees the copy of a large payload.
         defer { arguments.replace(with: []) }
@@ -86,7 +85,7 @@ final class TransactionMail {
     }
 
     /// Whether a message of this size would overfill the outbox for a shard.
-    func refusal(ofBytes bytes: Int, to target: ShardID) -> String? {
+    func refusal(ofBytes bytes: Int, to target: ShardID, _ execution: Execution) -> String? {
         execution.outboxExcess(ofBytes: bytes, to: target).map(ErrorText.outboxFull)
     }
 

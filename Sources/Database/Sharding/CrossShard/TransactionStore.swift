@@ -9,7 +9,6 @@ final class TransactionStore {
         static func < (a: Timer, b: Timer) -> Bool { (a.time, a.id) < (b.time, b.id) }
     }
 
-    private unowned let execution: Execution
     private let locks: LockTable
     private var transactions: [UInt64: OpenTransaction] = [:]
     /// The transactions that have yet to be decided or answered.
@@ -17,7 +16,7 @@ final class TransactionStore {
     private var timerOf: [UInt64: Timer] = [:]
     private(set) var byteCount: Int = 0
 
-    init(_ execution: Execution, _ locks: LockTable) { (self.execution, self.locks) = (execution, locks) }
+    init(_ locks: LockTable) { self.locks = locks }
 
     var count: Int { transactions.count }
     var all: [OpenTransaction] { transactions.values.ordered { $0.id < $1.id } }
@@ -29,44 +28,44 @@ final class TransactionStore {
     /// Whether a transaction will store a KV.ONCE reply that belongs to one of the slots.
     func hasID(in slots: SlotSet) -> Bool { transactions.values.contains { $0.once?.slot.map(slots.contains) == true } }
 
-    func add(_ transaction: OpenTransaction) {
-        set(transaction.id, OpenTransaction.requestField, transaction.encoded.view)
-        index(transaction)
+    func add(_ transaction: OpenTransaction, _ execution: Execution) {
+        set(transaction.id, OpenTransaction.requestField, transaction.encoded.view, execution)
+        index(transaction, execution)
     }
 
     /// Call after changing a transaction.
-    func saveProgress(of transaction: OpenTransaction) {
-        transaction.progress.withView { set(transaction.id, OpenTransaction.progressField, $0) }
+    func saveProgress(of transaction: OpenTransaction, _ execution: Execution) {
+        transaction.progress.withView { set(transaction.id, OpenTransaction.progressField, $0, execution) }
         setTimer(of: transaction)
     }
 
-    func remove(_ transaction: OpenTransaction) {
-        removePayloads(of: transaction)
-        for field in [OpenTransaction.requestField, OpenTransaction.progressField] { set(transaction.id, field, nil) }
+    func remove(_ transaction: OpenTransaction, _ execution: Execution) {
+        removePayloads(of: transaction, execution)
+        for field in [OpenTransaction.requestField, OpenTransaction.progressField] { set(transaction.id, field, nil, execution) }
         byteCount -= OpenTransaction.cost(of: transaction.request)
         transactions[transaction.id] = nil
         if let timer = timerOf.removeValue(forKey: transaction.id) { timers.remove(timer) }
-        if let tag = idTag(of: transaction) { locks.release(id: tag) }
+        if let tag = idTag(of: transaction, execution) { locks.release(id: tag) }
     }
 
     // MARK: votes and replies
 
     /// Valid until the next change.
-    func payload(_ field: UInt8, of transaction: OpenTransaction) -> ByteView? {
+    func payload(_ field: UInt8, of transaction: OpenTransaction, _ execution: Execution) -> ByteView? {
         OpenTransaction.key(transaction.id, field).withView { execution.systemValue(.transaction, $0) }
     }
 
     /// An empty payload removes the field.
-    func setPayload(_ field: UInt8, of transaction: OpenTransaction, to bytes: [UInt8]) {
-        let growth: Int = bytes.count - (payload(field, of: transaction)?.count ?? 0)
+    func setPayload(_ field: UInt8, of transaction: OpenTransaction, to bytes: [UInt8], _ execution: Execution) {
+        let growth: Int = bytes.count - (payload(field, of: transaction, execution)?.count ?? 0)
         transaction.payloadBytes += growth
         byteCount += growth
-        bytes.withView { set(transaction.id, field, $0.isEmpty ? nil : $0) }
+        bytes.withView { set(transaction.id, field, $0.isEmpty ? nil : $0, execution) }
     }
 
-    func removePayloads(of transaction: OpenTransaction) {
+    func removePayloads(of transaction: OpenTransaction, _ execution: Execution) {
         if transaction.payloadBytes == 0 { return }
-        for field in payloadFields(of: transaction) { setPayload(field, of: transaction, to: []) }
+        for field in payloadFields(of: transaction) { setPayload(field, of: transaction, to: [], execution) }
     }
 
     private func payloadFields(of transaction: OpenTransaction) -> [UInt8] {
@@ -75,7 +74,7 @@ final class TransactionStore {
 
     // MARK: the index
 
-    private func set(_ id: UInt64, _ field: UInt8, _ value: ByteView?) {
+    private func set(_ id: UInt64, _ field: UInt8, _ value: ByteView?, _ execution: Execution) {
         OpenTransaction.key(id, field).withView { key in
             if let value {
                 execution.setSystemKey(.transaction, key, value)
@@ -85,14 +84,14 @@ final class TransactionStore {
         }
     }
 
-    private func idTag(of transaction: OpenTransaction) -> UInt64? {
+    private func idTag(of transaction: OpenTransaction, _ execution: Execution) -> UInt64? {
         transaction.request.onceID.map { LockSet.tag(ofID: $0, user: transaction.item.user, seed: execution.seed) }
     }
 
-    private func index(_ transaction: OpenTransaction) {
+    private func index(_ transaction: OpenTransaction, _ execution: Execution) {
         transactions[transaction.id] = transaction
         byteCount += OpenTransaction.cost(of: transaction.request)
-        if let tag = idTag(of: transaction) { locks.acquire(id: tag) }
+        if let tag = idTag(of: transaction, execution) { locks.acquire(id: tag) }
     }
 
     private func setTimer(of transaction: OpenTransaction) {
@@ -104,18 +103,19 @@ final class TransactionStore {
         timerOf[transaction.id] = timer
     }
 
-    func load() {
+    func load(_ execution: Execution) {
         execution.forEachSystemKey(.transaction) { key, value, _ in
             if key[8] != OpenTransaction.requestField { return }
             let id: UInt64 = key.integer(at: 0, as: UInt64.self).bigEndian
             guard let transaction = try? OpenTransaction(id: id, request: value, execution.table),
-                let progress = payload(OpenTransaction.progressField, of: transaction), transaction.restore(progress: progress)
+                let progress = payload(OpenTransaction.progressField, of: transaction, execution),
+                transaction.restore(progress: progress)
             else { unreachable("a stored transaction can be decoded") }
             transaction.payloadBytes = payloadFields(of: transaction).reduce(0) {
-                $0 + (payload($1, of: transaction)?.count ?? 0)
+                $0 + (payload($1, of: transaction, execution)?.count ?? 0)
             }
             byteCount += transaction.payloadBytes
-            index(transaction)
+            index(transaction, execution)
             setTimer(of: transaction)
         }
     }

@@ -61,7 +61,9 @@ extension StateMachine {
     package func payloadCompletingTransactions(_ sent: [TransactionSummary.Sent]) -> [UInt8] {
         resetSessions()
         // Otherwise an unlock could let one of them commit here, although the other shards are read without it.
-        if let store = shard?.transactions.coordinator.store { store.all.forEach(store.remove) }
+        if let store = shard?.transactions.coordinator.store {
+            for transaction in store.all { store.remove(transaction, execution) }
+        }
         let commits: [(home: ShardID, message: TransactionMessage)] = sent.filter {
             $0.to == shard?.record.shard && $0.message.kind == .commit
         }.map { ($0.from, $0.message) }

@@ -6,51 +6,53 @@ import RESP
 /// The connection's later commands must not pass them, so they are bounced too, until the node proposes
 /// `InternalCommand.clientResumed`. Meanwhile the connection has a system key of kind `bouncedClient`.
 final class Bounces {
-    private unowned let execution: Execution
-    private let moves: SlotMoves
     private(set) var clients: Set<ClientReference> = []
-
-    init(_ execution: Execution, _ moves: SlotMoves) { (self.execution, self.moves) = (execution, moves) }
 
     /// Bounces the item if it must not be executed here.
     ///
     /// - Parameters:
     ///   - command: nil unless the item is a known command.
     ///   - error: set if the item has been refused already, and only its place among the replies matters.
-    func bounce(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, error: String?) -> Bool {
+    func bounce(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, error: String?, _ execution: Execution)
+        -> Bool
+    {
         if item.connection == 0 { return false }
         if clients.isEmpty || !clients.contains(item.client) {
-            if error != nil || !isMisrouted(item.kind, command, arguments) { return false }
+            if error != nil || !isMisrouted(item.kind, command, arguments, execution) { return false }
             clients.insert(item.client)
             execution.setSystemKey(.bouncedClient, execution.systemKeys.client(item.client), .empty)
         }
-        send(item, arguments, wasBlocked: false, error: error ?? "")
+        send(item, arguments, wasBlocked: false, error: error ?? "", execution)
         return true
     }
 
-    private func isMisrouted(_ kind: CommandBatch.ItemKind, _ command: Command?, _ arguments: Arguments) -> Bool {
-        if let command, command.placement == .firstKey { return !moves.serves(KeySlot.of(arguments[1])) }
+    private func isMisrouted(_ kind: CommandBatch.ItemKind, _ command: Command?, _ arguments: Arguments, _ execution: Execution)
+        -> Bool
+    {
+        let shard: ShardState = execution.shardState
+        if let command, command.placement == .firstKey { return !shard.serves(KeySlot.of(arguments[1])) }
         // A node that doesn't know yet that the cluster is sharded would change a setting in this shard alone.
-        let hasOthers: Bool = execution.shard?.record.slots.shardCount ?? 1 > 1
+        let hasOthers: Bool = shard.record.slots.shardCount > 1
         if kind == .internalCommand { return hasOthers && arguments[0].array == [InternalCommand.usersLoaded.rawValue] }
         let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution.table)
-        return !needs.slots.allSatisfy(moves.serves) || needs.changesSetting && hasOthers
-            || needs.changesAllKeys && moves.move.isPromised
+        return !needs.slots.allSatisfy(shard.serves) || needs.changesSetting && hasOthers
+            || needs.changesAllKeys && shard.moves.move.isPromised
     }
 
-    private func send(_ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, error: String) {
+    private func send(_ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, error: String, _ execution: Execution)
+    {
         execution.statistics.commandsBounced += 1
         execution.deliveries.bounce(item) { Bounce.append(item, arguments, wasBlocked: wasBlocked, error: error, to: $0) }
     }
 
-    func resume(_ client: ClientReference) {
+    func resume(_ client: ClientReference, _ execution: Execution) {
         if clients.remove(client) != nil { execution.removeSystemKey(.bouncedClient, execution.systemKeys.client(client)) }
     }
 
     // MARK: clients that wait
 
     /// Bounces the blocked commands that name a key of the slots.
-    func bounceWaiters(in slots: SlotSet) {
+    func bounceWaiters(in slots: SlotSet, _ execution: Execution) {
         let arguments: Arguments = Arguments()
         for waiter in execution.waiters.inOrder {
             var reader: ByteReader = ByteReader(execution.systemValue(.waiter, execution.sequenceKey(waiter.sequence)) ?? .empty)
@@ -70,12 +72,12 @@ final class Bounces {
             let item: StateMachine.Item = StateMachine.Item(
                 owner: head.client.owner, incarnation: head.client.incarnation, number: head.item,
                 connection: head.client.connection, database: head.database, version: head.version, user: head.user)
-            send(item, arguments, wasBlocked: true, error: "")
+            send(item, arguments, wasBlocked: true, error: "", execution)
         }
         execution.observersChanged()
     }
 
-    func load() {
+    func load(_ execution: Execution) {
         execution.forEachSystemKey(.bouncedClient) { key, _, _ in
             var reader: ByteReader = ByteReader(key)
             if let client = ClientReference(&reader) { clients.insert(client) }
@@ -90,10 +92,10 @@ struct BouncedClientSystemTable: SystemTable {
         state.shard != nil && key.count == ClientReference.byteCount && value.isEmpty
     }
 
-    static func index(_ execution: Execution) { execution.shard?.bounces.load() }
+    static func index(_ execution: Execution) { execution.shard?.bounces.load(execution) }
 
     static func clientDisconnected(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
-        execution.shard?.bounces.resume(client)
+        execution.shard?.bounces.resume(client, execution)
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {

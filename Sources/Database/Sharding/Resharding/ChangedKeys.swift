@@ -3,14 +3,11 @@ import Base
 /// In the source of a move: the keys that have changed since they were sent. Each has a system key of kind `changedKey`, under its
 /// `KeyName`.
 final class ChangedKeys {
-    private unowned let execution: Execution
     private var names: OrderedSet<KeyName> = OrderedSet()
     /// A key changes in the middle of a command, which can't write a system key then.
     private var unsaved: [KeyName] = []
     /// What the names take in memory, roughly.
     private(set) var byteCount: Int = 0
-
-    init(_ execution: Execution) { self.execution = execution }
 
     var count: Int { names.count }
     var isEmpty: Bool { names.isEmpty }
@@ -21,7 +18,7 @@ final class ChangedKeys {
     }
 
     /// Removes and returns the first name after `previous`; nil if there is none.
-    func take(after previous: [UInt8]) -> [UInt8]? {
+    func take(after previous: [UInt8], _ execution: Execution) -> [UInt8]? {
         guard let name = names.first(skipping: { $0 <= KeyName(bytes: previous) }) else { return nil }
         names.remove(name)
         byteCount -= ChangedKeys.cost(of: name)
@@ -30,14 +27,16 @@ final class ChangedKeys {
     }
 
     /// Call at the end of every entry.
-    func save() {
+    func save(_ execution: Execution) {
         if unsaved.isEmpty { return }
         for name in exchange(&unsaved, with: []) where names.contains(name) {
             name.bytes.withView { execution.setSystemKey(.changedKey, $0, .empty) }
         }
     }
 
-    func load() { execution.forEachSystemKey(.changedKey) { key, _, _ in _ = index(KeyName(bytes: key.array)) } }
+    func load(_ execution: Execution) {
+        execution.forEachSystemKey(.changedKey) { key, _, _ in _ = index(KeyName(bytes: key.array)) }
+    }
 
     private func index(_ name: KeyName) -> Bool {
         if !names.insert(name) { return false }
@@ -55,5 +54,5 @@ struct ChangedKeySystemTable: SystemTable {
         state.shard != nil && !key.isEmpty && key[0] <= Execution.databases && value.isEmpty
     }
 
-    static func index(_ execution: Execution) { execution.shard?.moves.changed.load() }
+    static func index(_ execution: Execution) { execution.shard?.moves.changed.load(execution) }
 }

@@ -7,39 +7,35 @@ final class MoveSource {
     /// The limit for `ChangedKeys.byteCount`.
     private static let changedBytesMax: Int = 512 << 20
 
-    private unowned let execution: Execution
     private let store: MoveStore
     private let changed: ChangedKeys
     private let large: LargeKeySender
     /// A database was flushed or swapped in the middle of a command. False between entries.
     var isVoid: Bool = false
 
-    init(_ execution: Execution, _ store: MoveStore, _ changed: ChangedKeys, _ large: LargeKeySender) {
-        (self.execution, self.store, self.changed, self.large) = (execution, store, changed, large)
-    }
-
-    private var shard: ShardState {
-        guard let shard = execution.shard else { unreachable("only a shard moves slots") }
-        return shard
+    init(_ store: MoveStore, _ changed: ChangedKeys, _ large: LargeKeySender) {
+        self.store = store
+        self.changed = changed
+        self.large = large
     }
 
     /// Returns the reason if the move can't begin.
-    func begin(_ slots: SlotSet, to target: ShardID, rate: UInt64, pauseLimit: UInt64) -> String? {
-        let record: ShardRecord = shard.record
+    func begin(_ slots: SlotSet, to target: ShardID, rate: UInt64, pauseLimit: UInt64, _ execution: Execution) -> String? {
+        let record: ShardRecord = execution.shardState.record
         if target == record.shard { return "shard \(target) is both the source and the target" }
         if !record.isOther(target) { return "there is no shard \(target): the last one is \(record.slots.shardCount - 1)" }
         if !record.slots.owns(slots, record.shard) { return "shard \(record.shard) does not own all of the slots \(slots)" }
-        if let obstacle = store.obstacle { return obstacle }
+        if let obstacle = store.obstacle(execution) { return obstacle }
         store.move = SlotMove(
             phase: .copying, isSource: true, peer: target, id: execution.changes + 1, slots: slots, rate: rate,
             pauseLimit: pauseLimit)
-        store.send(.begin, ByteBuffer.bytes(slots.append) + record.slots.encoded)
-        store.begin(store.move)
+        store.send(.begin, payload: ByteBuffer.bytes(slots.append) + record.slots.encoded, execution)
+        store.begin(store.move, execution)
         return nil
     }
 
     /// Call for a key of the moving slots, or a reply of KV.ONCE that belongs to them.
-    func noteChange(_ key: ByteView, in database: Int) {
+    func noteChange(_ key: ByteView, in database: Int, _ execution: Execution) {
         if let journal = large.journal(of: key, in: database) { return journal.noteChange() }
         let position: UInt64 = Keyspace.position(execution.keyspaces[database].hashOf(key))
         // After the seal only expiry changes the keys, and the target has the same expiry times.
@@ -49,38 +45,44 @@ final class MoveSource {
     // MARK: sending keys
 
     /// Sends the next keys.
-    func step(_ budget: MoveBudget) {
+    func step(_ budget: MoveBudget, _ execution: Execution) {
         if isVoid { return }
         let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
-        large.sendEdits()
-        fill(chunk)
+        large.sendEdits(execution)
+        fill(chunk, execution)
         execution.endCommand()
-        if let failure = chunk.failure { return abort(failure) }
-        if let excess = shard.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) { return abort(excess) }
-        if !chunk.values.isEmpty { store.send(.keys, withExtendedLifetime(chunk) { chunk.values.view.array }) }
-        if !chunk.edits.isEmpty { store.send(.edits, withExtendedLifetime(chunk) { chunk.edits.view.array }) }
+        if let failure = chunk.failure { return abort(failure, execution) }
+        if let excess = execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) {
+            return abort(excess, execution)
+        }
+        if !chunk.values.isEmpty {
+            store.send(.keys, payload: withExtendedLifetime(chunk) { chunk.values.view.array }, execution)
+        }
+        if !chunk.edits.isEmpty { store.send(.edits, payload: withExtendedLifetime(chunk) { chunk.edits.view.array }, execution) }
         store.move.keyCount += chunk.keyCount
         store.move.byteCount += UInt64(chunk.byteCount)
         if !large.hasUnfinished {
             if store.move.phase == .copying && store.move.cursor == .end { store.move.phase = .catchingUp }
-            if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) { freeze() }
+            if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) {
+                freeze(execution)
+            }
         }
-        store.save()
+        store.save(execution)
     }
 
     /// The walk waits at a large key until all of it is sent.
-    private func fill(_ chunk: MoveChunk) {
+    private func fill(_ chunk: MoveChunk, _ execution: Execution) {
         repeat {
-            large.copy(into: chunk)
+            large.copy(into: chunk, execution)
             if chunk.isFull || store.move.phase == .catchingUp && store.move.passes == MoveSource.passesMax { return }
-            if store.move.phase == .copying { copy(into: chunk) } else { catchUp(into: chunk) }
-            for name in chunk.takeLargeKeys() { large.begin(name) }
+            if store.move.phase == .copying { copy(into: chunk, execution) } else { catchUp(into: chunk, execution) }
+            for name in chunk.takeLargeKeys() { large.begin(name, execution) }
         } while large.hasUnfinished
     }
 
-    private func copy(into chunk: MoveChunk) {
+    private func copy(into chunk: MoveChunk, _ execution: Execution) {
         var cursor: KeyCursor = store.move.cursor
-        let (slots, execution): (SlotSet, Execution) = (store.move.slots, execution)
+        let slots: SlotSet = store.move.slots
         cursor.advance(in: execution) { entry, database in
             let isUserKey: Bool = database < Execution.databases
             if isUserKey ? slots.contains(key: entry.key) : OnceReplyStore.travels(entry, with: slots) {
@@ -92,9 +94,9 @@ final class MoveSource {
         store.move.cursor = cursor
     }
 
-    private func catchUp(into chunk: MoveChunk) {
+    private func catchUp(into chunk: MoveChunk, _ execution: Execution) {
         while !changed.isEmpty {
-            guard let name = changed.take(after: store.move.lastChangedKey) else {
+            guard let name = changed.take(after: store.move.lastChangedKey, execution) else {
                 (store.move.lastChangedKey, store.move.passes) = ([], min(store.move.passes + 1, MoveSource.passesMax))
                 continue
             }
@@ -110,67 +112,68 @@ final class MoveSource {
     // MARK: switching
 
     /// From here on commands for the slots are bounced. A transaction must not rely on a watch that can't see the next changes.
-    private func freeze() {
+    private func freeze(_ execution: Execution) {
         let slots: SlotSet = store.move.slots
         (store.move.phase, store.move.time) = (.frozen, execution.now.microseconds)
         execution.indexes.watches.changedAny { $0.name.withView(slots.contains(key:)) }
-        shard.bounces.bounceWaiters(in: slots)
+        execution.shardState.bounces.bounceWaiters(in: slots, execution)
     }
 
     /// When the move must be aborted, in µs.
     var deadline: Int64? { store.move.isFrozen ? store.move.time + Int64(store.move.pauseLimit) * 1000 : nil }
 
     /// Call after an entry's last item.
-    func advance() {
-        large.sendEdits()
-        if exchange(&isVoid, with: false) { abort("a database was flushed or swapped") }
+    func advance(_ execution: Execution) {
+        large.sendEdits(execution)
+        if exchange(&isVoid, with: false) { abort("a database was flushed or swapped", execution) }
         let changedBytesMax: Int = min(MoveSource.changedBytesMax, execution.share(of: .move))
         if changed.byteCount > changedBytesMax {
-            abort("the names of the changed keys take more than \(changedBytesMax) bytes; raise the rate")
+            abort("the names of the changed keys take more than \(changedBytesMax) bytes; raise the rate", execution)
         }
         if let deadline, deadline <= execution.now.microseconds {
             abort(
                 "writes to the slots were paused for \(store.move.pauseLimit) ms, which is the limit; check that all shards are "
-                    + "available, or allow a longer pause for large keys that keep changing")
+                    + "available, or allow a longer pause for large keys that keep changing", execution)
         }
         guard store.move.phase == .frozen, changed.isEmpty, !large.hasUnfinished,
-            !shard.transactions.participant.hasLocks(takenBy: store.move.time),
-            !shard.transactions.coordinator.store.hasID(in: store.move.slots)
+            !execution.shardState.transactions.participant.hasLocks(takenBy: store.move.time),
+            !execution.shardState.transactions.coordinator.store.hasID(in: store.move.slots)
         else { return }
         // Messages and keyspace events go through shard 0, and the target's must not overtake this shard's.
         if store.move.relayedEnd == 0 && store.move.peer != .first {
-            store.move.relayedEnd = shard.outboxes[.first].last + 1
-            store.save()
+            store.move.relayedEnd = execution.shardState.outboxes[.first].last + 1
+            store.save(execution)
         }
-        if shard.outboxes[.first].acknowledged + 1 < store.move.relayedEnd { return }
+        if execution.shardState.outboxes[.first].acknowledged + 1 < store.move.relayedEnd { return }
         store.move.phase = .sealed
-        store.send(.seal)
-        store.save()
+        store.send(.seal, execution)
+        store.save(execution)
     }
 
-    func receive(_ message: ShardMessage, from target: ShardID) {
+    func receive(_ message: ShardMessage, from target: ShardID, _ execution: Execution) {
         guard store.expects(message, from: target, asSource: true) else { return }
         if message.kind == .failed {
-            abort(String(decoding: message.payload, as: UTF8.self))
+            abort(String(decoding: message.payload, as: UTF8.self), execution)
         } else if store.move.phase == .sealed && !isVoid && message.payload.count == 8 {
-            commit(targetTime: message.payload.withView { $0.integer(at: 0, as: Int64.self) })
+            commit(targetTime: message.payload.withView { $0.integer(at: 0, as: Int64.self) }, execution)
         }
     }
 
     /// The target takes the slots only when its log time has reached this shard's, and by then the move can't be aborted.
-    private func commit(targetTime: Int64) {
+    private func commit(targetTime: Int64, _ execution: Execution) {
         let lag: Int64 = (store.move.time - max(0, targetTime)) / 1000
         if lag <= store.move.pauseLimit {
-            if execution.clusterVersion >= .sixth { reportExpiries(by: targetTime / 1000) }
-            return giveUpSlots()
+            if execution.clusterVersion >= .sixth { reportExpiries(by: targetTime / 1000, execution) }
+            return giveUpSlots(execution)
         }
+        let own: ShardID = execution.shardState.record.shard
         abort(
-            "the clock of shard \(store.move.peer) is \(lag) ms behind that of shard \(shard.record.shard), and writes may pause for "
-                + "\(store.move.pauseLimit) ms; synchronize the clocks, or allow a longer pause")
+            "the clock of shard \(store.move.peer) is \(lag) ms behind that of shard \(own), and writes may pause for "
+                + "\(store.move.pauseLimit) ms; synchronize the clocks, or allow a longer pause", execution)
     }
 
     /// Until it was ready, at `time` in ms, the target removed its expired copies without an event.
-    private func reportExpiries(by time: Int64) {
+    private func reportExpiries(by time: Int64, _ execution: Execution) {
         guard execution.notified.contains(.expired), !execution.configuration.isExpirySuspended else { return }
         for keyspace in execution.databases {
             var keys: [[UInt8]] = []
@@ -187,40 +190,40 @@ final class MoveSource {
     }
 
     /// This is the commit point of the move.
-    private func giveUpSlots() {
-        var record: ShardRecord = shard.record
+    private func giveUpSlots(_ execution: Execution) {
+        var record: ShardRecord = execution.shardState.record
         store.move.epoch = record.slots.epoch + 1
         record.slots = record.slots.assigning(store.move.slots, to: store.move.peer, epoch: store.move.epoch)
         execution.setShardRecord(record)
         let subscribers: MovedSubscribers = MovedSubscribers(leaving: store.move.slots, execution)
         store.send(
             .take,
-            ByteBuffer.bytes { payload in
+            payload: ByteBuffer.bytes { payload in
                 payload.append(integer: execution.now.microseconds)
                 payload.append(integer: store.move.epoch)
                 subscribers.append(to: payload)
-            })
-        store.beginCleaning()
+            }, execution)
+        store.beginCleaning(execution)
         execution.statistics.slotsMovedOut += UInt64(store.move.slots.count)
         ShardChannelHost(execution: execution).endSubscriptions(in: store.move.slots, epoch: store.move.epoch)
         if execution.changeTracker.observers.contains(.caches) { execution.deliveries.changedAll() }
-        shard.transactions.deferred.retry()
+        execution.shardState.transactions.deferred.retry(execution)
     }
 
     /// Call with each map that another shard announces. The move is not finished before the target has the slots.
-    func noteSlots(_ map: SlotMap, of sender: ShardID) {
+    func noteSlots(_ map: SlotMap, of sender: ShardID, _ execution: Execution) {
         let move: SlotMove = store.move
         guard move.phase == .cleaning, move.isSource, move.peer == sender, map.owns(move.slots, sender) else { return }
         store.move.epoch = 0
-        store.save()
+        store.save(execution)
     }
 
     /// Does nothing unless a move is under way that the source can still abort.
-    func abort(_ reason: String) {
+    func abort(_ reason: String, _ execution: Execution) {
         if !store.move.isOutgoing { return }
         execution.statistics.movesAborted += 1
-        store.send(.abort, Array(reason.utf8))
-        store.beginCleaning(failure: reason)
-        shard.transactions.deferred.retry()
+        store.send(.abort, payload: Array(reason.utf8), execution)
+        store.beginCleaning(failure: reason, execution)
+        execution.shardState.transactions.deferred.retry(execution)
     }
 }

@@ -2,68 +2,63 @@ import Base
 
 /// The target's part of a move. It stores the keys in its databases at once, where they are hidden until it owns their slots.
 final class MoveTarget {
-    private unowned let execution: Execution
     private let store: MoveStore
     private let large: LargeKeyReceiver
     /// A database was flushed or swapped in the middle of a command. False between entries.
     var isVoid: Bool = false
 
-    init(_ execution: Execution, _ store: MoveStore, _ large: LargeKeyReceiver) {
-        (self.execution, self.store, self.large) = (execution, store, large)
+    init(_ store: MoveStore, _ large: LargeKeyReceiver) {
+        self.store = store
+        self.large = large
     }
 
-    private var shard: ShardState {
-        guard let shard = execution.shard else { unreachable("only a shard moves slots") }
-        return shard
-    }
-
-    func receive(_ message: ShardMessage, from source: ShardID) {
-        failIfVoid()
-        if message.kind == .begin { return message.payload.withView { begin(message.number, from: source, $0) } }
+    func receive(_ message: ShardMessage, from source: ShardID, _ execution: Execution) {
+        failIfVoid(execution)
+        if message.kind == .begin { return message.payload.withView { begin(message.number, from: source, $0, execution) } }
         guard store.expects(message, from: source, asSource: false) else { return }
         switch (message.kind, store.move.phase) {
-        case (.keys, .receiving): message.payload.withView(storeKeys)
-        case (.edits, .receiving): message.payload.withView(applyEdits)
+        case (.keys, .receiving): message.payload.withView { storeKeys($0, execution) }
+        case (.edits, .receiving): message.payload.withView { applyEdits($0, execution) }
         case (.seal, .receiving):
-            large.seal()
+            large.seal(execution)
             store.move.phase = .ready
-            store.send(.ready, ByteBuffer.bytes { $0.append(integer: execution.now.microseconds) })
-            store.save()
-        case (.take, .ready): message.payload.withView(take)
+            store.send(.ready, payload: ByteBuffer.bytes { $0.append(integer: execution.now.microseconds) }, execution)
+            store.save(execution)
+        case (.take, .ready): message.payload.withView { take($0, execution) }
         case (.abort, .receiving), (.abort, .ready):
-            store.beginCleaning(failure: String(decoding: message.payload, as: UTF8.self))
-            shard.transactions.deferred.retry()
+            store.beginCleaning(failure: String(decoding: message.payload, as: UTF8.self), execution)
+            execution.shardState.transactions.deferred.retry(execution)
         default: return
         }
     }
 
-    private func begin(_ id: UInt64, from source: ShardID, _ payload: ByteView) {
+    private func begin(_ id: UInt64, from source: ShardID, _ payload: ByteView, _ execution: Execution) {
         var reader: ByteReader = ByteReader(payload)
         guard id < StateLoader.counterLimit, let slots = SlotSet(&reader), !slots.isEmpty,
             let map = SlotMap(payload.dropFirst(reader.offset))
         else { return }
         execution.learn(map)
-        if let reason = refusal(of: slots) {
+        if let reason = refusal(of: slots, execution) {
             return execution.send(ShardMessage(kind: .failed, number: id, payload: Array(reason.utf8)), to: source)
         }
-        store.begin(SlotMove(phase: .receiving, peer: source, id: id, slots: slots))
+        store.begin(SlotMove(phase: .receiving, peer: source, id: id, slots: slots), execution)
     }
 
-    private func refusal(of slots: SlotSet) -> String? {
-        let record: ShardRecord = shard.record
+    private func refusal(of slots: SlotSet, _ execution: Execution) -> String? {
+        let record: ShardRecord = execution.shardState.record
         if record.status == .leaving || record.status == .left { return "shard \(record.shard) is being removed" }
         if !record.acceptsSlots { return "shard \(record.shard) is new, and not all other shards have confirmed it yet" }
         let own: SlotSet = record.slots.slots(of: record.shard)
         if SlotSet(own.ranges + slots.ranges).count < own.count + slots.count {
             return "shard \(record.shard) owns some of the slots already"
         }
-        return store.obstacle
+        return store.obstacle(execution)
     }
 
-    private func storeKeys(_ payload: ByteView) {
+    private func storeKeys(_ payload: ByteView, _ execution: Execution) {
         // Each use of the unowned property would retain and release it.
-        let (slots, execution): (SlotSet, Execution) = (store.move.slots, execution)
-        if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal) }
+        let slots: SlotSet = store.move.slots
+        if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         var count: UInt64 = 0
         let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: Execution.databases + 1) {
             record in
@@ -72,74 +67,81 @@ final class MoveTarget {
                 execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)
             } else if slots.contains(key: record.key) {
                 execution.replaceHidden(record.key, in: record.database, with: record.value)
-                large.setExpiry(nil, of: record.key, in: record.database)
+                large.setExpiry(nil, of: record.key, in: record.database, execution)
             }
             // Not the allocated bytes, which differ between replicas.
             execution.charge(bytes: record.byteCount + MemoryBudget.overheadBytes)
         }
-        if !isValid { return fail("shard \(shard.record.shard) can't read the keys") }
-        noteReceived(keys: count, bytes: payload.count)
+        if !isValid { return fail("shard \(execution.shardState.record.shard) can't read the keys", execution) }
+        noteReceived(keys: count, bytes: payload.count, execution)
     }
 
-    private func applyEdits(_ payload: ByteView) {
+    private func applyEdits(_ payload: ByteView, _ execution: Execution) {
         // A source sends none before it has seen version 6 here, but a restored snapshot may hold an earlier state of this shard.
-        if execution.clusterVersion < .sixth { return fail("shard \(shard.record.shard) has not reached cluster version 6") }
-        if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal) }
+        if execution.clusterVersion < .sixth {
+            return fail("shard \(execution.shardState.record.shard) has not reached cluster version 6", execution)
+        }
+        if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         do throws(LargeKeyReceiver.Failure) {
-            noteReceived(keys: try large.apply(payload, in: store.move.slots), bytes: payload.count)
+            noteReceived(keys: try large.apply(payload, in: store.move.slots, execution), bytes: payload.count, execution)
         } catch {
             switch error {
-            case .malformed: fail("shard \(shard.record.shard) can't read the keys")
-            case .outOfMemory(let needed): fail(outOfMemory: "a value needs \(MemoryBudget.text(needed)), which it does not have")
+            case .malformed: fail("shard \(execution.shardState.record.shard) can't read the keys", execution)
+            case .outOfMemory(let needed):
+                fail(outOfMemory: "a value needs \(MemoryBudget.text(needed)), which it does not have", execution)
             }
         }
     }
 
-    private func noteReceived(keys: UInt64, bytes: Int) {
+    private func noteReceived(keys: UInt64, bytes: Int, _ execution: Execution) {
         store.move.keyCount += keys
         store.move.byteCount += UInt64(bytes)
-        store.save()
+        store.save(execution)
     }
 
-    private func fail(outOfMemory detail: String) { fail("shard \(shard.record.shard) is out of memory: \(detail)") }
+    private func fail(outOfMemory detail: String, _ execution: Execution) {
+        fail("shard \(execution.shardState.record.shard) is out of memory: \(detail)", execution)
+    }
 
-    private func take(_ payload: ByteView) {
+    private func take(_ payload: ByteView, _ execution: Execution) {
         guard payload.count >= 16, let subscribers = MovedSubscribers(payload.dropFirst(16)) else { return }
         let (time, epoch): (UInt64, UInt64) = (payload.integer(at: 0, as: UInt64.self), payload.integer(at: 8, as: UInt64.self))
         if max(time, epoch) >= StateLoader.counterLimit { return }
         (store.move.phase, store.move.time, store.move.epoch) = (.taking, Int64(time), epoch)
-        store.save()
+        store.save(execution)
         subscribers.arrive(in: store.move.slots, execution)
         SlotArrivals.add(store.move.slots, epoch: epoch, to: execution)
-        advance()
+        advance(execution)
     }
 
     /// When it may take the slots, in µs. Before that, a key that the source has found expired could be read here.
     var deadline: Int64? { store.move.phase == .taking ? store.move.time : nil }
 
     /// Call after an entry's last item.
-    func advance() {
-        failIfVoid()
+    func advance(_ execution: Execution) {
+        failIfVoid(execution)
         guard let deadline, deadline <= execution.now.microseconds else { return }
-        var record: ShardRecord = shard.record
+        var record: ShardRecord = execution.shardState.record
         record.slots = record.slots.assigning(store.move.slots, to: record.shard, epoch: store.move.epoch)
         execution.setShardRecord(record)
         store.move.phase = .finished
-        store.save()
+        store.save(execution)
         execution.statistics.slotsMovedIn += UInt64(store.move.slots.count)
         for other in record.slots.shards where other != record.shard {
             execution.send(ShardMessage(kind: .slots, payload: record.slots.encoded), to: other)
         }
-        shard.transactions.deferred.retry()
+        execution.shardState.transactions.deferred.retry(execution)
     }
 
-    private func failIfVoid() { if exchange(&isVoid, with: false) { fail("a database was flushed or swapped") } }
+    private func failIfVoid(_ execution: Execution) {
+        if exchange(&isVoid, with: false) { fail("a database was flushed or swapped", execution) }
+    }
 
     /// Does nothing unless the target is still receiving.
-    func fail(_ reason: String) {
+    func fail(_ reason: String, _ execution: Execution) {
         if store.move.phase != .receiving { return }
-        store.send(.failed, Array(reason.utf8))
-        store.beginCleaning(failure: reason)
+        store.send(.failed, payload: Array(reason.utf8), execution)
+        store.beginCleaning(failure: reason, execution)
     }
 }
 

@@ -57,7 +57,7 @@ struct ShardLayout {
     /// Call after an entry's last item. A leaving shard is removed once no other shard or client depends on it.
     func advance() {
         guard let shard = machine.shard, shard.record.status == .leaving, shard.outboxes.messageCount == 0,
-            shard.transactions.isIdle, execution.indexes.pendingDeliveries.isEmpty
+            shard.transactions.isIdle(execution), execution.indexes.pendingDeliveries.isEmpty
         else { return }
         var record: ShardRecord = shard.record
         record.status = .left
@@ -87,7 +87,7 @@ struct ShardLayout {
     private func learn(_ payload: ByteView, from sender: ShardID, isGreeting: Bool) {
         guard let map = SlotMap(payload) else { return }
         execution.learn(map)
-        machine.shard?.moves.source.noteSlots(map, of: sender)
+        machine.shard?.moves.source.noteSlots(map, of: sender, execution)
         guard isGreeting, var record = machine.shard?.record else { return }
         record.greetings = min(record.greetings + 1, record.shard.rawValue)
         execution.setShardRecord(record)
@@ -124,8 +124,8 @@ struct ShardLayout {
         guard record.isOther(removed), removed.rawValue == record.slots.shardCount - 1,
             let slots = record.slots.merging(map, keeping: record.shard).resized(to: removed.rawValue)
         else { return }
-        if shard.moves.move.peer == removed { shard.moves.source.abort("shard \(removed) was removed") }
-        shard.transactions.coordinator.abortTransactions(with: removed)
+        if shard.moves.move.peer == removed { shard.moves.source.abort("shard \(removed) was removed", execution) }
+        shard.transactions.coordinator.abortTransactions(with: removed, execution)
         execution.removeOutbox(for: removed)
         execution.removeSystemKey(.shard, execution.systemKeys.number(UInt64(removed.rawValue)).dropFirst(7))
         record.slots = slots

@@ -78,13 +78,13 @@ extension StateMachine {
         case (.add(let members), _): return ShardLayout(self).add(members)
         case (.remove, _): return ShardLayout(self).leave()
         case (.move(let slots, let target, let rate, let pauseLimit), let shard?):
-            return shard.moves.source.begin(slots, to: target, rate: rate, pauseLimit: pauseLimit)
+            return shard.moves.source.begin(slots, to: target, rate: rate, pauseLimit: pauseLimit, execution)
         case (.abort(let id, let reason), let shard?):
             let move: SlotMove = shard.moves.move
             guard move.isOutgoing || move.phase == .receiving, id == 0 || id == move.id else {
                 return "shard \(shard.record.shard) is in no move that it can abort"
             }
-            if move.isSource { shard.moves.source.abort(reason) } else { shard.moves.target.fail(reason) }
+            if move.isSource { shard.moves.source.abort(reason, execution) } else { shard.moves.target.fail(reason, execution) }
             return nil
         }
     }
@@ -95,8 +95,8 @@ extension StateMachine {
         guard let shard, current.owner == sender.sender, shard.record.isOther(sender), let message = ShardMessage(arguments)
         else { return }
         switch message.kind {
-        case .begin, .keys, .edits, .seal, .take, .abort: shard.moves.target.receive(message, from: sender)
-        case .ready, .failed: shard.moves.source.receive(message, from: sender)
+        case .begin, .keys, .edits, .seal, .take, .abort: shard.moves.target.receive(message, from: sender, execution)
+        case .ready, .failed: shard.moves.source.receive(message, from: sender, execution)
         case .requeue: message.payload.withView { execution.requeue($0, for: shard.transactions.deferred.requeuer) }
         case .slots, .left, .added, .removed, .setting, .joined: ShardLayout(self).receive(message, from: sender)
         }

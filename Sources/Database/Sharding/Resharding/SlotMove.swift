@@ -122,5 +122,5 @@ struct SlotMoveSystemTable: SystemTable {
         return record.isOther(move.peer) && move.isSource == move.isOutgoing && shared == (move.isSource ? move.slots.count : 0)
     }
 
-    static func index(_ execution: Execution) { execution.shard?.moves.store.load() }
+    static func index(_ execution: Execution) { execution.shard?.moves.store.load(execution) }
 }

@@ -1,9 +1,8 @@
 import Base
 import RESP
 
-/// A shard's part in moving slots (docs/internals/resharding.md). It owns the components, and knows which slots the shard serves.
+/// A shard's part in moving slots (docs/internals/resharding.md). It owns the components.
 package final class SlotMoves {
-    private unowned let execution: Execution
     let store: MoveStore
     let changed: ChangedKeys
     let sender: LargeKeySender
@@ -11,14 +10,13 @@ package final class SlotMoves {
     let source: MoveSource
     let target: MoveTarget
 
-    init(_ execution: Execution) {
-        self.execution = execution
-        store = MoveStore(execution)
-        changed = ChangedKeys(execution)
-        sender = LargeKeySender(execution, store, changed)
-        receiver = LargeKeyReceiver(execution)
-        source = MoveSource(execution, store, changed, sender)
-        target = MoveTarget(execution, store, receiver)
+    init() {
+        store = MoveStore()
+        changed = ChangedKeys()
+        sender = LargeKeySender(store, changed)
+        receiver = LargeKeyReceiver()
+        source = MoveSource(store, changed, sender)
+        target = MoveTarget(store, receiver)
     }
 
     /// The move that is under way, or else the last one.
@@ -27,7 +25,7 @@ package final class SlotMoves {
     @inline(__always) package var isIdle: Bool { store.move.phase == .finished }
 
     /// How much of the copy is done, in thousandths. Each database counts by its number of keys.
-    package var progress: Int {
+    func progress(_ execution: Execution) -> Int {
         if store.move.phase != .copying { return store.move.phase == .receiving ? 0 : 1000 }
         let done: Int = execution.keyspaces.enumerated().reduce(0) {
             $0 + $1.element.count * Int(store.move.cursor.extent(in: $1.offset) * 1000 / Keyspace.positionEnd)
@@ -35,28 +33,18 @@ package final class SlotMoves {
         return done / max(1, execution.keyspaces.reduce(0) { $0 + $1.count })
     }
 
-    // MARK: slots
-
-    /// Whether the shard has the slot's current data.
-    @inline(__always)
-    func owns(_ slot: Int) -> Bool { execution.shard.map { $0.record.slots.owner(ofSlot: slot) == $0.record.shard } ?? true }
-
-    /// Whether commands in the log may use the slot.
-    @inline(__always)
-    func serves(_ slot: Int) -> Bool { owns(slot) && !(store.move.isFrozen && store.move.slots.contains(slot)) }
-
     /// Whether it is about to be decided who owns the slot.
     func isSwitching(_ slot: Int) -> Bool { (store.move.isFrozen || store.move.isPromised) && store.move.slots.contains(slot) }
 
     // MARK: changes
 
-    func noteChange(_ key: ByteView, in database: Int) {
-        if store.move.isSource && store.move.slots.contains(key: key) { source.noteChange(key, in: database) }
+    func noteChange(_ key: ByteView, in database: Int, _ execution: Execution) {
+        if store.move.isSource && store.move.slots.contains(key: key) { source.noteChange(key, in: database, execution) }
     }
 
     /// Call just before the one change that writes `range` of a string, or that sets a key's TTL.
     @inline(never)
-    func willEdit(_ key: ByteView, in database: Int, writing range: Range<Int>) {
+    func willEdit(_ key: ByteView, in database: Int, writing range: Range<Int>, _ execution: Execution) {
         guard let journal = sender.journal(of: key, in: database), !journal.cursor.isAttached,
             journal.version == execution.keyspaces[database].find(key)?.version
         else { return }
@@ -66,44 +54,45 @@ package final class SlotMoves {
     }
 
     /// Call at the end of every entry.
-    func saveChanges() {
-        sender.sendEdits()
-        changed.save()
+    func saveChanges(_ execution: Execution) {
+        sender.sendEdits(execution)
+        changed.save(execution)
     }
 
     /// Call when a database is flushed or swapped.
     func noteChangeOfAllKeys() { if store.move.isSource { source.isVoid = true } else { target.isVoid = true } }
 
     /// Call after storing the reply of a KV.ONCE.
-    func noteStoredReply(_ entry: StoredKey) {
+    func noteStoredReply(_ entry: StoredKey, _ execution: Execution) {
         if store.move.isOutgoing && OnceReplyStore.travels(entry, with: store.move.slots) {
-            source.noteChange(entry.key, in: Execution.databases)
+            source.noteChange(entry.key, in: Execution.databases, execution)
         }
     }
 
     // MARK: progress
 
-    /// Whether the leader should propose `InternalCommand.moveStep`.
-    package var wantsStep: Bool {
+    func wantsStep(_ execution: Execution) -> Bool {
         switch store.move.phase {
         case .copying, .catchingUp: true
-        case .cleaning: !changed.isEmpty || !sender.isEmpty || !receiver.isEmpty || hasHiddenKeys
+        case .cleaning: !changed.isEmpty || !sender.isEmpty || !receiver.isEmpty(execution) || hasHiddenKeys(execution)
         case .frozen: !changed.isEmpty || sender.hasUnfinished
         default: false
         }
     }
 
-    func step(of id: UInt64, _ budget: MoveBudget) {
-        guard id == store.move.id, wantsStep else { return }
-        if store.move.phase == .cleaning { clean(budget) } else { source.step(budget) }
+    func step(of id: UInt64, _ budget: MoveBudget, _ execution: Execution) {
+        guard id == store.move.id, wantsStep(execution) else { return }
+        if store.move.phase == .cleaning { clean(budget, execution) } else { source.step(budget, execution) }
     }
 
     /// Removes the names of changed and large keys, and the keys that another shard owns.
-    private func clean(_ budget: MoveBudget) {
+    private func clean(_ budget: MoveBudget, _ execution: Execution) {
         var visits: Int = budget.visits
-        while visits > 0, changed.take(after: []) != nil || sender.removeFirst() || receiver.removeFirst() { visits -= 1 }
+        while visits > 0,
+            changed.take(after: [], execution) != nil || sender.removeFirst(execution) || receiver.removeFirst(execution)
+        { visits -= 1 }
         var found: [(key: [UInt8], database: Int)] = []
-        if hasHiddenKeys {
+        if hasHiddenKeys(execution) {
             var cursor: KeyCursor = store.move.cursor
             cursor.advance(in: execution) { entry, database in
                 if execution.keyspaces[database].hides(entry.key) { found.append((entry.key.array, database)) }
@@ -114,18 +103,18 @@ package final class SlotMoves {
             store.move.cursor = cursor == .end ? KeyCursor() : cursor
         }
         for (key, database) in found { key.withView { execution.replaceHidden($0, in: database, with: nil) } }
-        store.save()
+        store.save(execution)
     }
 
-    private var hasHiddenKeys: Bool { execution.databases.contains { $0.hiddenCount > 0 } }
+    private func hasHiddenKeys(_ execution: Execution) -> Bool { execution.databases.contains { $0.hiddenCount > 0 } }
 
     /// Call after an entry's last item.
-    func advance() {
-        source.advance()
-        target.advance()
-        if store.move.phase != .cleaning || wantsStep || store.move.isSource && store.move.epoch != 0 { return }
+    func advance(_ execution: Execution) {
+        source.advance(execution)
+        target.advance(execution)
+        if store.move.phase != .cleaning || wantsStep(execution) || store.move.isSource && store.move.epoch != 0 { return }
         store.move.phase = .finished
-        store.save()
+        store.save(execution)
     }
 
     /// When an entry is needed although nothing is proposed, in milliseconds since 1970.
@@ -134,14 +123,21 @@ package final class SlotMoves {
     // MARK: elements that go back
 
     /// Sends the end of a pending delivery to the owner of its key. Returns false if that is this shard.
-    func forwardRequeue(_ requeue: ByteView, slot: Int) -> Bool {
-        guard !owns(slot), let owner = execution.shard?.record.slots.owner(ofSlot: slot) else { return false }
+    func forwardRequeue(_ requeue: ByteView, slot: Int, _ execution: Execution) -> Bool {
+        if execution.shardState.owns(slot) { return false }
+        let owner: ShardID = execution.shardState.record.slots.owner(ofSlot: slot)
         execution.send(ShardMessage(kind: .requeue, payload: requeue.array), to: owner)
         return true
     }
 }
 
 extension StateMachine {
+    /// How much of a move's copy is done, in thousandths; 1000 if there is no move.
+    package var moveProgress: Int { shard?.moves.progress(execution) ?? 1000 }
+
+    /// Whether the leader should propose `InternalCommand.moveStep`.
+    package var wantsMoveStep: Bool { shard?.moves.wantsStep(execution) ?? false }
+
     /// Prepares a stored state for reading its keys: removes those that it does not own. The state can't be restored afterwards.
     ///
     /// - Parameter slots: the newest owners that any shard of the cut knows. A target has all keys before the source gives them up.

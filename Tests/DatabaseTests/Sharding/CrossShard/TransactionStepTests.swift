@@ -63,7 +63,7 @@ import Testing
         let summary = try #require(TransactionSummary(shard.machine)?.coordinated.first)
         expectEqual("\(summary.locked) \(summary.asked)", "[0] [2]")
         for kind: TransactionMessage.Kind in [.busy, .locked, .locked, .busy, .moved, .lostWatch, .refused] { send(kind) }
-        shard.state.transactions.coordinator.abortTransactions(with: ShardID(2))
+        shard.state.transactions.coordinator.abortTransactions(with: ShardID(2), shard.execution)
         expectEqual(steps, "lock lock commit")
         expectEqual(send(.done, nil, Wire().text(":1\r\n").bytes), ":0|:1")
         let ends: [(TransactionMessage.Kind, String)] = [
@@ -130,7 +130,7 @@ import Testing
     @Test func fullCoordinatorTakesOnlySmallVotes() {
         cluster.start("del b a")
         let cost = store.byteCount
-        store.setPayload(1, of: store.all[0], to: [UInt8](repeating: 0, count: 64 << 20 - 2 * cost))
+        store.setPayload(1, of: store.all[0], to: [UInt8](repeating: 0, count: 64 << 20 - 2 * cost), shard.execution)
         cluster.start("del f aa")
         #expect(cluster.takeReplies().joined().contains("67108864 bytes of open transactions"))
         for (size, isRefused) in [(4_096, true), (4_095, false)] {
@@ -167,7 +167,7 @@ import Testing
         expectEqual(shard.execution.statistics.lockWaits, 1)
         try shard.reload()
         let due: Int64 = shard.now.milliseconds + 5_001
-        expectEqual(shard.state.transactions.nextTimeout, due)
+        expectEqual(shard.state.transactions.nextTimeout(shard.execution), due)
         for (step, count): (Int64, Int) in [(4_999_999, 1), (1, 0)] {
             shard.now.microseconds += step
             shard.tell(.nodeReturned)
@@ -183,7 +183,7 @@ import Testing
         for command: InternalCommand in [.unwatched, .clientResumed, .feedReceived] { shard.tell(command, 1) }
         for (node, incarnation, parked): (UInt32, UInt64, Int) in [(1, 1, 3), (2, 2, 3), (1, 2, 0)] {
             shard.tell(.nodeReturned)
-            shard.state.transactions.forgetClients(of: NodeID(node), before: Incarnation(incarnation))
+            shard.state.transactions.forgetClients(of: NodeID(node), before: Incarnation(incarnation), shard.execution)
             expectEqual(shard.state.transactions.parkedClients.count, min(parked, 1))
             try shard.reload()
             expectEqual(shard.state.transactions.parkedCount, parked)
@@ -204,7 +204,7 @@ import Testing
             try shard.reload()
         }
         expectEqual(cluster.takeReplies(), [":-1"])
-        #expect(shard.state.transactions.nextTimeout == nil)
+        #expect(shard.state.transactions.nextTimeout(shard.execution) == nil)
     }
 
     @Test func storedStateCompletesOnlyCommittedTransactions() {

@@ -80,7 +80,7 @@ import Testing
 
     /// Finishes the move, and expects the target to get what the source had, and nothing to remain.
     private func finish(at place: SourceLocation = #_sourceLocation) throws {
-        for _ in 0..<1_000 where source.first.state.moves.wantsStep { source.apply([step(bytes: 1 << 20, whole: 1 << 20)]) }
+        for _ in 0..<1_000 where source.first.machine.wantsMoveStep { source.apply([step(bytes: 1 << 20, whole: 1 << 20)]) }
         target.receive(from: source)
         try #require(target.first.state.moves.move.phase == .ready, "\(target.first.state.moves.move)", sourceLocation: place)
         source.pass(milliseconds: Int(max(0, target.first.now.milliseconds - source.first.now.milliseconds)))
@@ -96,7 +96,7 @@ import Testing
         for _ in 0..<4 {
             for (shard, other) in [(source, target), (target, source)] {
                 shard.receive(from: other)
-                for _ in 0..<100 where shard.first.state.moves.wantsStep { shard.apply([step()]) }
+                for _ in 0..<100 where shard.first.machine.wantsMoveStep { shard.apply([step()]) }
             }
         }
         for shard in [source, target] {
@@ -219,7 +219,7 @@ import Testing
         }
         source.apply([Self.item(.command, words.map { Array($0.utf8) })])
         begin()
-        while source.first.state.moves.wantsStep {
+        while source.first.machine.wantsMoveStep {
             target.receive(from: source)
             source.apply([step()])
             try #require(source.first.state.outboxes[.first].byteCount < 1_400)
@@ -315,7 +315,7 @@ import Testing
                 }
             }
             test.source.apply((0..<20).map { _ in test.command(random.pick(Self.edits), &random) })
-            for _ in 0..<1_000 where sender.state.moves.wantsStep { test.source.apply([test.step()]) }
+            for _ in 0..<1_000 where sender.machine.wantsMoveStep { test.source.apply([test.step()]) }
             let (box, arguments): (Outboxes.Box, Arguments) = (sender.state.outboxes[.first], Arguments())
             for number in box.acknowledged + 1..<box.last + 1 {
                 var reader: ByteReader = ByteReader(sender.execution.message(number, to: .first))

@@ -33,7 +33,7 @@ import Testing
         begin()
         shard.run(write)
         shard.tell(.moveStep, moves.move.id + 1, 1_000, 1_000)
-        expectEqual([moves.progress, moves.changedKeyCount], [0, 0])
+        expectEqual([shard.machine.moveProgress, moves.changedKeyCount], [0, 0])
         // Each key takes nine bytes.
         for (visits, bytes, keys): (UInt64, UInt64, UInt64) in [(2, 99, 2), (9, 9, 3), (9, 10, 5), (2, 99, 6)] {
             step(visits: visits, bytes: bytes)
@@ -48,7 +48,7 @@ import Testing
         step()
         expectEqual(shard.messages(to: 2), "begin keys keys keys keys")
         expectEqual(moves.move.lastMessage, 5)
-        expectEqual(moves.progress, 1_000)
+        expectEqual(shard.machine.moveProgress, 1_000)
         for _ in 0...24 {
             expectEqual(moves.move.phase, .catchingUp)
             shard.run(write)
@@ -72,7 +72,7 @@ import Testing
         for (database, progress) in [(0, 250), (1, 500), (16, 750)] {
             let cursor = KeyCursor(database: database, position: 1 << 47)
             moves.store.move.cursor = cursor
-            expectEqual(moves.progress, progress)
+            expectEqual(shard.machine.moveProgress, progress)
             expectEqual(KeyCursor(number: cursor.number), cursor)
         }
         #expect(KeyCursor(number: 17 << 48) == nil)
@@ -129,7 +129,8 @@ import Testing
         shard.take(.take, 7, Wire().u64(now, 1), from: 2)
         try expect(.receiving)
         let counts: [Int] = [
-            Int(moves.move.keyCount), Int(moves.move.byteCount), shard.execution.budget.charged - charged, moves.progress,
+            Int(moves.move.keyCount), Int(moves.move.byteCount), shard.execution.budget.charged - charged,
+            shard.machine.moveProgress,
         ]
         expectEqual(counts, [2, 12, 76, 0])
         expectEqual(shard.execution.keyspaces[0].moving?.areMuted, true)

@@ -11,15 +11,12 @@ final class LargeKeyReceiver {
         case outOfMemory(needed: Int)
     }
 
-    private unowned let execution: Execution
     private var expiring: OrderedSet<KeyName> = OrderedSet()
 
-    init(_ execution: Execution) { self.execution = execution }
-
-    var isEmpty: Bool { expiring.isEmpty && execution.systemEntry(.arrivingKey, .empty) == nil }
+    func isEmpty(_ execution: Execution) -> Bool { expiring.isEmpty && execution.systemEntry(.arrivingKey, .empty) == nil }
 
     /// Returns how many keys have begun.
-    func apply(_ payload: ByteView, in slots: SlotSet) throws(Failure) -> UInt64 {
+    func apply(_ payload: ByteView, in slots: SlotSet, _ execution: Execution) throws(Failure) -> UInt64 {
         var reader: ByteReader = ByteReader(payload)
         var count: UInt64 = 0
         while reader.remaining > 0 {
@@ -30,19 +27,19 @@ final class LargeKeyReceiver {
                     guard let edit = ValueEdit(&reader) else { throw .malformed }
                     if edit.kind == .end { break }
                     if edit.kind == .clear { count += 1 }
-                    if edit.kind == .slice { try assemble(edit, for: editor) } else { try editor.apply(edit) }
+                    if edit.kind == .slice { try assemble(edit, for: editor, execution) } else { try editor.apply(edit) }
                 }
             } catch {
                 editor.discard()
                 throw error
             }
             editor.finish()
-            setExpiry(head.expiryTime, of: head.key, in: head.database)
+            setExpiry(head.expiryTime, of: head.key, in: head.database, execution)
         }
         return count
     }
 
-    private func assemble(_ slice: ValueEdit, for editor: ValueEditor) throws(Failure) {
+    private func assemble(_ slice: ValueEdit, for editor: ValueEditor, _ execution: Execution) throws(Failure) {
         let (offset, total): (Int, Int) = try slice.place()
         if offset == 0 {
             execution.removeSystemKey(.arrivingKey, .empty)
@@ -64,16 +61,16 @@ final class LargeKeyReceiver {
     }
 
     /// Sets the time at which a key will expire once the move is sealed.
-    func setExpiry(_ expiryTime: Int64?, of key: ByteView, in database: Int) {
+    func setExpiry(_ expiryTime: Int64?, of key: ByteView, in database: Int, _ execution: Execution) {
         if expiryTime == nil && expiring.isEmpty { return }
         let name: KeyName = KeyName(key, in: database)
-        guard let expiryTime else { return remove(name) }
+        guard let expiryTime else { return remove(name, execution) }
         expiring.insert(name)
         name.bytes.withView { execution.setSystemKey(.arrivingKey, $0, execution.sequenceKey(UInt64(expiryTime))) }
     }
 
     /// Gives the copies their expiry times.
-    func seal() {
+    func seal(_ execution: Execution) {
         for name in expiring {
             let time: Int64? = name.bytes.withView { execution.systemValue(.arrivingKey, $0) }.map(LargeKeyReceiver.time)
             name.withKey { key in
@@ -81,23 +78,23 @@ final class LargeKeyReceiver {
                 execution.keyspaces[name.database].setExpiry(key, time, stamp: execution.stamp())
             }
         }
-        while removeFirst() {}
+        while removeFirst(execution) {}
     }
 
     /// Removes one system key. Returns false if none is left.
-    func removeFirst() -> Bool {
+    func removeFirst(_ execution: Execution) -> Bool {
         guard let name = expiring.first else { return execution.removeSystemKey(.arrivingKey, .empty) }
-        remove(name)
+        remove(name, execution)
         return true
     }
 
-    private func remove(_ name: KeyName) {
+    private func remove(_ name: KeyName, _ execution: Execution) {
         if expiring.remove(name) { name.bytes.withView { _ = execution.removeSystemKey(.arrivingKey, $0) } }
     }
 
     fileprivate static func time(_ value: ByteView) -> Int64 { value.integer(at: 0, as: Int64.self).bigEndian }
 
-    func load() {
+    func load(_ execution: Execution) {
         execution.forEachSystemKey(.arrivingKey) { name, _, _ in if !name.isEmpty { expiring.insert(KeyName(bytes: name.array)) }
         }
     }
@@ -119,5 +116,5 @@ struct ArrivingKeySystemTable: SystemTable {
             && (key.isEmpty || key[0] < Execution.databases && value.count == 8 && LargeKeyReceiver.time(value) >= 0)
     }
 
-    static func index(_ execution: Execution) { execution.shard?.moves.receiver.load() }
+    static func index(_ execution: Execution) { execution.shard?.moves.receiver.load(execution) }
 }

@@ -8,7 +8,6 @@ final class LargeKeySender {
     /// While this much waits in the outbox, the target does not keep up, and no edits are added.
     static let backlogBytesMax: Int = 16 << 20
 
-    private unowned let execution: Execution
     private let store: MoveStore
     private let changed: ChangedKeys
     private let batch: EditJournal.Batch = EditJournal.Batch()
@@ -17,8 +16,9 @@ final class LargeKeySender {
     /// Only the first is being sent, because the target assembles one long element at a time.
     private var unfinished: OrderedSet<KeyName> = OrderedSet()
 
-    init(_ execution: Execution, _ store: MoveStore, _ changed: ChangedKeys) {
-        (self.execution, self.store, self.changed) = (execution, store, changed)
+    init(_ store: MoveStore, _ changed: ChangedKeys) {
+        self.store = store
+        self.changed = changed
     }
 
     var isEmpty: Bool { names.isEmpty }
@@ -26,11 +26,13 @@ final class LargeKeySender {
 
     func journal(of key: ByteView, in database: Int) -> EditJournal? { isEmpty ? nil : journals[KeyName(key, in: database)] }
 
-    private func entry(_ name: KeyName) -> StoredKey? { name.withKey { execution.keyspaces[name.database].find($0) } }
+    private func entry(_ name: KeyName, _ execution: Execution) -> StoredKey? {
+        name.withKey { execution.keyspaces[name.database].find($0) }
+    }
 
     /// Nil if the key has changed in a way that the journal has not seen.
-    private func entry(of journal: EditJournal) -> StoredKey? {
-        guard !journal.isBroken, let entry = entry(journal.name), entry.integer == nil else { return nil }
+    private func entry(of journal: EditJournal, _ execution: Execution) -> StoredKey? {
+        guard !journal.isBroken, let entry = entry(journal.name, execution), entry.integer == nil else { return nil }
         if journal.cursor.isAttached { return !entry.isString && entry.collection.journal === journal ? entry : nil }
         // A compact encoding can turn into a table without a new version.
         return entry.version == journal.version && (entry.isString || !entry.collection.supportsJournal) ? entry : nil
@@ -38,30 +40,30 @@ final class LargeKeySender {
 
     // MARK: the first copy
 
-    func begin(_ name: KeyName) {
-        guard let entry = entry(name) else { unreachable("a key that was found too large exists") }
-        save(index(name, ValueCursor(isAttached: !entry.isString && entry.collection.supportsJournal)))
+    func begin(_ name: KeyName, _ execution: Execution) {
+        guard let entry = entry(name, execution) else { unreachable("a key that was found too large exists") }
+        save(index(name, ValueCursor(isAttached: !entry.isString && entry.collection.supportsJournal), execution), execution)
     }
 
     /// Returns when all keys are complete or the chunk is full.
-    func copy(into chunk: MoveChunk) {
+    func copy(into chunk: MoveChunk, _ execution: Execution) {
         while !chunk.isFull, let journal = unfinished.first.flatMap({ journals[$0] }) {
-            guard let entry = entry(of: journal) else {
-                restart(journal)
+            guard let entry = entry(of: journal, execution) else {
+                restart(journal, execution)
                 continue
             }
             var slicer: ValueSlicer = ValueSlicer(entry, from: journal.cursor, into: chunk)
             EditedKey(entry, in: journal.name.database).append(to: chunk.edits, of: entry) { slicer.run() }
             journal.cursor = slicer.cursor
             if slicer.cursor.stage == .done { unfinished.remove(journal.name) }
-            save(journal)
+            save(journal, execution)
         }
     }
 
     // MARK: changes
 
     /// Call before a step or the seal, and at the end of every entry.
-    func sendEdits() {
+    func sendEdits(_ execution: Execution) {
         if batch.journals.isEmpty { return }
         let isWanted: Bool = store.move.isOutgoing && store.move.phase != .sealed
         let backlog: Int = execution.shard?.outboxes[store.move.peer].byteCount ?? 0
@@ -74,11 +76,11 @@ final class LargeKeySender {
             let edits: ByteBuffer? = journal.takeEdits()
             guard isWanted, journals[journal.name] === journal else { continue }
             let start: Int = output.count
-            if !append(edits, of: journal, to: output, limit: limit) {
+            if !append(edits, of: journal, to: output, limit: limit, execution) {
                 output.truncate(to: start)
-                restart(journal)
+                restart(journal, execution)
             } else if journal.cursor.stage != .done {
-                save(journal)
+                save(journal, execution)
             }
         }
         if output.isEmpty { return }
@@ -88,13 +90,15 @@ final class LargeKeySender {
     }
 
     /// Returns false if the key must be sent again.
-    private func append(_ edits: ByteBuffer?, of journal: EditJournal, to output: ByteBuffer, limit: Int) -> Bool {
-        guard let entry = entry(of: journal) else { return false }
+    private func append(_ edits: ByteBuffer?, of journal: EditJournal, to output: ByteBuffer, limit: Int, _ execution: Execution)
+        -> Bool
+    {
+        guard let entry = entry(of: journal, execution) else { return false }
         if journal.cursor.stage == .start { return true }
         var fits: Bool = true
         EditedKey(entry, in: journal.name.database).append(to: output, of: entry) {
             var reader: ByteReader = ByteReader(edits?.view ?? .empty)
-            while fits, let edit = ValueEdit(&reader).map({ withContent($0, of: entry) }) {
+            while fits, let edit = ValueEdit(&reader).map({ withContent($0, of: entry, execution) }) {
                 fits = output.count + edit.payloadBytes <= limit
                 if fits { edit.append(to: output) }
             }
@@ -102,7 +106,7 @@ final class LargeKeySender {
         return withExtendedLifetime(edits) { fits && output.count <= limit }
     }
 
-    private func withContent(_ edit: ValueEdit, of entry: StoredKey) -> ValueEdit {
+    private func withContent(_ edit: ValueEdit, of entry: StoredKey, _ execution: Execution) -> ValueEdit {
         if edit.kind == .bytes {
             let offset: Int = Int(edit.numbers[0])
             return ValueEdit(.bytes, at: offset, count: entry.bytes.count, entry.bytes.slice(offset, Int(edit.numbers[1])))
@@ -113,24 +117,24 @@ final class LargeKeySender {
         return ValueEdit(member: leaf, index, of: value)
     }
 
-    private func restart(_ journal: EditJournal) {
-        remove(journal)
+    private func restart(_ journal: EditJournal, _ execution: Execution) {
+        remove(journal, execution)
         journal.name.withKey { changed.insert($0, in: journal.name.database) }
     }
 
     // MARK: storage
 
     /// Returns false if no key is left.
-    func removeFirst() -> Bool {
+    func removeFirst(_ execution: Execution) -> Bool {
         guard let journal = names.first.flatMap({ journals[$0] }) else { return false }
-        remove(journal)
+        remove(journal, execution)
         return true
     }
 
-    private func remove(_ journal: EditJournal) {
+    private func remove(_ journal: EditJournal, _ execution: Execution) {
         // A value that has been renamed keeps the journal, which records nothing from here on.
         journal.close()
-        if let entry = entry(journal.name), !entry.isString, entry.collection.journal === journal {
+        if let entry = entry(journal.name, execution), !entry.isString, entry.collection.journal === journal {
             entry.collection.journal = nil
         }
         journals[journal.name] = nil
@@ -139,13 +143,13 @@ final class LargeKeySender {
         journal.name.bytes.withView { _ = execution.removeSystemKey(.largeKey, $0) }
     }
 
-    private func save(_ journal: EditJournal) {
+    private func save(_ journal: EditJournal, _ execution: Execution) {
         journal.name.bytes.withView { name in journal.cursor.encoded.withView { execution.setSystemKey(.largeKey, name, $0) } }
     }
 
     @discardableResult
-    private func index(_ name: KeyName, _ cursor: ValueCursor) -> EditJournal {
-        let entry: StoredKey? = entry(name)
+    private func index(_ name: KeyName, _ cursor: ValueCursor, _ execution: Execution) -> EditJournal {
+        let entry: StoredKey? = entry(name, execution)
         let journal: EditJournal = EditJournal(name, cursor, version: entry?.version ?? 0, batch)
         if cursor.isAttached, let entry, !entry.isString, entry.collection.supportsJournal { entry.collection.journal = journal }
         journals[name] = journal
@@ -154,9 +158,9 @@ final class LargeKeySender {
         return journal
     }
 
-    func load() {
+    func load(_ execution: Execution) {
         execution.forEachSystemKey(.largeKey) { name, value, _ in
-            if let cursor = ValueCursor(value) { index(KeyName(bytes: name.array), cursor) }
+            if let cursor = ValueCursor(value) { index(KeyName(bytes: name.array), cursor, execution) }
         }
     }
 }
@@ -168,5 +172,5 @@ struct LargeKeySystemTable: SystemTable {
         state.shard != nil && !key.isEmpty && key[0] < Execution.databases && ValueCursor(value) != nil
     }
 
-    static func index(_ execution: Execution) { execution.shard?.moves.sender.load() }
+    static func index(_ execution: Execution) { execution.shard?.moves.sender.load(execution) }
 }
