@@ -1,7 +1,7 @@
 import Base
 
 /// The path from the root of a counted tree to one leaf, so that a change can propagate back up.
-package struct TreePath {
+@usableFromInline package struct TreePath {
     @usableFromInline package struct Step {
         package var node: Page
         package var index: Int32
@@ -12,7 +12,7 @@ package struct TreePath {
     /// Even with the minimum of 16 children per node, this depth allows more leaves than fit in memory.
     @inlinable package static var depthMax: Int { 9 }
 
-    private var steps: InlineArray<9, Step>
+    @usableFromInline var steps: InlineArray<9, Step>
     package private(set) var depth = 0
     /// The page at the end of the path.
     package private(set) var leaf: Page

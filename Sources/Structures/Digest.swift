@@ -2,11 +2,11 @@ import Base
 
 /// A 128-bit hash of some replicated state. Different states have equal digests with a probability of about 2^-128. Sums of
 /// digests don't depend on the order of addition.
-package struct Digest: Equatable, Sendable {
-    package var high: UInt64
-    package var low: UInt64
+@usableFromInline package struct Digest: Equatable, Sendable {
+    @usableFromInline package var high: UInt64
+    @usableFromInline package var low: UInt64
 
-    package init(high: UInt64 = 0, low: UInt64 = 0) {
+    @inlinable package init(high: UInt64 = 0, low: UInt64 = 0) {
         self.high = high
         self.low = low
     }
@@ -31,19 +31,19 @@ package struct Digest: Equatable, Sendable {
     }
 
     /// Adds a part, independently of order.
-    package mutating func add(_ part: Digest) {
+    @inlinable package mutating func add(_ part: Digest) {
         high &+= part.high
         low &+= part.low
     }
 
     /// Mixes in a value; order matters.
-    package mutating func append(_ value: UInt64) {
+    @inlinable package mutating func append(_ value: UInt64) {
         high = fold(high ^ value ^ 0x9E37_79B9_7F4A_7C15, 0xD6E8_FEB8_6659_FD93 ^ low)
         low = fold(low &+ value, 0xA5A5_5A5A_C3C3_3C3D) ^ (value &* 0xFF51_AFD7_ED55_8CCD) &+ high
     }
 
     /// Mixes in a digest; order matters.
-    package mutating func append(_ part: Digest) {
+    @inlinable package mutating func append(_ part: Digest) {
         append(part.high)
         append(part.low)
     }

@@ -1,9 +1,9 @@
 import Base
 
 /// A byte string to insert into a keyed leaf. `blob` is an existing page with these bytes that should be shared.
-package struct KeyedElement {
-    package let bytes: ByteView
-    package let blob: Page?
+@usableFromInline package struct KeyedElement {
+    @usableFromInline package let bytes: ByteView
+    @usableFromInline package let blob: Page?
 
     @inlinable @inline(__always) package init(_ bytes: ByteView, blob: Page? = nil) {
         self.bytes = bytes

@@ -118,7 +118,7 @@ import Base
     }
 
     /// The size of the entry for `element`, including its backward length.
-    package static func totalBytes(_ element: PackedElement) -> Int {
+    @inlinable package static func totalBytes(_ element: PackedElement) -> Int {
         let body = bodyBytes(element)
         return body + backBytes(body)
     }

@@ -127,7 +127,7 @@ import Base
     }
 
     /// The last ID that was delivered.
-    package var lastID: StreamID {
+    @usableFromInline package var lastID: StreamID {
         get {
             StreamID(
                 milliseconds: page.start.load(fromByteOffset: 16, as: UInt64.self),

@@ -339,7 +339,7 @@ import RESP
 }
 
 /// One entry of a stream, as stored in its node; valid until the next change.
-package struct StreamEntry {
+@usableFromInline package struct StreamEntry {
     package let node: StreamNode
     package let id: StreamID
     /// The entry's offset in the node.

@@ -29,7 +29,7 @@
     static let streamNodeBytesMax = 1 << 20
 
     /// Redis's defaults.
-    @inlinable package init() {}
+    package init() {}
 }
 
 /// The memory that the system allocator uses for `bytes`: 8 bytes of overhead, rounded up to a multiple of 16.
