@@ -15,28 +15,31 @@ package struct DerivedState: Equatable, Sendable {
 /// Accessors for the simulator's checkers and for tests. Use them only between events.
 extension Node {
     /// A copy of the Raft state. It retains every array in it, so code that runs in each turn reads the single fields below.
-    package var raft: Raft { components.replica.raft }
-    package var raftRole: Role { components.replica.raft.role }
-    package var raftLeader: NodeID? { components.replica.raft.leader }
-    package var lastIndex: LogIndex { components.replica.raft.log.lastIndex }
-    package var isRaftResyncing: Bool { components.replica.raft.isResyncing }
-    package var machine: StateMachine { components.replica.machine }
+    package var raft: Raft { components.replication.replica.raft }
+    package var raftRole: Role { components.replication.replica.raft.role }
+    package var raftLeader: NodeID? { components.replication.replica.raft.leader }
+    package var lastIndex: LogIndex { components.replication.replica.raft.log.lastIndex }
+    package var isRaftResyncing: Bool { components.replication.replica.raft.isResyncing }
+    package var machine: StateMachine { components.replication.replica.machine }
     /// Whether the cluster still has its initial members, according to this node's configuration.
-    package var hasFirstMembers: Bool { components.replica.raft.configuration.newestID == NodeID(0) }
+    package var hasFirstMembers: Bool { components.replication.replica.raft.configuration.newestID == NodeID(0) }
     /// Whether the state machine is unusable until a state file replaces it, and whether that is because it has diverged.
-    package var isResyncing: Bool { components.replica.resync != nil }
-    package var isDiverged: Bool { components.replica.isDiverged }
-    package var hasSeenDigestsDiffer: Bool { components.digests.mismatchCount > 0 || components.digests.conflict != nil }
+    package var isResyncing: Bool { components.replication.replica.resync != nil }
+    package var isDiverged: Bool { components.replication.replica.isDiverged }
+    package var hasSeenDigestsDiffer: Bool {
+        components.replication.digests.mismatchCount > 0 || components.replication.digests.conflict != nil
+    }
     /// Whether the log on disk has no data-loss mark, so that the node would restart as healthy.
-    package var isHealthyOnDisk: Bool { !components.disk.log.isResyncing && components.disk.log.isIdle }
+    package var isHealthyOnDisk: Bool { !components.replication.disk.log.isResyncing && components.replication.disk.log.isIdle }
 
     /// Nil while the node waits for a state file.
     package var derivedState: DerivedState? {
         if isResyncing { return nil }
         let tracked: [NodeID] = machine.nodesWithSessions.filter { node in
-            components.absentNodes.isMember(node) || components.absentNodes.removed.contains { $0.id == node }
+            components.replication.absentNodes.isMember(node)
+                || components.replication.absentNodes.removed.contains { $0.id == node }
         }
-        return DerivedState(trackedNodes: tracked, version: components.replica.followedVersion)
+        return DerivedState(trackedNodes: tracked, version: components.replication.replica.followedVersion)
     }
 
     /// Describes a resource that the node still holds although everything is applied and no client waits; nil if there is none.
@@ -48,27 +51,30 @@ extension Node {
 
     /// The files that the node knows of, except for its identity file. Any other file is a leak.
     package var fileNames: [FileName] {
-        components.disk.log.fileNames + components.store.files.map(\.name) + components.store.unusable
-            + components.archive.items.flatMap(\.files)
+        components.replication.disk.log.fileNames + components.replication.store.files.map(\.name)
+            + components.replication.store.unusable
+            + components.replication.archive.items.flatMap(\.files)
     }
 
     // MARK: peers
 
-    package func knownState(of peer: NodeID) -> KnownPeerState { components.disk.log.knownState(of: peer) }
+    package func knownState(of peer: NodeID) -> KnownPeerState { components.replication.disk.log.knownState(of: peer) }
 
     /// Whether this node knows the peer's current incarnation, and that is later than `earlier`. It would then detect a restart
     /// of the peer from an older copy of its disk.
     package func knowsIncarnation(of node: NodeID, after earlier: Incarnation = Incarnation(0)) -> Bool {
-        components.transport[node].map { $0.knownState.incarnation == $0.incarnation && $0.knownState.incarnation > earlier }
+        components.replication.transport[node].map {
+            $0.knownState.incarnation == $0.incarnation && $0.knownState.incarnation > earlier
+        }
             ?? false
     }
 
     /// Sends a frame as part of the channel to a peer, between two events. False if no link to it is open.
     package func send(_ type: PeerFrameType, _ payload: [UInt8], to peer: NodeID, into effects: inout NodeEffects) -> Bool {
-        guard let link = components.transport.openLink(to: peer) else { return false }
+        guard let link = components.replication.transport.openLink(to: peer) else { return false }
         swap(&context.effects, &effects)
         defer { swap(&context.effects, &effects) }
-        components.transport.sendCounted(type, to: peer, on: link) { $0.append(payload) }
+        components.replication.transport.sendCounted(type, to: peer, on: link) { $0.append(payload) }
         return true
     }
 
@@ -76,32 +82,34 @@ extension Node {
 
     /// Marks a new connection's users as confirmed without a read index, so that a scenario controls the turn of its first
     /// command.
-    package func confirmUsers(for connection: ConnectionID) { components.clients[connection]?.login.confirmed = .max }
+    package func confirmUsers(for connection: ConnectionID) { components.clients.table[connection]?.login.confirmed = .max }
 
     package var hasSubscribers: Bool {
-        components.clients.all.contains { !$0.isClosing && components.subscribers.isSubscribed($0) }
+        components.clients.table.all.contains { !$0.isClosing && components.clients.subscribers.isSubscribed($0) }
     }
-    package var unknownBlockedClient: ConnectionID? { components.blocked.unknownBlockedClient }
-    package var trackedKeyCount: Int { components.tracker.keys.keyCount }
+    package var unknownBlockedClient: ConnectionID? { components.clients.blocked.unknownBlockedClient }
+    package var trackedKeyCount: Int { components.clients.tracker.keys.keyCount }
     /// Clients that were closed because the outcome of their commands was not known here.
     package var clientsClosedForUnknownOutcome: UInt64 { context.statistics.clientsClosedForUnknownOutcome }
 
     /// Recorded unless nil: when each batch of reads was opened, and the applied index at which it was served.
     package var readsServed: [(since: Instant, from: LogIndex)]? {
-        _read { yield components.readServer.served }
-        _modify { yield &components.readServer.served }
+        _read { yield components.commands.readServer.served }
+        _modify { yield &components.commands.readServer.served }
     }
 
     // MARK: files and snapshots
 
-    package var stateFilesWritten: UInt64 { components.saver.history.count }
+    package var stateFilesWritten: UInt64 { components.files.saver.history.count }
     package var stateFilesInstalled: UInt64 { context.statistics.stateFilesInstalled }
     /// Installed state files, and rebuilds from this node's own files.
-    package var stateReplacements: UInt64 { components.replica.generation }
+    package var stateReplacements: UInt64 { components.replication.replica.generation }
     /// The number of files that were read back exactly as written but can't be loaded.
     package var invalidFilesWritten: UInt64 { context.statistics.invalidFilesWritten }
-    package var openSnapshots: [SnapshotID] { components.snapshots.openIDs }
-    package func newestIncarnation(of peer: NodeID) -> Incarnation { components.snapshots.newestIncarnation(of: peer) }
+    package var openSnapshots: [SnapshotID] { components.snapshots.coordinator.openIDs }
+    package func newestIncarnation(of peer: NodeID) -> Incarnation {
+        components.snapshots.coordinator.newestIncarnation(of: peer)
+    }
 
     /// Recorded unless nil: the events on the peer channels.
     package var channelEvents: [ChannelEvent]? {

@@ -13,8 +13,8 @@ import Storage
 // events in the same order give the same effects, byte for byte, and the simulator depends on that. There are two exceptions for
 // long scripts, and no result depends on them: `NodeOptions.scriptClock` and `beginBusyKeepalives`.
 //
-// Start reading with `NodeEvent` and `NodeEffects` (the contract) and `NodeComponents` (the parts). A command then passes through `Dispatcher`,
-// `WriteSubmitter`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier` and `ClientReplies`. docs/ARCHITECTURE.md has the map.
+// Start reading with `NodeEvent` and `NodeEffects` (the contract) and `NodeComponents` (the parts). A write then passes through `Dispatcher`,
+// `Router`, `OwnShard`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier`, `ClientReplies` and `Responder`. docs/ARCHITECTURE.md has the map.
 
 /// One server without its I/O. It routes each event to one component, and ends turns.
 package final class Node {
@@ -50,74 +50,77 @@ package final class Node {
         defer { swap(&context.effects, &effects) }
         context.startParameters()
         start(recovered)
-        try components.parts.recover(from: source)
+        try components.snapshots.parts.recover(from: source)
         endTurn()
     }
 
     /// Breaks a reference cycle: while a client's transaction is suspended in a script, the state machine refers to the
     /// components.
-    deinit { components.replica.machine.detachHost() }
+    deinit { components.replication.replica.machine.detachHost() }
 
     private func start(_ recovered: RecoveredNode) {
-        let (log, raft) = (recovered.log, components.replica.raft)
+        let (log, raft) = (recovered.log, components.replication.replica.raft)
         log.append(incarnation: incarnation)
-        components.membership.start(after: recovered.lastIncarnation)
+        components.replication.membership.start(after: recovered.lastIncarnation)
         if let restart = recovered.logRestart { log.restart(group: .first, after: restart.index, term: restart.term) }
         context.log(
             .notice,
             "node \(id), incarnation \(incarnation): log of \(recovered.report.segments) segments, \(recovered.report.frames) frames read; last entry \(raft.lastIndex), term \(raft.term), applied \(machine.appliedIndex)"
         )
         if let torn = recovered.report.tornTail { context.log(.notice, "\(torn)") }
-        components.installer.adoptStateMachine()
-        components.membership.reportAddresses()
-        components.rejoin.start(after: recovered.lastIncarnation)
-        components.store.adopt(recovered.states)
-        components.saver.noteSaved(at: recovered.states.files.isEmpty ? context.now.wall : recovered.states.time)
-        if log.isDiverged { components.installer.markDiverged("its digest differed from the majority's before the restart") }
+        components.files.installer.adoptStateMachine()
+        components.replication.membership.reportAddresses()
+        components.replication.rejoin.start(after: recovered.lastIncarnation)
+        components.replication.store.adopt(recovered.states)
+        components.files.saver.noteSaved(at: recovered.states.files.isEmpty ? context.now.wall : recovered.states.time)
+        if log.isDiverged {
+            components.files.installer.markDiverged("its digest differed from the majority's before the restart")
+        }
     }
 
     /// Takes one event. Its effects are appended to `effects`, by the next `turnEnded` at the latest.
     package func handle(_ event: NodeEvent, now: Now, into effects: inout NodeEffects) {
         check(now.instant >= context.now.instant, "monotonic time never decreases")
-        components.time.set(now)
+        components.replication.time.set(now)
         swap(&context.effects, &effects)
         defer { swap(&context.effects, &effects) }
         switch event {
         case .clientOpened(let id, let address, let local, let listener):
-            components.connections.opened(id, address: address, localAddress: local, listener: listener)
-        case .clientBytes(let id, let bytes): components.dispatcher.bytesArrived(id, bytes)
-        case .clientInputEnded(let id): components.connections.inputEnded(id)
-        case .clientAcknowledged(let id, let unacknowledged): components.connections.acknowledged(id, except: unacknowledged)
-        case .clientOutputSent(let id): components.connections.outputSent(id)
-        case .clientOutputLost(let id): components.connections.outputLost(id)
-        case .clientClosed(let id): components.connections.closed(id)
+            components.commands.connections.opened(id, address: address, localAddress: local, listener: listener)
+        case .clientBytes(let id, let bytes): components.commands.dispatcher.bytesArrived(id, bytes)
+        case .clientInputEnded(let id): components.commands.connections.inputEnded(id)
+        case .clientAcknowledged(let id, let unacknowledged):
+            components.commands.connections.acknowledged(id, except: unacknowledged)
+        case .clientOutputSent(let id): components.commands.connections.outputSent(id)
+        case .clientOutputLost(let id): components.commands.connections.outputLost(id)
+        case .clientClosed(let id): components.commands.connections.closed(id)
         case .peerDialled(let link, let peer):
             if let sharding = sharding(for: peer) {
                 sharding.links.dialled(link, to: peer)
             } else {
-                components.handshake.dialled(link, to: peer)
+                components.peers.handshake.dialled(link, to: peer)
             }
         case .peerDialFailed(let peer, let reason):
             if let sharding = sharding(for: peer) { return sharding.frames.dialFailed(to: peer, reason: reason) }
-            components.transport.dialFailed(to: peer, reason: reason)
-        case .peerAccepted(let link, let address): components.transport.accepted(link, address: address)
+            components.replication.transport.dialFailed(to: peer, reason: reason)
+        case .peerAccepted(let link, let address): components.replication.transport.accepted(link, address: address)
         case .peerAuthenticated(let link, let node, let proof): peerLink(link)?.authenticatedPeer = (node, proof)
-        case .peerBytes(let link, let bytes): components.peerRouter.bytesArrived(link, bytes)
+        case .peerBytes(let link, let bytes): components.peers.router.bytesArrived(link, bytes)
         case .peerClosed(let link):
-            components.transport.closed(link)
+            components.replication.transport.closed(link)
             components.sharding.frames.closed(link)
         case .diskCompleted(let operation): route(operation, .completed)
         case .diskRead(let operation, let bytes): route(operation, .read(bytes))
         case .diskRefused(let operation, let reason):
             // A log segment that could not be created is retried at the next disk space check. Other failures are retried or
             // cleaned up at once.
-            if components.space.segmentRefused(operation, reason) { return }
+            if components.replication.space.segmentRefused(operation, reason) { return }
             context.isTurnWanted = true
             route(operation, .refused(reason))
-        case .diskSpace(let free, let fileSystem): components.space.measured(free: free, fileSystem: fileSystem)
+        case .diskSpace(let free, let fileSystem): components.replication.space.measured(free: free, fileSystem: fileSystem)
         case .memory(let sample): components.memory.measured(sample)
         case .httpRequest(let request, let path): components.http.requested(request, path: path)
-        case .usersFile(let id, let outcome): components.local.usersFileDone(id, outcome)
+        case .usersFile(let id, let outcome): components.commands.local.usersFileDone(id, outcome)
         case .turnEnded: endTurn()
         case .shutdownRequested: components.shutdown.begin()
         }
@@ -133,7 +136,7 @@ package final class Node {
 
     @inline(__always)
     private func peerLink(_ id: PeerLinkID) -> PeerLink? {
-        components.transport.links[id.rawValue] ?? components.sharding.links.transport.links[id.rawValue]
+        components.replication.transport.links[id.rawValue] ?? components.sharding.links.transport.links[id.rawValue]
     }
 
     private func route(_ operation: UInt64, _ outcome: DiskResult.Outcome) {
@@ -175,29 +178,32 @@ package final class Node {
     package var driverStatistics: DriverStatistics { context.driverStatistics }
     /// Whether the node may send anything, and take commands.
     package var isActive: Bool { context.lifecycle.isActive }
-    package var isRefusingCommands: Bool { components.replica.isRefusingCommands }
+    package var isRefusingCommands: Bool { components.replication.replica.isRefusingCommands }
     /// The node exits because it needs a higher incarnation number.
-    package var needsNewIncarnation: Bool { components.rejoin.needsNewIncarnation }
-    package var wantsDiskMeasurement: Bool { components.parts.wantsDiskMeasurement }
+    package var needsNewIncarnation: Bool { components.replication.rejoin.needsNewIncarnation }
+    package var wantsDiskMeasurement: Bool { components.snapshots.parts.wantsDiskMeasurement }
 
     /// The driver's callback, if it can send busy keepalives (`BusyKeepalive`). Called at most once within a `turnEnded`.
     package var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? {
-        get { components.busyKeepalive.begin }
-        set { components.busyKeepalive.begin = newValue }
+        get { components.replication.busyKeepalive.begin }
+        set { components.replication.busyKeepalive.begin = newValue }
     }
 
     /// Whether the driver may defer polling clients until a peer or the disk has an event. This holds if all recent client
     /// commands were writes, and the next entry is held back (docs/internals/write-path.md).
     package var canDeferClientPolling: Bool {
-        components.entries.isHeldBack && context.now.instant - components.recorder.bypassedLogAt > .milliseconds(10)
+        components.replication.entries.isHeldBack
+            && context.now.instant - components.clients.recorder.bypassedLogAt > .milliseconds(10)
     }
 
     /// Whether the next turn would apply entries. The driver may then end that turn at once, without polling for events.
-    package var hasEntriesToApply: Bool { !components.applier.committed.isEmpty && !components.replica.holdsBackReads }
+    package var hasEntriesToApply: Bool {
+        !components.applier.committed.isEmpty && !components.replication.replica.holdsBackReads
+    }
 
     /// The unsent frames for a peer; nil if the link is gone.
     package func output(of link: PeerLinkID) -> PeerOutput? { peerLink(link)?.output }
 
     /// The unsent replies that may go to a client now; nil if the connection is gone.
-    package func output(of connection: ConnectionID) -> ByteBuffer? { components.gate.output(of: connection) }
+    package func output(of connection: ConnectionID) -> ByteBuffer? { components.clients.gate.output(of: connection) }
 }

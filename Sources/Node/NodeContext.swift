@@ -53,5 +53,8 @@ final class NodeContext {
         effects.settings = configuration.driver
     }
 
+    /// How many bytes of replies the node may produce ahead of a client.
+    @inline(__always) var aheadBytesMax: Int { min(options.limits.clientAheadBytesMax, account.shareBytes) }
+
     func log(_ level: LogLine.Level, _ message: String) { effects.log.append(LogLine(level, message)) }
 }

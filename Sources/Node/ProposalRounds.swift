@@ -12,22 +12,22 @@ final class ProposalRounds: NodeComponent {
     private let reads: ReadIndexQueue
     private let applier: Applier
     private let raft: RaftDriver
-    private let writes: WriteSubmitter
     private let dispatcher: Dispatcher
+    private let large: LargeCommands
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ entries: EntryBuilder, _ reads: ReadIndexQueue,
-        _ applier: Applier, _ raft: RaftDriver, _ writes: WriteSubmitter, _ dispatcher: Dispatcher
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ commands: CommandComponents,
+        applier: Applier, raft: RaftDriver
     ) {
         self.context = context
-        self.replica = replica
-        self.proposer = proposer
-        self.entries = entries
-        self.reads = reads
+        replica = replication.replica
+        proposer = replication.proposer
+        entries = replication.entries
+        reads = replication.readIndex
         self.applier = applier
         self.raft = raft
-        self.writes = writes
-        self.dispatcher = dispatcher
+        dispatcher = commands.dispatcher
+        large = clients.large
     }
 
     /// Entries are normally applied one turn after their commit, so that the next append and log write start first. A leader with
@@ -45,7 +45,7 @@ final class ProposalRounds: NodeComponent {
             count += 1
             replica.tickIfDue()
             replica.trackLeader()
-            writes.continueLargeCommand()
+            large.proposeFragments()
             proposer.sendToLeader()
             entries.propose(isLeading: proposer.sendsToItself)
             reads.requestIndex()
@@ -57,6 +57,6 @@ final class ProposalRounds: NodeComponent {
 
     /// Whether commands could be proposed or requested at once.
     var hasWork: Bool {
-        proposer.queue.hasOpenBatch || reads.hasOpenBatch || entries.canRelease || writes.hasUnstartedLargeCommand
+        proposer.queue.hasOpenBatch || reads.hasOpenBatch || entries.canRelease || large.hasUnstartedCommand
     }
 }

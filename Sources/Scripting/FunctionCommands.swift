@@ -107,7 +107,7 @@ extension ScriptingCommands {
         var header = ScriptHeader()
         if let rejection = ScriptHeader.readLibrary(source, into: &header) { return reply.error(text: rejection) }
         if !replaces && execution.library(header.name) != nil {
-            return reply.error(text: "ERR Library '\(String(decoding: header.name, as: UTF8.self))' already exists")
+            return reply.error(text: ErrorText.libraryExists(header.name))
         }
         load([source.array], execution) { [name = header.name] rejection in
             if let rejection { return rejection.withView { reply.error($0) } }
@@ -152,7 +152,7 @@ extension ScriptingCommands {
 
     private static func functionDelete(_ execution: Execution) {
         let name = execution.arguments[2].array
-        if !execution.deleteLibrary(name) { return execution.reply.error("ERR Library not found") }
+        if !execution.deleteLibrary(name) { return execution.reply.error(text: ErrorText.libraryNotFound) }
         execution.reply.ok()
     }
 

@@ -198,6 +198,12 @@ package enum ErrorText {
         text(.busy, isFunctionKill ? "a script is running: use SCRIPT KILL." : "a function is running: use FUNCTION KILL.")
     }
 
+    /// A node recognizes these two, because a Cluster client repeats FUNCTION LOAD and DELETE on every shard.
+    package static var libraryNotFound: String { "ERR Library not found" }
+    package static func libraryExists(_ name: [UInt8]) -> String {
+        "ERR Library '\(String(decoding: name, as: UTF8.self))' already exists"
+    }
+
     package static var notBusy: String { text(.notBusy, "No scripts in execution right now.") }
 
     package static var scriptHasWritten: String {

@@ -11,8 +11,6 @@ import RESP
 final class Authenticator: NodeComponent {
     private static let retryInterval: Nanoseconds = .milliseconds(50)
     private static let wrongPassword: String = "WRONGPASS invalid username-password pair or user is disabled."
-    /// The password may have been set since this node last heard from a leader, and clients don't retry WRONGPASS.
-    private static let unknownPassword: String = ErrorText.unknownPassword
 
     private let context: NodeContext
     private let replica: Replica
@@ -29,12 +27,12 @@ final class Authenticator: NodeComponent {
     private var throttle: LoginThrottle = LoginThrottle()
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ reads: ReadIndexQueue, _ clients: ClientTable, _ subscribers: Subscribers,
-        _ users: UserDirectory, _ denials: DenialRecorder
+        _ context: NodeContext, _ replication: ReplicaComponents, clients: ClientTable, subscribers: Subscribers,
+        users: UserDirectory, denials: DenialRecorder
     ) {
         self.context = context
-        self.replica = replica
-        self.reads = reads
+        replica = replication.replica
+        reads = replication.readIndex
         self.clients = clients
         self.subscribers = subscribers
         self.users = users
@@ -124,7 +122,7 @@ final class Authenticator: NodeComponent {
     /// Authenticates the connection if the current users accept its login. The users must be confirmed.
     func resolveLogin(_ connection: ClientConnection) {
         if connection.login.isAccepted { return }
-        if let user = users.claimedUser(connection, in: replica.machine.users) { return accept(connection, as: user) }
+        if let user = users.claimedUser(connection, in: replica.users) { return accept(connection, as: user) }
         restrictParser(connection)
     }
 
@@ -155,7 +153,7 @@ final class Authenticator: NodeComponent {
     /// Call when the users have changed. Closes each connection whose user was deleted, or may no longer use the connection's
     /// subscriptions or MONITOR.
     func applyUserChanges() {
-        let current: Users = replica.machine.users
+        let current: Users = replica.users
         var closing: [ClientConnection] = []
         for connection in clients.all where connection.login.isAccepted && !connection.isClosing {
             if let user = current[id: connection.login.user], !user.isRestricted || mayRemainLoggedIn(connection, as: user) {
@@ -166,8 +164,8 @@ final class Authenticator: NodeComponent {
         }
         for connection in closing.ordered(by: { $0.id < $1.id }) {
             // The client may have made this change itself. It runs no other command while it waits, but it could get messages.
-            if connection.waiting == .shards && !connection.maySubscribe && !connection.isMonitor {
-                connection.shardRouting.closesAfterReply = true
+            if connection.requests.wait == .shards && !connection.maySubscribe && !connection.isMonitor {
+                connection.login.isRevoked = true
             } else {
                 clients.closeAfterReply(connection)
             }
@@ -204,7 +202,8 @@ final class Authenticator: NodeComponent {
             throttle.failed(throttleKey(credentials, connection), at: context.now.instant)
             denials.note(Denial(.auth, ByteView("AUTH"), user: credentials.name), .toplevel, connection)
             denials.logRefusedLogin(connection, "wrong name or password; see ACL LOG")
-            clients.replyError(connection, isConfirmed(connection) ? Authenticator.wrongPassword : Authenticator.unknownPassword)
+            // The password may have been set since this node last heard from a leader, and clients don't retry WRONGPASS.
+            clients.replyError(connection, isConfirmed(connection) ? Authenticator.wrongPassword : ErrorText.unknownPassword)
             return false
         }
         if isConfirmed(connection) {

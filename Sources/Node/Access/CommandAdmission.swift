@@ -13,8 +13,6 @@ final class CommandAdmission {
     /// After this long without a leader, the node is not merely starting or between two leaders.
     private static let cutOffAfter: Nanoseconds = .milliseconds(1000)
 
-    private static let protectedModeError: String = ErrorText.protectedMode
-
     private let context: NodeContext
     private let disk: Disk
     private let replica: Replica
@@ -29,22 +27,21 @@ final class CommandAdmission {
     private let sentinelPort: SentinelPort
 
     init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ users: UserDirectory, _ denials: DenialRecorder, _ authenticator: Authenticator, _ transactions: Transactions,
-        _ busyScript: BusyScriptCommands, _ clusterPort: ClusterPort
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, transactions: Transactions,
+        busyScript: BusyScriptCommands, clusterPort: ClusterPort, sentinelPort: SentinelPort
     ) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.clients = clients
-        self.recorder = recorder
-        self.users = users
-        self.denials = denials
-        self.authenticator = authenticator
+        disk = replication.disk
+        replica = replication.replica
+        self.clients = clients.table
+        recorder = clients.recorder
+        users = clients.users
+        denials = clients.denials
+        authenticator = clients.authenticator
         self.transactions = transactions
         self.busyScript = busyScript
         self.clusterPort = clusterPort
-        sentinelPort = SentinelPort(context: context, clients: clients, recorder: recorder)
+        self.sentinelPort = sentinelPort
     }
 
     /// Returns nil if the command may proceed. The command begins `rest` bytes before the end of the input.
@@ -71,7 +68,7 @@ final class CommandAdmission {
         if let credentials, let next = authenticator.nextAttempt(with: credentials, from: connection), context.now.instant < next
         {
             // Drop clients that have closed their sending side, so that their attempts don't delay one with the right password.
-            guard connection.hasInputEnded && connection.isIdle else { return authenticator.retry(connection, at: next) }
+            guard connection.flow.hasInputEnded && connection.isIdle else { return authenticator.retry(connection, at: next) }
             return refuseAndClose(connection, "ERR too many wrong passwords from this host, try again")
         }
         if !connection.login.isAccepted {
@@ -79,7 +76,7 @@ final class CommandAdmission {
         }
         if (credentials != nil || local == .aclSave) && !isConfirmed { return awaitOrRefuse(command, arguments, connection) }
         if connection.login.needsAccessCheck,
-            let denial = replica.machine.users[id: connection.login.user]?.denial(of: command, arguments, replica.table)
+            let denial = replica.users[id: connection.login.user]?.denial(of: command, arguments, replica.table)
         {
             // The permission may have been granted through another node just now.
             if !isConfirmed && !isCutOff { return authenticator.awaitConfirmation(connection) }
@@ -105,7 +102,7 @@ final class CommandAdmission {
         if users.isDeniedByProtectedMode(connection, known) {
             denials.logRefusedLogin(connection, "protected mode is on, and the user 'default' has no password")
             context.statistics.connectionsRejected += 1
-            return refuseAndClose(connection, CommandAdmission.protectedModeError)
+            return refuseAndClose(connection, ErrorText.protectedMode)
         }
         if let denial { return deny(command, arguments, connection, denial) }
         if user != nil || command.flags.contains(.noAuth) && connection.transaction == nil { return nil }
@@ -138,7 +135,7 @@ final class CommandAdmission {
         if connection.transaction != nil { return local == .discard }
         let wait: Nanoseconds = passes ? CommandAdmission.confirmationWait : CommandAdmission.confirmationWaitBeforeRefusal
         let hasWaited: Bool = replica.isRefusingCommands || context.now.instant - connection.login.command.seenAt >= wait
-        if replica.machine.isSuspended && hasWaited && users.hasClusterUsers
+        if replica.isSuspended && hasWaited && users.hasClusterUsers
             && (local == .shutdown || busyScript.answersAtOnce(command))
         {
             return true
@@ -162,7 +159,7 @@ final class CommandAdmission {
         if users.awaitsOtherShards {
             return ErrorText.newShardNotConnected
         }
-        let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.machine.clusterVersion < .third
+        let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.clusterVersion < .third
         return ErrorText.usersNotLoaded(needsUpgrade: isTooOld)
     }
 
@@ -187,7 +184,7 @@ final class CommandAdmission {
         case .dryRun where connection.transaction == nil && context.traits.wrapsSecrets(command, arguments):
             // A read that is pipelined with writes would go through the log, so this command runs alone.
             if !connection.isIdle { return .mustWait }
-            connection.awaitsOutcome = true
+            connection.requests.hold()
             return nil
         default: return nil
         }
@@ -196,14 +193,13 @@ final class CommandAdmission {
     // MARK: refusals
 
     private func refuseAndClose(_ connection: ClientConnection, _ text: String) -> Dispatch {
-        clients.replyError(connection, text)
-        clients.closeAfterReply(connection)
+        clients.close(connection, withError: text)
         return .taken
     }
 
     private func deny(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, _ denial: Denial) -> Dispatch {
         if !connection.isIdle { return .mustWait }
-        connection.lastCommand = .passUnretained(command)
+        recorder.noteSeen(command, from: connection)
         connection.mode.note(context.traits.local(command), arguments)
         denials.note(denial, connection.transaction == nil ? .toplevel : .multi, connection)
         return refuse(command, arguments, connection, "NOPERM \(denial.message)")
@@ -211,16 +207,6 @@ final class CommandAdmission {
 
     /// Answers with an error once the connection is idle. An open transaction fails.
     private func refuse(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection, _ text: String) -> Dispatch {
-        if !connection.isIdle { return .mustWait }
-        recorder.noteRejected(command)
-        guard let transaction = connection.transaction else {
-            connection.lastCommandAt = context.now.instant
-            return clients.refuseInOrder(connection, text)
-        }
-        if Transactions.isExecOnce(command, arguments) || context.traits.local(command) == .exec {
-            return transactions.abort(command, arguments, connection, because: text)
-        }
-        transactions.refuseQueued(connection, transaction, text)
-        return .taken
+        connection.isIdle ? transactions.refuse(command, arguments, of: connection, text) : .mustWait
     }
 }

@@ -47,4 +47,6 @@ struct Login {
     var confirmed: UInt64 = 0
     /// It is in the `Authenticator`'s waiting list.
     var isWaiting = false
+    /// Its user is gone or has lost permissions, and the connection closes after the reply that it waits for.
+    var isRevoked: Bool = false
 }

@@ -22,7 +22,7 @@ final class UserDirectory: NodeComponent {
 
     /// The node was started with users, and the cluster has none yet. No client is authenticated until the cluster has users.
     /// A new shard also waits for the other shards, which recognize it if it has lost its data.
-    var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.machine.users.wereSet || awaitsOtherShards }
+    var awaitsFirstUsers: Bool { context.options.access.firstUsers != nil && !replica.users.wereSet || awaitsOtherShards }
 
     var awaitsOtherShards: Bool { context.topology.isSharded && replica.machine.shard?.knowsAllShards != true }
 
@@ -30,7 +30,7 @@ final class UserDirectory: NodeComponent {
     var hasClusterUsers: Bool { !replica.raft.isResyncing && !replica.machine.isBlank && !awaitsFirstUsers }
 
     /// The most recent users available without asking the leader.
-    var known: Users { (awaitsFirstUsers ? context.options.access.firstUsers : nil) ?? replica.machine.users }
+    var known: Users { (awaitsFirstUsers ? context.options.access.firstUsers : nil) ?? replica.users }
 
     /// Whether protected mode is on. A node that lacks the cluster's state uses the setting for a new cluster.
     var isProtected: Bool {
@@ -67,13 +67,13 @@ final class UserDirectory: NodeComponent {
         let first: Users? = context.options.access.firstUsers
         if hasClusterUsers {
             isLoaded = true
-            if let first, first.text != replica.machine.users.text {
+            if let first, first.text != replica.users.text {
                 context.log(
                     .notice, "this node was started with users or passwords that differ from the cluster's; using the cluster's")
             }
             return usersChanged()
         }
-        let version: ClusterVersion = replica.machine.clusterVersion
+        let version: ClusterVersion = replica.clusterVersion
         guard awaitsFirstUsers, proposedAt != version, version >= .third, replica.leader != nil, let first else { return }
         proposedAt = version
         let isSharded: Bool = context.topology.isSharded

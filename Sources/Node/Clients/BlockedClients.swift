@@ -2,36 +2,47 @@ import Base
 import Database
 import RESP
 
+/// The popped elements of a connection whose replies are not sent yet.
+struct UnconfirmedDeliveries {
+    /// Each has the output offset at which its reply ends.
+    fileprivate var pending: [(number: UInt64, end: Int, shard: any ShardEndpoint)] = []
+    /// A reply that is held until it is known whether its popped element still belongs to this client.
+    fileprivate(set) var claimed: (delivery: UInt64, reply: [UInt8])?
+
+    var isEmpty: Bool { pending.isEmpty }
+    var firstEnd: Int? { pending.first?.end }
+
+    /// They stay unconfirmed, so their elements are requeued.
+    mutating func abandon() { pending.removeAll() }
+}
+
+extension ClientConnection {
+    /// Whether its blocking command waits for data or for a claim in this shard.
+    func waits(in shard: ShardID) -> Bool { requests.wait?.isInShard == true && requests.shard == shard }
+}
+
 /// Replies to blocking commands (docs/internals/blocking.md). The state machine decides which clients block and which are served.
 ///
 /// A popped element is a *pending delivery* until this node has sent its reply and confirmed that
 /// (`InternalCommand.deliveriesConfirmed`). Until then, the other nodes may requeue the element if they consider this node dead.
-/// So the reply is written at once only while this node holds a lease that rules this out (`Proposer.holdsDeliveryLease`).
+/// So the reply is written at once only while this node holds a lease that rules this out (`DeliveryLease`).
 /// Otherwise the node first claims the element through the log (`InternalCommand.claimDelivery`).
-final class BlockedClients: NodeComponent {
+final class BlockedClients {
     private let context: NodeContext
     private let replica: Replica
-    private let proposer: Proposer
     private let clients: ClientTable
-    private let recorder: CommandRecorder
-    private(set) var count: Int = 0
+    private let responder: Responder
+    private let shards: ShardEndpoints
     /// Returns true for a reply that the client must not get (`CrossShardWaits`).
     var interceptsReply: (ByteView, ClientConnection) -> Bool = { _, _ in false }
     private let innerArguments: Arguments = Arguments()
 
-    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ recorder: CommandRecorder) {
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ responder: Responder, _ shards: ShardEndpoints) {
         self.context = context
         self.replica = replica
-        self.proposer = proposer
         self.clients = clients
-        self.recorder = recorder
-    }
-
-    /// Call when a command with the `blocking` flag is proposed. If it can block, later commands wait for its outcome.
-    func noteCommand(_ command: Command, _ arguments: Arguments, of connection: ClientConnection) {
-        if !mayBlock(command, arguments) { return }
-        connection.awaitsOutcome = true
-        connection.hasReplicatedState = true
+        self.responder = responder
+        self.shards = shards
     }
 
     func mayBlock(_ command: Command, _ arguments: Arguments) -> Bool {
@@ -41,24 +52,15 @@ final class BlockedClients: NodeComponent {
         return inner.mayWait(innerArguments)
     }
 
-    /// The shard that has the connection's unanswered command.
-    private func host(of connection: ClientConnection) -> any DeliveryHost { connection.routing?.session ?? proposer }
+    /// The shard that has the connection's blocking command.
+    private func host(of connection: ClientConnection) -> any ShardEndpoint { shards[connection.requests.shard] }
 
-    /// Marks the connection as blocked, because its command found no data.
-    func block(_ connection: ClientConnection) { block(connection, replica.machine.commandIndex, replica.machine.arguments) }
-
+    /// Makes the connection's first request wait, because it has found no data.
     func block(_ connection: ClientConnection, _ commandIndex: Int?, _ arguments: Arguments) {
-        if let commandIndex { recorder.deferReply(commandIndex, arguments, connection) }
-        connection.isBlocked = true
-        count += 1
-        if connection.hasInputEnded { closeHalfClosed(connection) }
+        connection.requests.beginWait(for: .data, after: .logged)
+        if let commandIndex { responder.remember(commandIndex, arguments, of: connection) }
+        if connection.flow.hasInputEnded { closeHalfClosed(connection) }
         clients.regulateReading(connection)
-    }
-
-    func unblock(_ connection: ClientConnection) {
-        if !connection.isBlocked { return }
-        connection.isBlocked = false
-        count -= 1
     }
 
     /// As in Redis, a blocked client that has closed its sending side counts as gone: an element popped for it could be lost.
@@ -68,20 +70,17 @@ final class BlockedClients: NodeComponent {
 
     /// Whether the connection has exactly one unanswered command, and that command is blocked in the state machine.
     func isBlockedInState(_ connection: ClientConnection) -> Bool {
-        connection.proposalsInFlight == 1 && connection.claimed == nil
+        (connection.isBlocked || connection.requests.count(.logged) == 1) && connection.deliveries.claimed == nil
             && replica.machine.isWaiting(context.reference(to: connection))
     }
 
     /// For the simulator: the first connection that is blocked here but not in the state machine.
     var unknownBlockedClient: ConnectionID? {
-        if count == 0 { return nil }
-        return clients.all.filter {
-            $0.isBlocked && $0.claimed == nil && !$0.isClosing && !$0.isForwarding
+        clients.all.filter {
+            $0.isBlocked && $0.deliveries.claimed == nil && !$0.isClosing && $0.requests.shard == shards.own.shard
                 && !replica.machine.isWaiting(context.reference(to: $0))
         }.map(\.id).min()
     }
-
-    var leak: String? { count == clients.all.count(where: \.isBlocked) ? nil : "a wrong count of blocked clients" }
 
     // MARK: replies
 
@@ -90,7 +89,7 @@ final class BlockedClients: NodeComponent {
     /// - Parameter delivery: the number of the pending delivery in the reply; 0 for none.
     func answer(_ number: UInt64, _ reply: ByteView, delivery: UInt64) {
         guard let connection = clients.open(number) else { return }
-        check(connection.proposalsInFlight > 0, "a command is answered once")
+        check(connection.isBlocked, "a command is answered once")
         if delivery == 0 && interceptsReply(reply, connection) { return }
         if delivery != 0 && context.lifecycle.hasEndedIncarnation { return closeUnanswered(connection) }
         if delivery != 0 && !host(of: connection).holdsDeliveryLease { return claim(delivery, connection, reply) }
@@ -98,23 +97,10 @@ final class BlockedClients: NodeComponent {
     }
 
     private func write(_ reply: ByteView, to connection: ClientConnection, delivery: UInt64) {
-        var writer: ReplyWriter = connection.writer
-        if connection.skippedProposal != 0 {
-            writer.discards = true
-            connection.skippedProposal = 0
+        responder.endWait(of: connection.id) { connection in
+            connection.writer.preformatted(reply)
+            if delivery != 0 { awaitSending(delivery, connection) }
         }
-        let before: Int = connection.output.count
-        writer.preformatted(reply)
-        connection.noteReply(bytes: connection.output.count - before)
-        if clients.countIfError(connection, from: before), let index = connection.deferredCommand?.index {
-            recorder.noteFailed(index)
-        }
-        if delivery != 0 { awaitSending(delivery, connection) }
-        recorder.noteDeferredReplyAfterBlocking(connection)
-        unblock(connection)
-        connection.proposalsInFlight -= 1
-        clients.didReply(connection)
-        clients.didAnswer(connection)
     }
 
     /// Call when a command has popped an element without blocking, and its reply begins at `start` in the output. If the reply
@@ -133,6 +119,7 @@ final class BlockedClients: NodeComponent {
         }
         let reply: [UInt8] = connection.output.view.dropFirst(start).array
         connection.output.truncate(to: start)
+        connection.requests.beginWait(for: .claim, after: .logged)
         reply.withView { claim(delivery, connection, $0) }
         return false
     }
@@ -140,37 +127,35 @@ final class BlockedClients: NodeComponent {
     // MARK: pending deliveries
 
     private func awaitSending(_ delivery: UInt64, _ connection: ClientConnection) {
-        connection.pendingDeliveries.append(
-            (delivery, end: connection.output.passed + connection.output.count, host: host(of: connection)))
-        connection.hasUnrecoverableDelivery = true
+        connection.deliveries.pending.append(
+            (delivery, end: connection.output.passed + connection.output.count, shard: host(of: connection)))
         clients.awaitOutput(of: connection.id)
     }
 
     /// Confirms the deliveries whose replies have been sent. Later ones wait for as long as the client takes to read.
     func confirmSent(_ connection: ClientConnection) {
-        let sent = connection.pendingDeliveries.prefix {
+        let sent = connection.deliveries.pending.prefix {
             $0.end <= connection.output.passed
         }
         if sent.isEmpty { return }
         var rest = sent
-        while let host = rest.first?.host {
-            let confirmed: [UInt64] = rest.prefix { $0.host === host }.map(\.number)
+        while let host = rest.first?.shard {
+            let confirmed: [UInt64] = rest.prefix { $0.shard === host }.map(\.number)
             host.propose(.deliveriesConfirmed, confirmed)
             rest = rest.dropFirst(confirmed.count)
         }
-        connection.pendingDeliveries.removeFirst(sent.count)
-        if connection.pendingDeliveries.isEmpty { connection.hasUnrecoverableDelivery = false }
+        connection.deliveries.pending.removeFirst(sent.count)
     }
 
     /// Holds a reply back, and proposes a claim to find out whether its element still belongs to the client.
     private func claim(_ delivery: UInt64, _ connection: ClientConnection, _ reply: ByteView) {
-        connection.claimed = (delivery, reply.array)
+        connection.deliveries.claimed = (delivery, reply.array)
         host(of: connection).propose(.claimDelivery, [delivery, connection.id.rawValue])
     }
 
     func claimAnswered(_ number: UInt64, isGranted: Bool) {
-        guard let connection = clients.open(number), let (delivery, reply) = connection.claimed else { return }
-        connection.claimed = nil
+        guard let connection = clients.open(number), let (delivery, reply) = connection.deliveries.claimed else { return }
+        connection.deliveries.claimed = nil
         if !isGranted || context.lifecycle.hasEndedIncarnation {
             return closeUnanswered(connection)
         }

@@ -8,25 +8,24 @@ final class BusyScriptCommands {
     private let context: NodeContext
     private let replica: Replica
     private let scripts: ScriptSupervisor
-    private let clients: ClientTable
     private let recorder: CommandRecorder
     private let transactions: Transactions
     private let reads: ReadServer
-    private let shardRouter: ShardRouter
-    private var router: ShardRouter? { context.topology.isSharded ? shardRouter : nil }
+    private let responder: Responder
+    private let router: Router
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable,
-        _ recorder: CommandRecorder, _ transactions: Transactions, _ reads: ReadServer, _ router: ShardRouter
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ sharding: ShardComponents,
+        transactions: Transactions, reads: ReadServer
     ) {
         self.context = context
-        self.replica = replica
-        self.scripts = scripts
-        self.clients = clients
-        self.recorder = recorder
+        replica = replication.replica
+        scripts = replication.scripts
+        recorder = clients.recorder
         self.transactions = transactions
         self.reads = reads
-        shardRouter = router
+        responder = clients.responder
+        router = sharding.router
     }
 
     /// Nil if the command takes its usual path.
@@ -35,31 +34,14 @@ final class BusyScriptCommands {
         if isAboutScript(command) {
             if connection.transaction != nil { return nil }
             if !connection.isIdle { return .mustWait }
-            connection.beginReply()
             recorder.noteDispatched(command, arguments, from: connection)
-            if command.kind == .functionStats {
-                describeScript(connection.writer, since: since)
-            } else {
-                kill(connection, isFunction: command.kind == .functionKill)
-            }
-            clients.didReply(connection)
-            return .taken
+            if command.kind == .functionStats { return responder.reply(to: connection) { describeScript($0, since: since) } }
+            return kill(connection, isFunction: command.kind == .functionKill)
         }
         if !isBusy(for: command) || isForOtherShard(command, arguments, connection) { return nil }
-        if connection.transaction == nil && !connection.isIdle { return .mustWait }
-        recorder.noteRejected(command)
-        let local: LocalCommand? = context.traits.local(command)
-        if let transaction = connection.transaction {
-            if local == .exec || Transactions.isExecOnce(command, arguments) {
-                return transactions.abort(command, arguments, connection, because: scripts.busyError)
-            }
-            transactions.refuseQueued(connection, transaction, scripts.busyError)
-            return .taken
-        }
-        connection.lastCommandAt = context.now.instant
-        return clients.refuseInOrder(
-            connection,
-            scripts.busyError + (local == .snapshotTake ? " A snapshot can't be taken while a script is running." : ""))
+        let isSnapshot: Bool = connection.transaction == nil && context.traits.local(command) == .snapshotTake
+        let advice: String = isSnapshot ? " A snapshot can't be taken while a script is running." : ""
+        return transactions.refuse(command, arguments, of: connection, scripts.busyError + advice)
     }
 
     /// Whether a command outside of a transaction is answered without waiting for the script.
@@ -70,10 +52,8 @@ final class BusyScriptCommands {
 
     /// An unconfirmed login was admitted only to get BUSY (`answersAtOnce`).
     private func isForOtherShard(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Bool {
-        guard let router, connection.login.isAccepted else { return false }
-        if let transaction = connection.transaction,
-            context.traits.local(command) == .exec || Transactions.isExecOnce(command, arguments)
-        {
+        if !connection.login.isAccepted { return false }
+        if let transaction = connection.transaction, transactions.isExec(command, arguments) {
             return !router.mayStayHere(transaction)
         }
         return router.avoidsOwnShard(command, arguments, from: connection)
@@ -94,14 +74,15 @@ final class BusyScriptCommands {
     }
 
     /// A read-only script runs only here and ends at once. A script in the log must end at the same instruction on every node.
-    private func kill(_ connection: ClientConnection, isFunction: Bool) {
-        if let error = scripts.refusalOfKill(isFunction: isFunction) { return clients.replyError(connection, error) }
+    private func kill(_ connection: ClientConnection, isFunction: Bool) -> Dispatch {
+        if let error = scripts.refusalOfKill(isFunction: isFunction) { return responder.reply(to: connection, error: error) }
         guard let script = replica.machine.loggedScript else {
             reads.killScript()
-            return connection.writer.ok()
+            return responder.reply(to: connection) { $0.ok() }
         }
-        connection.waiting = .scriptEnd
+        connection.requests.beginWait(for: .scriptKill)
         scripts.kill(script, for: connection.id)
+        return .taken
     }
 
     /// FUNCTION STATS

@@ -14,7 +14,7 @@ final class ClientDescriber {
     }
 
     func userName(of connection: ClientConnection) -> [UInt8] {
-        connection.login.claim?.name ?? replica.machine.users[id: connection.login.user]?.name ?? []
+        connection.login.claim?.name ?? replica.users[id: connection.login.user]?.name ?? []
     }
 
     /// The error for a client id that another node assigned; nil for any other id. Nodes can't act on each other's connections.
@@ -32,14 +32,15 @@ final class ClientDescriber {
 
     func describe(_ connection: ClientConnection) -> String {
         let age = (context.now.instant - connection.openedAt).rawValue / 1_000_000_000
-        let idle = (context.now.instant - connection.lastCommandAt).rawValue / 1_000_000_000
+        let idle = (context.now.instant - connection.activity.lastCommandAt).rawValue / 1_000_000_000
         let name = String(decoding: connection.name, as: UTF8.self)
         let user = String(decoding: userName(of: connection), as: UTF8.self)
         let listening = subscribers.counts(of: connection)
         let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
         let marks: String =
             (connection.isMonitor ? "O" : "") + (listening.isEmpty ? "" : "P") + (connection.transaction == nil ? "" : "x")
-            + (connection.isInBlockingCommand ? "b" : "") + (connection.tracking?.marks ?? "") + (watched == nil ? "d" : "")
+            + (connection.requests.wait?.isBlocking == true ? "b" : "") + (connection.tracking?.marks ?? "")
+            + (watched == nil ? "d" : "")
             + (connection.listener == .unix ? "U" : "") + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
         let flags = marks.isEmpty ? "N" : marks
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
@@ -48,7 +49,7 @@ final class ClientDescriber {
             + " multi=\(connection.transaction?.commands ?? -1) watch=\(watched ?? 0) qbuf=\(connection.input.count) qbuf-free=0"
             + " argv-mem=0 multi-mem=\(connection.transaction?.bytes.count ?? 0) rbs=0 rbp=0 obl=0 oll=0"
             + " omem=\(connection.output.count) tot-mem=\(connection.input.capacity + connection.output.capacity) events=r"
-            + " cmd=\(connection.lastCommand?.takeUnretainedValue().fullName ?? "NULL") user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
+            + " cmd=\(connection.activity.lastCommand?.takeUnretainedValue().fullName ?? "NULL") user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
             + " lib-name=\(String(decoding: connection.libraryName, as: UTF8.self))"
             + " lib-ver=\(String(decoding: connection.libraryVersion, as: UTF8.self))"
     }

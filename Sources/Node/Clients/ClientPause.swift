@@ -7,20 +7,21 @@ final class ClientPause: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
     private let clients: ClientTable
-    private let recorder: CommandRecorder
+    private let responder: Responder
     private var pause: (until: Instant, holdsReads: Bool)?
     /// Connections whose next command waits for the end of the pause.
     private(set) var paused: [ConnectionID] = []
-    private(set) var sleeping: [ConnectionID] = []
+    /// Connections in DEBUG SLEEP.
+    private(set) var sleeping: [(id: ConnectionID, until: Instant)] = []
     /// Connections whose EXEC waits, because the transaction contains DEBUG SLEEP.
     private var delayed: [(id: ConnectionID, until: Instant)] = []
     private static let sleepSecondsMax: Double = 3600
 
-    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder) {
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ responder: Responder) {
         self.context = context
         self.replica = replica
         self.clients = clients
-        self.recorder = recorder
+        self.responder = responder
     }
 
     @inline(__always) var isActive: Bool { pause.map { context.now.instant < $0.until } ?? false }
@@ -52,16 +53,15 @@ final class ClientPause: NodeComponent {
     }
 
     func wait(_ connection: ClientConnection) -> Dispatch {
-        if !connection.isPaused { paused.append(connection.id) }
-        connection.isPaused = true
+        if !connection.flow.isPaused { paused.append(connection.id) }
+        clients.setPaused(connection, true)
         return .mustWait
     }
 
     /// Only this connection sleeps; the node keeps serving.
     func sleep(_ connection: ClientConnection, until: Instant) {
-        connection.waiting = .time(until)
-        connection.isStalled = true
-        sleeping.append(connection.id)
+        connection.requests.beginWait(for: .node)
+        sleeping.append((connection.id, until))
     }
 
     /// The argument of DEBUG SLEEP; nil if it is invalid.
@@ -95,32 +95,25 @@ final class ClientPause: NodeComponent {
 
     func prepareTurn() {
         if !delayed.isEmpty { resumeDelayed() }
-        if !sleeping.isEmpty { sleeping = sleeping.filter { !wakeIfDue($0) } }
+        if !sleeping.isEmpty { wakeSleepers() }
         if pause == nil || isActive { return }
         pause = nil
         for id in paused {
-            clients[id]?.isPaused = false
+            if let connection = clients[id] { clients.setPaused(connection, false) }
             clients.resume(id)
         }
         paused.removeAll()
     }
 
-    /// Returns whether the connection no longer sleeps.
-    private func wakeIfDue(_ id: ConnectionID) -> Bool {
-        guard let connection = clients[id], case .time(let until) = connection.waiting else { return true }
-        if until > context.now.instant { return false }
-        connection.waiting = nil
-        connection.writer.ok()
-        recorder.noteDeferredReply(connection)
-        clients.didReply(connection)
-        connection.isStalled = true
-        clients.resume(id)
-        return true
+    private func wakeSleepers() {
+        let now: Instant = context.now.instant
+        for one in sleeping where one.until <= now { responder.endWait(of: one.id) { $0.writer.ok() } }
+        sleeping.removeAll { $0.until <= now || clients[$0.id] == nil }
     }
 
     var deadline: Instant {
         var deadline: Instant = paused.isEmpty ? .never : pause?.until ?? .never
-        for id in sleeping { if case .time(let until) = clients[id]?.waiting { deadline = min(deadline, until) } }
+        for one in sleeping { deadline = min(deadline, one.until) }
         for one in delayed { deadline = min(deadline, one.until) }
         return deadline
     }

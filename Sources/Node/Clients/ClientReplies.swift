@@ -7,7 +7,6 @@ final class ClientReplies: ReplySink {
     /// A command whose script continues in a later turn. Until then, other output may be written to the connection.
     private struct SuspendedCommand {
         let connection: ClientConnection
-        let discards: Bool
         /// Its partial reply (the first replies of a transaction), and the output offset at which that reply began.
         let reply: [UInt8]
         let start: Int
@@ -27,29 +26,29 @@ final class ClientReplies: ReplySink {
     private let deliveries: DeliveryRouter
     private let reads: ReadServer
     private let transaction: RunningTransaction
-    private let requests: ShardRequests
+    private let responder: Responder
+    private let callbacks: CallbackWrites
     private var suspended: SuspendedCommand?
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
-        _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker,
-        _ authenticator: Authenticator, _ deliveries: DeliveryRouter, _ reads: ReadServer, _ transaction: RunningTransaction,
-        _ requests: ShardRequests
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ reads: ReadServer,
+        _ transaction: RunningTransaction
     ) {
         self.context = context
-        self.replica = replica
-        self.proposer = proposer
-        self.clients = clients
-        self.recorder = recorder
-        self.subscribers = subscribers
-        self.blocked = blocked
-        self.tracker = tracker
-        self.authenticator = authenticator
-        self.deliveries = deliveries
+        replica = replication.replica
+        proposer = replication.proposer
+        self.clients = clients.table
+        recorder = clients.recorder
+        subscribers = clients.subscribers
+        blocked = clients.blocked
+        tracker = clients.tracker
+        authenticator = clients.authenticator
+        deliveries = clients.deliveries
         self.reads = reads
         self.transaction = transaction
-        self.requests = requests
+        responder = clients.responder
+        callbacks = clients.callbacks
     }
 
     // MARK: writes
@@ -60,7 +59,7 @@ final class ClientReplies: ReplySink {
                 proposer.noteContact(taken)
             }
             // This is an internal command, a part of a command for several shards, or the client has disconnected. Execute it anyway.
-            machine.execute(reply: requests.writer(for: item, on: machine) ?? discardingWriter)
+            machine.execute(reply: callbacks.writer(for: item, on: machine) ?? discardingWriter)
             return false
         }
         connection._withUnsafeGuaranteedRef { execute(item, for: $0, machine) }
@@ -69,13 +68,8 @@ final class ClientReplies: ReplySink {
 
     @inline(__always)
     private func execute(_ item: StateMachine.Item, for connection: ClientConnection, _ machine: StateMachine) {
-        check(connection.proposalsInFlight > 0, "a command is answered once")
         var writer: ReplyWriter = connection.writer
-        if connection.skippedProposal == item.number {
-            writer.discards = true
-            connection.skippedProposal = 0
-        }
-        if writer.discards, case .command(let command) = machine.resolution, command.changesSubscriptions, !connection.isClosing {
+        if writer.discards, case .command(let command) = machine.resolution, connection.getsReply(to: command) {
             writer = ReplyWriter(connection.output, version: connection.version)
         }
         let start: Int = connection.output.count
@@ -84,23 +78,22 @@ final class ClientReplies: ReplySink {
         }
         clients.limitReply(connection, wasExecuted: true)
         if case .transaction = item.kind {
-            transaction.begin(
-                connection, database: item.database, taken: takenAt(item, connection, machine), discards: writer.discards)
+            transaction.begin(connection, database: item.database, taken: takenAt(item, connection, machine))
             machine.execute(reply: writer, host: transaction)
         } else {
             machine.execute(reply: writer)
         }
         if machine.isSuspended {
-            suspend(connection, discards: writer.discards, from: start)
+            suspend(connection, from: start)
         } else {
-            finish(item, connection, discards: writer.discards, from: start, machine)
+            finish(item, connection, from: start, machine)
         }
     }
 
     /// Completes an executed item, whose reply begins at `start` in the output.
     @inline(__always)
     private func finish(
-        _ item: StateMachine.Item, _ connection: ClientConnection, discards: Bool, from start: Int, _ machine: StateMachine
+        _ item: StateMachine.Item, _ connection: ClientConnection, from start: Int, _ machine: StateMachine
     ) {
         clients.endReplyLimit(connection, from: start, wasExecuted: true)
         if case .transaction = item.kind {
@@ -110,24 +103,16 @@ final class ClientReplies: ReplySink {
         }
         let index: Int? = machine.commandIndex
         let taken: Instant? = index == nil ? nil : takenAt(item, connection, machine)
-        if machine.isWaiting {
-            if discards { connection.skippedProposal = item.number }
-            return blocked.block(connection)
-        }
+        if machine.isWaiting { return blocked.block(connection, index, machine.arguments) }
         if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }
-        connection.noteReply(bytes: connection.output.count - start)
-        if clients.countIfError(connection, from: start), let index { recorder.noteFailed(index) }
-        connection.proposalsInFlight -= 1
-        if !discards { clients.didReply(connection) }
-        // A proposal that only caches a script's source does not answer the script command.
-        if !connection.hasOfferedScript { clients.didAnswer(connection) }
+        responder.complete(.logged, of: connection, from: start, commandIndex: index)
     }
 
     /// When an item was dispatched, which also renews the delivery lease. The proposal queue has forgotten a parked item.
     @inline(__always)
     private func takenAt(_ item: StateMachine.Item, _ connection: ClientConnection, _ machine: StateMachine) -> Instant? {
-        if machine.execution.isSharded && machine.isResumed { return connection.lastCommandAt }
+        if machine.execution.isSharded && machine.isResumed { return connection.activity.lastCommandAt }
         let taken: Instant? = proposer.takenAt(item.number)
         if let taken, case .command = item.kind { proposer.noteContact(taken) }
         return taken
@@ -149,12 +134,12 @@ final class ClientReplies: ReplySink {
 
     var hasSuspendedItem: Bool { suspended != nil }
 
-    private func suspend(_ connection: ClientConnection, discards: Bool, from start: Int) {
+    private func suspend(_ connection: ClientConnection, from start: Int) {
         connection.output.suspendLimit()
         let reply: [UInt8] = connection.output.view.dropFirst(start).array
         connection.output.truncate(to: start)
         suspended = SuspendedCommand(
-            connection: connection, discards: discards, reply: reply, start: start, wasParked: replica.machine.isResumed)
+            connection: connection, reply: reply, start: start, wasParked: replica.machine.isResumed)
     }
 
     func resumeItem(payload: ByteView) {
@@ -178,9 +163,9 @@ final class ClientReplies: ReplySink {
         // Nil while the script is still running.
         guard let start else { return }
         // Another script of the same transaction may be suspended now.
-        if machine.isSuspended { return suspend(own.connection, discards: own.discards, from: start) }
+        if machine.isSuspended { return suspend(own.connection, from: start) }
         suspended = nil
-        if isConnected { finish(item, own.connection, discards: own.discards, from: start, machine) }
+        if isConnected { finish(item, own.connection, from: start, machine) }
         clients.dropReplyAfterGap(own.connection, from: start)
     }
 
@@ -216,15 +201,11 @@ final class ClientReplies: ReplySink {
     }
 
     func complete(_ client: ConnectionID, error: String?) {
-        guard let connection = clients[client] else { return }
-        let start: Int = connection.output.count
-        if let error { clients.replyError(connection, error) } else { connection.writer.ok() }
-        recorder.noteDeferredReply(connection, from: start)
-        clients.endWait(connection)
+        responder.endWait(of: client) { if let error { clients.replyError($0, error) } else { $0.writer.ok() } }
     }
 
     func isConnected(_ client: ConnectionID) -> Bool { clients[client] != nil }
-    var hasBlockedClients: Bool { blocked.count > 0 }
+    var hasBlockedClients: Bool { clients.all.contains(where: \.isBlocked) }
 
     // MARK: a new state machine
 
@@ -260,9 +241,7 @@ final class ClientReplies: ReplySink {
     /// unaffected.
     private func closeClientsWithUnknownReplies(_ machine: StateMachine, parked: [ClientReference]) {
         guard let last = machine.lastApplied(of: context.id), last.incarnation == context.incarnation else { return }
-        let served: [UInt64] = clients.all.filter {
-            ($0.isBlocked || $0.claimed != nil) && !$0.isForwarding && !blocked.isBlockedInState($0)
-        }.map(
+        let served: [UInt64] = clients.all.filter { $0.waits(in: context.id.shard) && !blocked.isBlockedInState($0) }.map(
             \.id.rawValue)
         let waited: [UInt64] = parked.filter { $0.owner == context.id && $0.incarnation == context.incarnation }.map(\.connection)
         var closed: Int = 0
@@ -271,7 +250,7 @@ final class ClientReplies: ReplySink {
             if machine.shard != nil && number != 0 { proposer.propose(.clientResumed, number) }
             guard let connection = clients[number] else { continue }
             if !connection.isClosing && blocked.isBlockedInState(connection) {
-                if !connection.isBlocked { blocked.block(connection) }
+                if !connection.isBlocked { blocked.block(connection, nil, machine.arguments) }
                 continue
             }
             if !connection.isClosing { closed += 1 }

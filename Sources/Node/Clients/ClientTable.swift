@@ -2,6 +2,37 @@ import Base
 import Database
 import RESP
 
+/// Whether a connection's input is read and dispatched, and whether its output is sent. Only `ClientTable` changes it.
+struct FlowState {
+    /// The next command must wait: for earlier replies, for capacity, or for the client to read its output.
+    fileprivate(set) var isStalled: Bool = false
+    /// It is stalled until the client has read its replies.
+    fileprivate(set) var awaitsReader: Bool = false
+    /// It is stalled until CLIENT PAUSE ends.
+    fileprivate(set) var isPaused: Bool = false
+    /// Its unsent replies exceeded `clientAheadBytesMax`, and the output has not drained since.
+    fileprivate(set) var isSlowReader: Bool = false
+    /// The driver was told to pause reading from it.
+    fileprivate(set) var isReadingPaused: Bool = false
+    /// It is listed in this turn's output effects, or in those that `ReplyGate` holds.
+    fileprivate(set) var isListedForOutput: Bool = false
+    /// The client has closed its sending side, and may be gone entirely.
+    fileprivate(set) var hasInputEnded: Bool = false
+    /// No more input is read, and the connection closes as soon as its output is sent.
+    fileprivate(set) var isClosing: Bool = false
+    /// The driver was told to close it after sending its output.
+    fileprivate(set) var isLeaving: Bool = false
+    /// It was closed with unsent output.
+    fileprivate(set) var hasLostOutput: Bool = false
+    fileprivate var expectedBytes: Int = 0
+
+    /// Counts a reply that is expected. Returns the total since the connection was last stalled.
+    mutating func expect(_ bytes: Int) -> Int {
+        expectedBytes += bytes
+        return expectedBytes
+    }
+}
+
 /// This node's client connections: their output, their flow control and the lists of stalled ones. Every close goes through here.
 ///
 /// A node buffers about `clientAheadBytesMax` of replies per client. A client with more unsent output is a *slow reader* until
@@ -67,8 +98,8 @@ final class ClientTable: NodeComponent {
     func remove(_ id: ConnectionID) -> ClientConnection? { connections.removeValue(forKey: id.rawValue) }
 
     func close(_ connection: ClientConnection, _ closing: Closing) {
-        if !connection.isClosing { connection.openThrough = messagesWrittenThrough }
-        connection.isClosing = true
+        if !connection.isClosing { connection.subscriber.stopReceiving(after: messagesWrittenThrough) }
+        connection.flow.isClosing = true
         context.effects.closeClients.append((connection.id, afterOutput: closing == .afterOutput))
     }
 
@@ -78,11 +109,18 @@ final class ClientTable: NodeComponent {
         didReply(connection)
     }
 
+    /// Answers an idle connection with an error that CLIENT REPLY SKIP does not suppress, and closes.
+    func close(_ connection: ClientConnection, withError text: String) {
+        connection.unskippedWriter.error(text: text)
+        context.statistics.countError(text)
+        closeAfterReply(connection)
+    }
+
     /// Closes a connection whose next command may have been executed, although its reply will never be known.
     func closeForUnknownOutcome(_ connection: ClientConnection) {
         // The client would mistake later replies for the missing one, also while its connection is closing.
-        connection.repliesAreOff = true
-        (connection.queuedReplies, connection.hasQueuedReplies) = (nil, false)
+        connection.replyMode.turnOff()
+        connection.requests.dropReplies()
         if connection.isClosing { return }
         close(connection, .afterOutput)
         context.statistics.clientsClosedForUnknownOutcome += 1
@@ -91,91 +129,29 @@ final class ClientTable: NodeComponent {
     /// Closes a connection whose unsent output is over a limit, and drops that output.
     func closeForOutputLimit(_ connection: ClientConnection) {
         context.statistics.clientsClosedForOutputLimit += 1
+        connection.flow.hasLostOutput = true
         connection.output.removeAll()
         close(connection, .atOnce)
         closeForUnknownOutcome(connection)
     }
 
-    // MARK: replies
+    // MARK: output
 
     /// Call after writing to the connection's output. Schedules the output for sending, and detects a slow reader.
     @inline(__always)
     func didReply(_ connection: ClientConnection) {
-        if !connection.isListedForOutput {
-            connection.isListedForOutput = true
-            context.effects.clientOutput.append(connection.id)
-        }
-        if connection.output.count > aheadBytesMax && !connection.isSlowReader { markSlow(connection) }
+        if markListed(connection) { context.effects.clientOutput.append(connection.id) }
+        if connection.output.count > context.aheadBytesMax && !connection.flow.isSlowReader { markSlow(connection) }
     }
 
-    /// How far the node may work ahead of a client.
-    @inline(__always) var aheadBytesMax: Int { min(context.options.limits.clientAheadBytesMax, account.shareBytes) }
+    /// Returns false if the connection's output is already scheduled for sending.
+    @inline(__always)
+    func markListed(_ connection: ClientConnection) -> Bool { !exchange(&connection.flow.isListedForOutput, with: true) }
 
-    /// Writes an error and counts it.
+    /// Writes an error as the reply to the current command. `Responder` counts the errors that it finds in the output.
     func replyError(_ connection: ClientConnection, _ text: String) {
         connection.writer.error(text: text)
-        context.statistics.countError(text)
-        didReply(connection)
-    }
-
-    /// Refuses the next command, as soon as all earlier ones are answered.
-    func refuseInOrder(_ connection: ClientConnection, _ text: @autoclosure () -> String) -> Dispatch {
-        if !connection.isIdle { return .mustWait }
-        connection.beginReply()
-        connection.noteUnexecutedCommand()
-        replyError(connection, text())
-        return .taken
-    }
-
-    /// Whether the reply that begins at `start` of the output is an error; counts it if so.
-    @inline(__always) @discardableResult
-    func countIfError(_ connection: ClientConnection, from start: Int) -> Bool {
-        let output: ByteView = connection.output.view
-        guard output.count - start > 1, output[start] == UInt8(ascii: "-") else { return false }
-        countError(output.dropFirst(start))
-        return true
-    }
-
-    private func countError(_ reply: ByteView) {
-        let line: ByteView = reply.slice(1, (reply.firstIndex(of: 0x0D) ?? reply.count) - 1)
-        context.statistics.countError(line.slice(0, line.firstIndex(of: 0x20) ?? line.count).text)
-    }
-
-    /// Writes a reply that is known now. It is queued if earlier commands of the connection are in flight.
-    func replyInOrder(_ connection: ClientConnection, _ write: (ReplyWriter) -> Void) {
-        let start: Int = connection.output.count
-        write(connection.writer)
-        sendInOrder(connection, from: start)
-    }
-
-    /// The same for a reply that was just written, and begins at `start` in the output.
-    func sendInOrder(_ connection: ClientConnection, from start: Int) {
-        if connection.isIdle { didReply(connection) } else { queueReply(connection, from: start) }
-    }
-
-    /// Takes the reply that begins at `start` out of the output, until the commands in flight are answered.
-    func queueReply(_ connection: ClientConnection, from start: Int) {
-        let queue: QueuedReplies = connection.queuedReplies ?? QueuedReplies(account)
-        connection.queuedReplies = queue
-        queue.append(connection.output.view.dropFirst(start), at: connection.nextPosition)
-        connection.hasQueuedReplies = queue.byteCount > 0
-        connection.output.truncate(to: start)
-    }
-
-    /// A proposed command or a read has been answered, and is no longer counted as in flight.
-    @inline(__always)
-    func didAnswer(_ connection: ClientConnection) {
-        connection.answeredCount &+= 1
-        if connection.hasQueuedReplies { releaseQueuedReplies(connection) }
-        resumeIfIdle(connection)
-    }
-
-    private func releaseQueuedReplies(_ connection: ClientConnection) {
-        guard let queue = connection.queuedReplies else { return }
-        queue.release(through: connection.answeredCount, to: connection.output)
-        connection.hasQueuedReplies = queue.byteCount > 0
-        check(!connection.hasQueuedReplies || !connection.isIdle, "a queued reply follows a command in flight")
-        didReply(connection)
+        if connection.replyMode.discards { context.statistics.countError(text) }
     }
 
     // MARK: memory
@@ -222,13 +198,15 @@ final class ClientTable: NodeComponent {
 
     // MARK: flow control
 
-    private func markSlow(_ connection: ClientConnection) {
-        connection.isSlowReader = true
+    func markSlow(_ connection: ClientConnection) {
+        connection.flow.isSlowReader = true
         awaitOutput(of: connection.id)
         regulateReading(connection)
     }
 
-    func markCaughtUp(_ connection: ClientConnection) { connection.isSlowReader = false }
+    func markCaughtUp(_ connection: ClientConnection) { connection.flow.isSlowReader = false }
+
+    func noteInputEnded(_ connection: ClientConnection) { connection.flow.hasInputEnded = true }
 
     /// Asks the driver for `NodeEvent.clientOutputSent`.
     func awaitOutput(of id: ConnectionID) { awaitedOutput.append(id) }
@@ -244,12 +222,12 @@ final class ClientTable: NodeComponent {
     /// unnoticed. In those cases the input limit applies.
     func regulateReading(_ connection: ClientConnection) {
         let limit: Int = min(context.options.limits.clientWaitingBytesMax, account.shareBytes)
-        if connection.input.count <= limit && !connection.isReadingPaused || connection.isClosing { return }
-        let mayNeverEnd: Bool = connection.isInBlockingCommand
-        let endsByItself: Bool = connection.isStalled && !connection.isSlowReader && !mayNeverEnd || isDispatchSuspended
+        if connection.input.count <= limit && !connection.flow.isReadingPaused || connection.isClosing { return }
+        let mayNeverEnd: Bool = connection.requests.wait?.isBlocking == true
+        let endsByItself: Bool = connection.flow.isStalled && !connection.flow.isSlowReader && !mayNeverEnd || isDispatchSuspended
         let isPaused: Bool = endsByItself && connection.input.count > limit
-        if isPaused != connection.isReadingPaused {
-            connection.isReadingPaused = isPaused
+        if isPaused != connection.flow.isReadingPaused {
+            connection.flow.isReadingPaused = isPaused
             context.effects.reading.append((connection.id, enabled: !isPaused))
         }
         if !endsByItself { enforceInputLimit(connection) }
@@ -260,13 +238,12 @@ final class ClientTable: NodeComponent {
         let share: Int = account.shareBytes(holding: connection.input.chargedBytes)
         let bytesMax: Int = min(configured, max(share, ClientTable.harmlessBytes))
         if connection.input.count <= bytesMax { return }
-        if bytesMax < configured && connection.isIdle && !connection.isSlowReader {
-            replyError(connection, ErrorText.inputTooLarge(limit: bytesMax, on: context.id))
+        if bytesMax < configured && connection.isIdle && !connection.flow.isSlowReader {
             connection.input.removeAll(keeping: 16)
-            return closeAfterReply(connection)
+            return close(connection, withError: ErrorText.inputTooLarge(limit: bytesMax, on: context.id))
         }
         let reason: String =
-            connection.isSlowReader
+            connection.flow.isSlowReader
             ? "and it does not read its replies"
             : connection.isBlocked ? "queued after a blocking command" : "and contain no complete command"
         context.log(
@@ -276,27 +253,37 @@ final class ClientTable: NodeComponent {
         close(connection, .atOnce)
     }
 
-    // MARK: waiting
+    // MARK: stalled connections
+
+    /// Stops dispatching the connection's input until `resume` is called.
+    func stall(_ connection: ClientConnection, _ reason: Dispatch) {
+        connection.flow.isStalled = true
+        if reason == .mustWaitForClientRead { connection.flow.awaitsReader = true }
+        if reason == .noCapacity { waitForCapacity(connection.id) }
+    }
+
+    func endStall(_ connection: ClientConnection) {
+        connection.flow.isStalled = false
+        connection.flow.awaitsReader = false
+        connection.flow.expectedBytes = 0
+    }
+
+    func setPaused(_ connection: ClientConnection, _ isPaused: Bool) { connection.flow.isPaused = isPaused }
 
     /// Lets a stalled connection continue at the end of this round, or in the next turn.
     func resume(_ id: ConnectionID) { resumable.append(id) }
 
     @inline(__always)
     func resumeIfIdle(_ connection: ClientConnection) {
-        if connection.isStalled && !connection.awaitsReader && connection.isIdle && !connection.isPaused { resume(connection.id) }
-    }
-
-    /// Call after writing the deferred reply of a local command.
-    func endWait(_ connection: ClientConnection) {
-        connection.waiting = nil
-        didReply(connection)
-        resumeIfIdle(connection)
+        if connection.flow.isStalled && !connection.flow.awaitsReader && connection.isIdle && !connection.flow.isPaused {
+            resume(connection.id)
+        }
     }
 
     /// The node has become active: the clients that connected before can continue.
     func resumeAll() {
         for connection in ordered where !connection.input.isEmpty {
-            connection.isStalled = true
+            stall(connection, .mustWait)
             resume(connection.id)
         }
     }
@@ -324,33 +311,20 @@ final class ClientTable: NodeComponent {
         if awaitedOutput.isEmpty { return }
         for id in awaitedOutput {
             guard let connection = self[id] else { continue }
-            context.effects.awaitOutput.append((id, through: connection.pendingDeliveries.first?.end ?? .max))
-            if connection.hasUnrecoverableDelivery { context.effects.awaitArrival.append(id) }
+            context.effects.awaitOutput.append((id, through: connection.deliveries.firstEnd ?? .max))
+            // A popped element exists only in its reply.
+            if !connection.deliveries.isEmpty { context.effects.awaitArrival.append(id) }
         }
         awaitedOutput.removeAll(keepingCapacity: true)
     }
 
     func finishTurn() {
-        for (id, afterOutput) in context.effects.closeClients where afterOutput { self[id]?.isLeaving = true }
-        for id in context.effects.clientOutput { self[id]?.isListedForOutput = false }
+        for (id, afterOutput) in context.effects.closeClients where afterOutput { self[id]?.flow.isLeaving = true }
+        for id in context.effects.clientOutput { self[id]?.flow.isListedForOutput = false }
     }
 
     var leak: String? {
         if !waitingForCapacity.isEmpty || !resumable.isEmpty { return "clients that wait to continue" }
-        return all.contains { !$0.isIdle || !$0.pendingDeliveries.isEmpty } ? "a client that is owed something" : nil
+        return all.contains { !$0.isIdle || !$0.deliveries.isEmpty } ? "a client that is owed something" : nil
     }
-}
-
-/// The outcome of dispatching a command.
-enum Dispatch {
-    /// It is answered, or in flight.
-    case taken
-    /// It must wait for earlier commands of its connection; nothing was done.
-    case mustWait
-    /// It must wait because the proposal queue is full.
-    case noCapacity
-    /// It must wait until the client has read its replies.
-    case mustWaitForClientRead
-    /// It goes into the log in fragments. Its bytes stay in the input until the last one is proposed.
-    case inFragments
 }

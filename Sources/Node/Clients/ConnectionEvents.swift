@@ -2,6 +2,11 @@ import Base
 import Database
 import RESP
 
+/// For the `timeout` parameter: the first check that saw a connection idle, and its byte counts at that time.
+struct IdleTimer {
+    fileprivate var mark: (since: Instant, bytesIn: UInt64, bytesOut: Int)?
+}
+
 /// Handles the events of a client connection: open, the driver's output reports, half-close, idle timeout and close.
 final class ConnectionEvents: NodeComponent {
     /// Output capacity that is kept for a client's next replies.
@@ -19,28 +24,24 @@ final class ConnectionEvents: NodeComponent {
     private let tracker: KeyTracker
     private let authenticator: Authenticator
     private let transactions: Transactions
-    private let writes: WriteSubmitter
     private let reads: ReadServer
+    private let large: LargeCommands
     /// Connections whose client has closed its sending side, until their commands are answered.
     private var halfClosed: [ConnectionID] = []
     private var idleCheckedAt: Instant = Instant(nanoseconds: 0)
 
-    init(
-        _ context: NodeContext, _ clients: ClientTable, _ gate: ReplyGate, _ monitors: MonitorFeed, _ subscribers: Subscribers,
-        _ blocked: BlockedClients, _ tracker: KeyTracker, _ authenticator: Authenticator, _ transactions: Transactions,
-        _ writes: WriteSubmitter, _ reads: ReadServer
-    ) {
+    init(_ context: NodeContext, _ clients: ClientComponents, _ transactions: Transactions, _ reads: ReadServer) {
         self.context = context
-        self.clients = clients
-        self.gate = gate
-        self.monitors = monitors
-        self.subscribers = subscribers
-        self.blocked = blocked
-        self.tracker = tracker
-        self.authenticator = authenticator
+        self.clients = clients.table
+        gate = clients.gate
+        monitors = clients.monitors
+        subscribers = clients.subscribers
+        blocked = clients.blocked
+        tracker = clients.tracker
+        authenticator = clients.authenticator
         self.transactions = transactions
-        self.writes = writes
         self.reads = reads
+        large = clients.large
     }
 
     func opened(_ id: ConnectionID, address: String, localAddress: String, listener: ClientListener) {
@@ -63,20 +64,19 @@ final class ConnectionEvents: NodeComponent {
         guard let connection = clients.remove(id) else { return }
         monitors.remove(connection)
         tracker.stop(connection)
-        blocked.unblock(connection)
         // An element whose reply was sent counts as delivered, even if the client closed right afterwards.
         if connection.output.isEmpty { blocked.confirmSent(connection) }
         transactions.drop(connection)
         // A command that is going into the log in fragments is executed first.
-        if writes.isSendingLargeCommand(of: connection) { return subscribers.deferReport(of: connection) }
+        if large.isSending(for: connection) { return subscribers.deferReport(of: connection) }
         subscribers.reportClosed(connection)
     }
 
     func inputEnded(_ id: ConnectionID) {
         halfClosed.append(id)
         guard let connection = clients[id] else { return }
-        connection.hasInputEnded = true
-        if connection.isBlocked || connection.waiting == .keys { blocked.closeHalfClosed(connection) }
+        clients.noteInputEnded(connection)
+        if connection.isBlocked || connection.requests.wait == .dataInShards { blocked.closeHalfClosed(connection) }
     }
 
     /// The client has closed in an orderly way. A message that was still in flight counts as not received.
@@ -86,7 +86,7 @@ final class ConnectionEvents: NodeComponent {
     }
 
     /// The client was gone before its last replies arrived. Their elements are requeued when the connection is closed.
-    func outputLost(_ id: ConnectionID) { clients[id]?.pendingDeliveries.removeAll() }
+    func outputLost(_ id: ConnectionID) { clients[id]?.deliveries.abandon() }
 
     /// Call when the driver has sent the awaited output: the reply of a pending delivery, or the whole buffer.
     func outputSent(_ id: ConnectionID) {
@@ -94,11 +94,11 @@ final class ConnectionEvents: NodeComponent {
         blocked.confirmSent(connection)
         // More output is unsent, or `ReplyGate` holds replies that the driver has not seen.
         if !connection.output.isEmpty { return clients.awaitOutput(of: id) }
-        if connection.awaitsReader {
+        if connection.flow.awaitsReader {
             clients.resume(id)
             context.isTurnWanted = true
         }
-        if !connection.isSlowReader { return }
+        if !connection.flow.isSlowReader { return }
         clients.markCaughtUp(connection)
         reads.servePostponed(connection)
         clients.regulateReading(connection)
@@ -113,7 +113,7 @@ final class ConnectionEvents: NodeComponent {
         // An incomplete last command is dropped.
         halfClosed.removeAll { id in
             guard let connection = clients.open(id.rawValue) else { return true }
-            if !connection.isIdle || connection.isStalled { return false }
+            if !connection.isIdle || connection.flow.isStalled { return false }
             clients.close(connection, .afterOutput)
             return true
         }
@@ -133,20 +133,20 @@ final class ConnectionEvents: NodeComponent {
         for connection in clients.ordered where !connection.isClosing {
             // A client whose command the node holds back is not idle. A slow reader's reads wait only for the client.
             let isWaiting: Bool =
-                connection.isSlowReader
-                ? connection.proposalsInFlight > 0 || connection.hasDeferredReply : !connection.isIdle || connection.isStalled
+                connection.flow.isSlowReader
+                ? !connection.requests.hasOnly(.read) : !connection.isIdle || connection.flow.isStalled
             let holdsMemory: Bool =
                 context.account.isTight && !gate.isHolding && connection.heldBytes > ClientTable.harmlessBytes
             let mayTimeOut: Bool = seconds > 0 && !connection.isMonitor && !subscribers.isSubscribed(connection)
             if isWaiting || !mayTimeOut && !holdsMemory {
-                connection.idleMark = nil
+                connection.idleTimer.mark = nil
                 continue
             }
             // As in Redis, any input counts as activity, also a refused or incomplete command. So does reading a long reply.
-            guard let mark = connection.idleMark, mark.bytesIn == connection.bytesIn,
+            guard let mark = connection.idleTimer.mark, mark.bytesIn == connection.bytesIn,
                 mark.bytesOut == connection.output.passed || connection.output.isEmpty
             else {
-                connection.idleMark = (now, connection.bytesIn, connection.output.passed)
+                connection.idleTimer.mark = (now, connection.bytesIn, connection.output.passed)
                 continue
             }
             if holdsMemory && now - mark.since >= .milliseconds(ConnectionEvents.stallSeconds * 1000) {
@@ -164,7 +164,6 @@ final class ConnectionEvents: NodeComponent {
             .warning,
             "closed client \(connection.address): it holds \(MemoryBudget.text(connection.heldBytes)) of requests and replies while "
                 + "memory is short, and has neither read nor sent anything for \(ConnectionEvents.stallSeconds) s")
-        connection.hasLostOutput = true
         connection.input.removeAll(keeping: 16)
         transactions.drop(connection)
         clients.closeForOutputLimit(connection)

@@ -18,12 +18,12 @@ final class DeliveryRouter {
     private let channels: SubscriptionEvents
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ subscribers: Subscribers, _ blocked: BlockedClients, _ tracker: KeyTracker, _ denials: DenialRecorder,
-        _ authenticator: Authenticator, _ bounced: BouncedCommands, _ channels: SubscriptionEvents
+        _ context: NodeContext, _ replication: ReplicaComponents, clients: ClientTable, recorder: CommandRecorder,
+        subscribers: Subscribers, blocked: BlockedClients, tracker: KeyTracker, denials: DenialRecorder,
+        authenticator: Authenticator, bounced: BouncedCommands, channels: SubscriptionEvents
     ) {
         self.context = context
-        self.replica = replica
+        replica = replication.replica
         self.clients = clients
         self.recorder = recorder
         self.subscribers = subscribers
@@ -40,7 +40,7 @@ final class DeliveryRouter {
     /// - Parameter item: the item that produced the deliveries, if one did.
     func deliver(after item: StateMachine.Item? = nil) {
         // The deliveries of a suspended item wait until it has finished.
-        if replica.machine.isSuspended { return }
+        if replica.isSuspended { return }
         let deliveries: Deliveries = replica.machine.execution.deliveries
         let isOwn: Bool = item.map { $0.owner == context.id && $0.incarnation == context.incarnation } ?? false
         func bytes(_ range: Range<Int>) -> ByteView { deliveries.bytes.view.slice(range.lowerBound, range.count) }
@@ -83,7 +83,7 @@ final class DeliveryRouter {
     @inline(never)
     private func logAudit(_ action: String, node: NodeID, connection: UInt64) {
         let address: String = clients[connection].map { " from \($0.address)" } ?? ""
-        context.log(.notice, "audit: \(action)\(address) on node \(node), in log entry \(replica.machine.appliedIndex.next)")
+        context.log(.notice, "audit: \(action)\(address) on node \(node), in log entry \(replica.appliedIndex.next)")
     }
 
     /// Call after installing a state file, which skips the messages in the entries that it covers. Subscribers get those messages

@@ -2,17 +2,12 @@ import Base
 import Database
 import RESP
 
-/// Parses clients' input, and authorizes, classifies and routes each command.
+/// Parses clients' input and authorizes each command. The node answers a *local* command itself, and `Router` sends the others to
+/// their shards.
 ///
-/// *Writes* go through the log and are answered when applied, *reads* wait for a read index, and *local* commands are answered at once. Replies
-/// must leave in the order of the commands, and a read must see its connection's earlier writes. So:
-///
-/// - a write may follow earlier writes (the log keeps their order);
-/// - a read may follow earlier reads (they are served in order);
-/// - a read after an unanswered write goes through the log too;
-/// - a write after reads of the same turn moves those reads into the log, ahead of itself;
-/// - a local command that doesn't depend on earlier ones, such as PING or SELECT, runs at once, and its reply is queued;
-/// - everything else waits until the connection is idle. The connection is *stalled*, and its input is kept.
+/// Replies must leave in the order of the commands (`RequestQueue`). A local command that doesn't depend on earlier ones, such as
+/// PING or SELECT, runs at once, and its reply is queued. A command that could overtake an earlier one waits in the input until the
+/// connection is idle. The connection is then *stalled*.
 final class Dispatcher {
     /// A larger local command waits, because queueing its reply would copy it twice.
     private static let queuedCommandBytesMax: Int = 64 << 10
@@ -32,43 +27,41 @@ final class Dispatcher {
     private let busyScript: BusyScriptCommands
     private let httpFilter: HTTPRequestFilter
     private let transactions: Transactions
-    private let writes: WriteSubmitter
-    private let reads: ReadServer
     private let local: LocalCommands
     private let shortPath: ShortPath
-    private let shardRouter: ShardRouter
-    private var router: ShardRouter? { context.topology.isSharded ? shardRouter : nil }
+    private let responder: Responder
+    private let large: LargeCommands
+    private let router: Router
+    private let watches: ShardWatches
     /// The command that is being dispatched.
     private let arguments: Arguments = Arguments()
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ clients: ClientTable, _ monitors: MonitorFeed,
-        _ recorder: CommandRecorder, _ pause: ClientPause, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
-        _ describer: ClientDescriber, _ authenticator: Authenticator, _ admission: CommandAdmission,
-        _ busyScript: BusyScriptCommands,
-        _ httpFilter: HTTPRequestFilter, _ transactions: Transactions, _ writes: WriteSubmitter, _ reads: ReadServer,
-        _ local: LocalCommands, _ shortPath: ShortPath, _ router: ShardRouter
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ sharding: ShardComponents,
+        admission: CommandAdmission, busyScript: BusyScriptCommands, httpFilter: HTTPRequestFilter, transactions: Transactions,
+        local: LocalCommands, shortPath: ShortPath
     ) {
         self.context = context
-        self.replica = replica
-        self.scripts = scripts
-        self.clients = clients
-        self.monitors = monitors
-        self.recorder = recorder
-        self.pause = pause
-        self.subscribers = subscribers
-        self.volatileChannels = volatileChannels
-        self.describer = describer
-        self.authenticator = authenticator
+        replica = replication.replica
+        scripts = replication.scripts
+        self.clients = clients.table
+        monitors = clients.monitors
+        recorder = clients.recorder
+        pause = clients.pause
+        subscribers = clients.subscribers
+        volatileChannels = clients.volatileChannels
+        describer = clients.describer
+        authenticator = clients.authenticator
         self.admission = admission
         self.busyScript = busyScript
         self.httpFilter = httpFilter
         self.transactions = transactions
-        self.writes = writes
-        self.reads = reads
         self.local = local
         self.shortPath = shortPath
-        shardRouter = router
+        responder = clients.responder
+        large = clients.large
+        router = sharding.router
+        watches = sharding.watches
     }
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
@@ -82,7 +75,7 @@ final class Dispatcher {
         connection.bytesIn += UInt64(bytes.count)
         context.statistics.bytesIn += UInt64(bytes.count)
         if connection.bytesIn == UInt64(bytes.count) && httpFilter.closes(connection, forFirstBytes: bytes) { return }
-        if connection.isStalled || clients.isDispatchSuspended {
+        if connection.flow.isStalled || clients.isDispatchSuspended {
             connection.input.append(bytes)
         } else if connection.input.isEmpty {
             let consumed: Int = dispatchCommands(connection, bytes)
@@ -98,12 +91,10 @@ final class Dispatcher {
     func resumeClients() {
         if !clients.hasResumable { return }
         for id in clients.takeResumable() {
-            guard let connection = clients[id], connection.isStalled, !connection.isClosing,
-                !writes.isSendingLargeCommand(of: connection)
+            guard let connection = clients[id], connection.flow.isStalled, !connection.isClosing,
+                !large.isSending(for: connection)
             else { continue }
-            connection.isStalled = false
-            connection.awaitsReader = false
-            connection.expectedBytes = 0
+            clients.endStall(connection)
             dispatchBufferedCommands(connection)
             clients.regulateReading(connection)
         }
@@ -138,16 +129,12 @@ final class Dispatcher {
                         ? refuseOversized(connection, consumed) : dispatch(command, connection, rest: input.count - offset)
                     run = shortPath.beginRun(of: connection)
                 }
-                switch outcome {
-                case .taken:
+                if outcome == .taken {
                     offset += consumed
                     continue
-                case .mustWait: break
-                case .noCapacity: clients.waitForCapacity(connection.id)
-                case .mustWaitForClientRead: connection.awaitsReader = true
-                case .inFragments: writes.setLargeCommandLength(consumed)
                 }
-                connection.isStalled = true
+                if outcome == .inFragments { large.setInputLength(consumed) }
+                clients.stall(connection, outcome)
                 return offset
             case .empty(let consumed): offset += consumed
             case .incomplete(let need):
@@ -155,12 +142,10 @@ final class Dispatcher {
                 return offset
             case .failure(let error):
                 if !connection.isIdle || authenticator.retriesParsing(connection, after: error, rest: input.count - offset) {
-                    connection.isStalled = true
+                    clients.stall(connection, .mustWait)
                     return offset
                 }
-                connection.skipsReply = false
-                clients.replyError(connection, error.text)
-                clients.closeAfterReply(connection)
+                clients.close(connection, withError: error.text)
             }
         }
         return offset
@@ -179,43 +164,42 @@ final class Dispatcher {
             return outcome
         }
         if scripts.runningSince != nil, let outcome = busyScript.take(command, arguments, from: connection) { return outcome }
-        if connection.isSlowReader && mustWaitForReader(connection, .command(command)) { return .mustWaitForClientRead }
+        if connection.flow.isSlowReader && mustWaitForReader(connection, .command(command)) { return .mustWaitForClientRead }
         // RESET removes the client from the state machine, including its pending deliveries, so those must be sent first.
-        if !connection.pendingDeliveries.isEmpty, context.traits.local(command) == .reset { return .mustWaitForClientRead }
-        if router?.awaitsRedirection(command, arguments, from: connection) == true { return .noCapacity }
+        if !connection.deliveries.isEmpty, context.traits.local(command) == .reset { return .mustWaitForClientRead }
         if let transaction = connection.transaction {
+            if router.awaitsRedirection(command, arguments, from: connection) { return .noCapacity }
             if isReplyQueueFull(connection) { return .mustWait }
             return transactions.take(.command(command), arguments, in: transaction, of: connection)
                 ?? runLocal(command, connection)
         }
         if connection.maySubscribe, let outcome = refuseWhileSubscribed(command, connection) { return outcome }
         if pause.holds(command, arguments) { return pause.wait(connection) }
-        if let router, let outcome = router.take(command, arguments, from: connection) { return outcome }
-        if command.runsScript, let outcome = reads.takeScript(command, arguments, from: connection) { return outcome }
-        switch command.scope(of: arguments) {
-        case .write:
-            if command.flags.contains(.pubsub) || command.flags.contains(.admin),
-                let outcome = takeOutsideLog(command, connection)
-            {
-                return outcome
-            }
-            return writes.take(command, arguments, from: connection)
-        case .read: return reads.take(command, arguments, from: connection)
-        case .local: return dispatchLocal(command, connection, rest: rest)
+        if command.scope == .local { return dispatchLocal(command, connection, rest: rest) }
+        if command.flags.contains(.pubsub) || command.flags.contains(.admin), let outcome = takeOutsideLog(command, connection) {
+            return outcome
+        }
+        do throws(Refusal) {
+            return try router.submit(
+                Request(command: command, arguments: arguments, item: connection.item(.command)), of: connection)
+        } catch {
+            return responder.refuse(connection, error.text, rejected: error.isRejection ? command : nil)
         }
     }
 
-    /// Nil if the write goes into the log.
+    /// Nil if the command goes to a shard.
     private func takeOutsideLog(_ command: Command, _ connection: ClientConnection) -> Dispatch? {
-        // CLIENT UNBLOCK is the only CLIENT subcommand that gets here.
-        if command.containerKind != .client { return volatileChannels.take(command, arguments, from: connection) }
+        if command.placement != .blockedClient { return volatileChannels.take(command, arguments, from: connection) }
         guard let id = parseInteger(arguments[2]), let error = describer.errorForRemoteClient(UInt64(bitPattern: id)) else {
             return nil
         }
-        return clients.refuseInOrder(connection, error)
+        return responder.refuse(connection, error)
     }
 
     private func dispatchLocal(_ command: Command, _ connection: ClientConnection, rest: Int) -> Dispatch {
+        if let error = router.refusal(ofLocal: command, arguments, from: connection) {
+            return responder.refuse(connection, error, rejected: command)
+        }
         let kind: LocalCommand? = context.traits.local(command)
         if isReplyQueueFull(connection) { return .mustWait }
         if kind == .multi { return transactions.begin(command, arguments, from: connection) }
@@ -241,7 +225,7 @@ final class Dispatcher {
 
     /// Nil if the command may proceed.
     private func admit(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch? {
-        if connection.isSlowReader {
+        if connection.flow.isSlowReader {
             // An unauthenticated client may not accumulate output.
             if !authenticator.isOrWouldBeAccepted(connection) {
                 clients.close(connection, .atOnce)
@@ -267,37 +251,23 @@ final class Dispatcher {
     }
 
     private func isReplyQueueFull(_ connection: ClientConnection) -> Bool {
-        connection.queuedReplies?.byteCount ?? 0 > clients.aheadBytesMax
+        connection.requests.replyBytes > context.aheadBytesMax
     }
 
     private func runLocal(_ command: Command, _ connection: ClientConnection) -> Dispatch {
-        connection.beginReply()
-        connection.lastCommandAt = context.now.instant
-        connection.lastCommand = .passUnretained(command)
+        recorder.noteSeen(command, from: connection)
         recorder.noteBypassedLog()
-        let (errors, start) = (context.statistics.errorReplies, connection.output.count)
-        let runsAhead: Bool = !connection.isIdle
-        local.run(command, arguments, for: connection)
+        let outcome: Dispatch = responder.answer(command, arguments, of: connection) {
+            local.run(command, arguments, for: connection)
+        }
         // Count and show the command after it ran: CONFIG RESETSTAT counts itself, and a monitor does not see its own RESET.
         recorder.count(command)
-        // A command such as KV.SNAPSHOT TAKE also answers other clients, so a counted error need not be its own.
-        let hasSucceeded: Bool = connection.output.count > start && connection.output.view[start] != UInt8(ascii: "-")
-        if !hasSucceeded && (context.statistics.errorReplies > errors || clients.countIfError(connection, from: start)) {
-            recorder.noteFailed(command.index)
-        }
-        if runsAhead { clients.queueReply(connection, from: start) }
         if monitors.isActive { monitors.show(command, arguments, from: connection) }
         if let tracking = connection.tracking {
-            tracking.applyCaching(at: connection.nextPosition, answered: connection.answeredCount)
+            tracking.applyCaching(at: connection.requests.nextPosition, answered: connection.requests.answeredCount)
             if command.containerKind != .client { tracking.noteCommand() }
         }
-        if connection.hasDeferredReply {
-            recorder.deferReply(command.index, arguments, connection)
-        } else {
-            recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
-        }
-        if !runsAhead { clients.didReply(connection) }
-        return .taken
+        return outcome
     }
 
     // MARK: errors
@@ -305,37 +275,28 @@ final class Dispatcher {
     /// An unknown command or subcommand, or a wrong number of arguments.
     private func dispatchMalformed(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch {
         if connection.login.needsAccessCheck, let outcome = admit(resolution, connection, rest: rest) { return outcome }
-        if connection.isSlowReader { return .mustWaitForClientRead }
+        if connection.flow.isSlowReader { return .mustWaitForClientRead }
         if isReplyQueueFull(connection) { return .mustWait }
         if case .unknownCommand = resolution, httpFilter.closes(connection, forCommand: arguments[0]) { return .taken }
         if let transaction = connection.transaction {
             return transactions.take(resolution, arguments, in: transaction, of: connection) ?? .taken
         }
-        connection.lastCommandAt = context.now.instant
-        connection.beginReply()
+        recorder.noteSeen(nil, from: connection)
         if case .wrongArgumentCount(let command) = resolution {
             recorder.noteRejected(command)
-            if context.traits.local(command) == .exec { transactions.unwatch(connection) }
+            if context.traits.local(command) == .exec { watches.unwatch(connection) }
         }
         connection.noteUnexecutedCommand()
-        let start: Int = connection.output.count
-        if let error = router?.refusalOfSlotChange(resolution, arguments) {
-            connection.writer.error(text: error)
-        } else {
-            replica.table.replyError(resolution, arguments, connection.writer)
-        }
-        clients.countIfError(connection, from: start)
-        clients.sendInOrder(connection, from: start)
-        return .taken
+        if let error = router.refusalOfSlotChange(resolution, arguments) { return responder.reply(to: connection, error: error) }
+        return responder.reply(to: connection) { replica.table.replyError(resolution, arguments, $0) }
     }
 
     private func refuseOversized(_ connection: ClientConnection, _ bytes: Int) -> Dispatch {
         if !connection.prepareForNextCommand() { return .mustWait }
         let limit: Int = context.options.limits.commandBytesMax
         let error: String = "ERR the command has \(bytes) bytes, over the limit of \(limit); it was not executed"
-        guard let transaction = connection.transaction, connection.isIdle else { return clients.refuseInOrder(connection, error) }
-        transactions.refuseQueued(connection, transaction, error)
-        return .taken
+        guard let transaction = connection.transaction, connection.isIdle else { return responder.refuse(connection, error) }
+        return transactions.refuseQueued(connection, transaction, error)
     }
 
     /// A RESP2 subscriber may send only a few commands. Nil if this one may proceed.
@@ -349,15 +310,11 @@ final class Dispatcher {
         }
         let local: LocalCommand? = context.traits.local(command)
         if local == .ping || local == .quit || local == .reset { return nil }
-        connection.lastCommandAt = context.now.instant
-        recorder.noteRejected(command)
-        connection.noteUnexecutedCommand()
-        if local == .exec { transactions.unwatch(connection) }
+        if local == .exec { watches.unwatch(connection) }
         let prefix: String = local == .exec ? "EXECABORT Transaction discarded because of:" : "ERR"
-        clients.replyError(
+        return responder.refuse(
             connection,
-            "\(prefix) Can't execute '\(command.fullName)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context"
-        )
-        return .taken
+            "\(prefix) Can't execute '\(command.fullName)': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context",
+            rejected: command)
     }
 }

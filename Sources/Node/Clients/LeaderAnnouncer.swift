@@ -14,19 +14,19 @@ final class LeaderAnnouncer: NodeComponent {
     private var announced: NodeID?
 
     init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ clients: ClientTable,
-        _ subscribers: Subscribers, _ deliveries: DeliveryRouter
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientTable, _ subscribers: Subscribers,
+        _ deliveries: DeliveryRouter
     ) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
+        transport = replication.transport
+        replica = replication.replica
         self.clients = clients
         self.subscribers = subscribers
         self.deliveries = deliveries
     }
 
     func afterProposing() {
-        guard let leader = replica.leader, leader != announced, !replica.machine.isSuspended,
+        guard let leader = replica.leader, leader != announced, !replica.isSuspended,
             leader == context.id ? replica.raft.canServe : transport.openLink(to: leader) != nil
         else { return }
         let before: NodeID? = announced

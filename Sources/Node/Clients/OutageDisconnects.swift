@@ -31,7 +31,7 @@ final class OutageDisconnects: NodeComponent {
     private func disconnect() {
         disconnectedAt = replica.roundsWithLeader
         let waiting: [ClientConnection] = clients.ordered.filter {
-            ($0.proposalsInFlight > 0 && !$0.isForwarding || $0.waiting == .scriptEnd) && !$0.isClosing
+            ($0.requests.currentShard == context.id.shard || $0.requests.wait?.needsOwnLog == true) && !$0.isClosing
         }
         if !waiting.isEmpty {
             context.log(

@@ -9,8 +9,8 @@ final class PauseBarrier: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let clients: ClientTable
-    private let recorder: CommandRecorder
     private let pause: ClientPause
+    private let responder: Responder
     /// The connections whose CLIENT PAUSE has no reply yet.
     private var waiting: [ConnectionID] = []
     /// The last proposal before the latest CLIENT PAUSE. Its client may have disconnected since.
@@ -19,23 +19,23 @@ final class PauseBarrier: NodeComponent {
     private var unanswered: [(id: ConnectionID, position: UInt64)] = []
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ pause: ClientPause
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientTable, _ pause: ClientPause,
+        _ responder: Responder
     ) {
         self.context = context
-        self.replica = replica
-        self.proposer = proposer
+        replica = replication.replica
+        proposer = replication.proposer
         self.clients = clients
-        self.recorder = recorder
         self.pause = pause
+        self.responder = responder
     }
 
     /// Replies now if that is possible, and otherwise later. Call it after the pause has begun.
     func reply(to connection: ClientConnection) {
         lastProposal = proposer.lastNumber
-        unanswered = clients.all.filter(\.awaitsShards).map { ($0.id, $0.nextPosition) }
+        unanswered = clients.all.filter(\.awaitsExecution).map { ($0.id, $0.requests.nextPosition) }
         if isOver { return connection.writer.ok() }
-        connection.waiting = .commandsInFlight
+        connection.requests.beginWait(for: .node)
         waiting.append(connection.id)
     }
 
@@ -51,17 +51,12 @@ final class PauseBarrier: NodeComponent {
 
     private func advance() {
         unanswered.removeAll { id, position in
-            guard let connection = clients[id], connection.awaitsShards else { return true }
-            return connection.answeredCount >= position && !connection.hasDeferredReply
+            guard let connection = clients[id], connection.awaitsExecution else { return true }
+            return connection.requests.answeredCount >= position
         }
         if !isOver { return }
         unanswered.removeAll()
-        for id in exchange(&waiting, with: []) {
-            guard let connection = clients[id] else { continue }
-            connection.writer.ok()
-            recorder.noteDeferredReply(connection)
-            clients.endWait(connection)
-        }
+        for id in exchange(&waiting, with: []) { responder.endWait(of: id) { $0.writer.ok() } }
     }
 
     var activeDeadline: Instant { waiting.isEmpty ? .never : pause.endsAt ?? context.now.instant }

@@ -3,7 +3,17 @@ import Consensus
 import Database
 import RESP
 
-/// Queues reads for a read index, and executes them once it is confirmed and applied.
+/// The reads of a connection that `ReadServer` holds back.
+struct HeldReads {
+    /// Confirmed reads that are served once the client has read its output, or once its earlier request is answered.
+    fileprivate(set) var postponed: ReadQueue.Batch?
+    /// The proposal that caches the source of the first one, which is a script. This is tried only once.
+    var scriptProposal: UInt64?
+    /// The number of the last batch that contains a script of the connection.
+    var scriptBatch: UInt64 = 0
+}
+
+/// Executes the reads of this node's clients, once their read index is confirmed and applied.
 ///
 /// A confirmed read is *postponed* while its client is a slow reader, or while an earlier script of the same connection is
 /// unanswered. Read-only scripts also take this path (docs/internals/scripting.md). They were classified against a possibly stale
@@ -25,7 +35,6 @@ final class ReadServer: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
-    private let queue: ReadIndexQueue
     private let scripts: ScriptSupervisor
     private let space: DiskSpace
     private let snapshots: SnapshotCoordinator
@@ -33,9 +42,10 @@ final class ReadServer: NodeComponent {
     private let recorder: CommandRecorder
     private let tracker: KeyTracker
     private let deliveries: DeliveryRouter
-    private let writes: WriteSubmitter
     private let local: LocalCommands
     private let misses: MissedKeys
+    private let responder: Responder
+    private let own: OwnShard
     private(set) var suspended: SuspendedRead?
     /// Connections whose postponed reads are retried in the next turn that has no suspended script.
     private var awaitingScript: Set<ConnectionID> = []
@@ -47,87 +57,23 @@ final class ReadServer: NodeComponent {
     var served: [(since: Instant, from: LogIndex)]?
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ queue: ReadIndexQueue, _ scripts: ScriptSupervisor,
-        _ space: DiskSpace, _ snapshots: SnapshotCoordinator, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ tracker: KeyTracker, _ deliveries: DeliveryRouter, _ writes: WriteSubmitter, _ local: LocalCommands,
-        _ misses: MissedKeys
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ snapshots: SnapshotComponents,
+        _ local: LocalCommands
     ) {
         self.context = context
-        self.replica = replica
-        self.proposer = proposer
-        self.queue = queue
-        self.scripts = scripts
-        self.space = space
-        self.snapshots = snapshots
-        self.clients = clients
-        self.recorder = recorder
-        self.tracker = tracker
-        self.deliveries = deliveries
-        self.writes = writes
+        replica = replication.replica
+        proposer = replication.proposer
+        scripts = replication.scripts
+        space = replication.space
+        self.snapshots = snapshots.coordinator
+        self.clients = clients.table
+        recorder = clients.recorder
+        tracker = clients.tracker
+        deliveries = clients.deliveries
         self.local = local
-        self.misses = misses
-    }
-
-    // MARK: taking
-
-    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        // A read must see the connection's unanswered writes, so it follows them through the log. PUBSUB follows the writes of
-        // any client, because libraries don't wait for the reply to SUBSCRIBE before they count subscribers on another
-        // connection.
-        if connection.proposalsInFlight > 0 || command.flags.contains(.pubsub) && proposer.queue.bytes > 0 {
-            markCoverage("readBehindWrites")
-            return writes.take(command, arguments, from: connection)
-        }
-        if connection.skipsNextReply {
-            if !connection.isIdle { return .mustWait }
-            connection.skipsNextReply = false
-            connection.noteUnexecutedCommand()
-            return .taken
-        }
-        if queue.refuses(connection) { return clients.refuseInOrder(connection, replica.refusal) }
-        if hasTooManyReads(connection) { return .mustWait }
-        recorder.noteDispatched(command, arguments, from: connection)
-        enqueue(command, arguments, from: connection, into: queue.open(for: connection))
-        return .taken
-    }
-
-    /// `take` for a read on the `ShortPath`, whose connection has no unanswered write and may have another read.
-    @inline(__always)
-    func takePlain(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, into batch: ReadQueue.Batch) {
-        recorder.notePlainDispatched(command, from: connection)
-        enqueue(command, arguments, from: connection, into: batch)
-    }
-
-    @inline(__always)
-    func hasTooManyReads(_ connection: ClientConnection) -> Bool {
-        connection.readsInFlight >= context.options.limits.clientProposalsMax
-            || connection.readsInFlight * ReadQueue.Batch.readBytes > context.account.shareBytes
-    }
-
-    @inline(__always)
-    private func enqueue(
-        _ command: Command, _ arguments: Arguments, from connection: ClientConnection, into batch: ReadQueue.Batch
-    ) {
-        check(connection.login.isAccepted, "only an authenticated client reads")
-        recorder.noteBypassedLog()
-        batch.append(.passUnretained(command), arguments, connection: connection.id, database: connection.database)
-        connection.readsInFlight += 1
-    }
-
-    /// Takes a script that only reads, or that this node has not cached yet. Nil if the script goes into the log.
-    func takeScript(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
-        // The script may have to go into the log later, so it must fit into one item. With CLIENT REPLY SKIP, the read path would
-        // not execute it at all.
-        guard
-            command.scope == .read
-                || !replica.machine.scriptMayWrite(command, arguments) && !connection.skipsNextReply
-                    && arguments.byteCount <= context.options.limits.unfragmentedBytesMax
-        else { return nil }
-        // Unlike other reads, a script does not follow writes through the log, because it could not call node-local commands
-        // there.
-        if connection.proposalsInFlight > 0 { return .mustWait }
-        defer { connection.scriptBatch = queue.openBatch?.number ?? 0 }
-        return take(command, arguments, from: connection)
+        misses = replication.misses
+        responder = clients.responder
+        own = clients.own
     }
 
     // MARK: serving
@@ -156,7 +102,7 @@ final class ReadServer: NodeComponent {
             let read: ReadQueue.Read = batch.reads[batch.served]
             batch.served += 1
             batch.select(read, into: arguments)
-            if connection.isSlowReader || connection.postponed != nil {
+            if connection.flow.isSlowReader || connection.reads.postponed != nil {
                 postpone(read, connection, of: batch)
             } else {
                 execute(read, for: connection, of: batch, machine)
@@ -192,15 +138,13 @@ final class ReadServer: NodeComponent {
     }
 
     /// Sends the read in `arguments` through the log if a transaction across shards has locked one of its keys, or one
-    /// has moved.
+    /// has moved, or if it follows a bounced request.
     @inline(never)
     private func waitsForLock(_ read: ReadQueue.Read, _ connection: ClientConnection, _ machine: StateMachine) -> Bool {
-        if let routing = connection.routing, routing.readsForLog > 0 {
-            routing.readsForLog -= 1
-        } else if !machine.isLocked(read.command?.takeUnretainedValue(), arguments) {
+        guard connection.requests.hasBounced || machine.isLocked(read.command?.takeUnretainedValue(), arguments) else {
             return false
         }
-        connection.hasOfferedScript = false
+        connection.reads.scriptProposal = nil
         if replica.isRefusingCommands {
             refuseNext(connection, replica.refusal)
         } else if arguments.byteCount > ReadServer.loggedBytesMax {
@@ -262,13 +206,13 @@ final class ReadServer: NodeComponent {
             }
             let replyStart: Int = connection.output.count
             run(command, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
-            noteExecuted(
-                command, innerArguments, for: connection, database: database, since: batch.since, from: replyStart, machine)
+            noteExecuted(command, innerArguments, for: connection, database: database, since: batch.since, machine)
+            responder.countIfError(connection, from: replyStart, commandIndex: command.index)
             recorder.noteExecutedInTransaction(command, innerArguments, connection, database: database)
         }
         clients.endReplyLimit(connection, from: start, wasExecuted: false)
         recorder.noteTransactionEnded(connection, database: database)
-        endReply(connection, from: start, machine)
+        endReply(connection, from: start, commandIndex: nil, machine)
     }
 
     /// Completes the executed read in `arguments`, whose reply begins at `start` in the output.
@@ -279,30 +223,25 @@ final class ReadServer: NodeComponent {
     ) {
         clients.endReplyLimit(connection, from: start, wasExecuted: false)
         if command.runsScript && machine.takeAbandonedScript() { return proposeScript(command, connection, database: database) }
-        noteExecuted(command, arguments, for: connection, database: database, since: since, from: start, machine)
-        endReply(connection, from: start, machine)
+        noteExecuted(command, arguments, for: connection, database: database, since: since, machine)
+        endReply(connection, from: start, commandIndex: command.index, machine)
     }
 
     /// The bookkeeping for one command, on its own or in a transaction.
     @inline(__always)
     private func noteExecuted(
         _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, since: Instant,
-        from start: Int,
         _ machine: StateMachine
     ) {
         if connection.tracking != nil { tracker.noteFinished(command, by: connection) }
         if !machine.execution.events.isEmpty { misses.propose(database: database) }
-        if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
         recorder.noteAnswered(command.index, arguments, connection, taken: since)
     }
 
     @inline(__always)
-    private func endReply(_ connection: ClientConnection, from start: Int, _ machine: StateMachine) {
+    private func endReply(_ connection: ClientConnection, from start: Int, commandIndex: Int?, _ machine: StateMachine) {
         if !machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
-        connection.noteReply(bytes: connection.output.count - start)
-        clients.didReply(connection)
-        connection.readsInFlight -= 1
-        clients.didAnswer(connection)
+        responder.complete(.read, of: connection, from: start, commandIndex: commandIndex)
     }
 
     // MARK: refusing
@@ -311,12 +250,12 @@ final class ReadServer: NodeComponent {
     func refuse(_ batch: ReadQueue.Batch, _ error: String) {
         for read in batch.reads[batch.served...] {
             guard let connection = clients[read.connection] else { continue }
-            if connection.postponed == nil && !hasPendingScriptReply(connection) {
+            if connection.reads.postponed == nil && !hasPendingScriptReply(connection) {
                 refuseNext(connection, error)
                 continue
             }
             let waiting: ReadQueue.Batch = holdReads(of: connection)
-            if let index = batch.index, index <= replica.machine.appliedIndex {
+            if let index = batch.index, index <= replica.appliedIndex {
                 // The read is confirmed, and only waits for earlier replies of its connection.
                 batch.select(read, into: arguments)
                 postpone(read, connection, of: batch)
@@ -328,26 +267,24 @@ final class ReadServer: NodeComponent {
     }
 
     private func refuseNext(_ connection: ClientConnection, _ error: String) {
-        clients.replyError(connection, error)
-        connection.hasOfferedScript = false
-        connection.readsInFlight -= 1
-        clients.didAnswer(connection)
+        connection.reads.scriptProposal = nil
+        responder.fail(.read, of: connection, error)
     }
 
     // MARK: postponed reads
 
     private func postpone(_ read: ReadQueue.Read, _ connection: ClientConnection, of batch: ReadQueue.Batch) {
-        let waiting: ReadQueue.Batch = connection.postponed ?? ReadQueue.Batch(context.account)
+        let waiting: ReadQueue.Batch = connection.reads.postponed ?? ReadQueue.Batch(context.account)
         waiting.append(read.command, arguments, connection: connection.id, database: read.database, since: read.since)
         waiting.wall = batch.wall
         waiting.updateCharge()
-        connection.postponed = waiting
+        connection.reads.postponed = waiting
     }
 
     /// Serves postponed reads until the client is a slow reader again.
     func servePostponed(_ connection: ClientConnection) {
-        guard let waiting = connection.postponed else { return }
-        while waiting.served < waiting.reads.count && !connection.isSlowReader {
+        guard let waiting = connection.reads.postponed else { return }
+        while waiting.served < waiting.reads.count && !connection.flow.isSlowReader {
             let read: ReadQueue.Read = waiting.reads[waiting.served]
             let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads
             if hasPendingScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
@@ -362,8 +299,8 @@ final class ReadServer: NodeComponent {
         }
         if waiting.served < waiting.reads.count { return }
         // Later reads stay postponed until the script that went into the log is answered.
-        if connection.proposalsInFlight > 0 && connection.readsInFlight > 0 { return awaitScript(connection) }
-        connection.postponed = nil
+        if !connection.requests.hasOnly(.read) && connection.requests.count(.read) > 0 { return awaitScript(connection) }
+        connection.reads.postponed = nil
     }
 
     func prepareTurn() {
@@ -377,17 +314,18 @@ final class ReadServer: NodeComponent {
 
     private func awaitScript(_ connection: ClientConnection) { awaitingScript.insert(connection.id) }
 
-    /// Whether a script that the connection sent before its waiting reads is unanswered.
+    /// Whether a script that the connection sent before its waiting reads is unanswered, or is still being cached.
     private func hasPendingScriptReply(_ connection: ClientConnection) -> Bool {
-        connection.proposalsInFlight > 0 || suspended?.connection === connection
+        !connection.requests.hasOnly(.read) || suspended?.connection === connection
+            || connection.reads.scriptProposal ?? 0 > own.appliedThrough && !replica.isRefusingCommands
     }
 
     /// Postpones the connection's reads from here on, until its script is answered.
     @discardableResult private func holdReads(of connection: ClientConnection) -> ReadQueue.Batch {
         awaitScript(connection)
-        if let waiting = connection.postponed { return waiting }
+        if let waiting = connection.reads.postponed { return waiting }
         let waiting = ReadQueue.Batch(context.account)
-        connection.postponed = waiting
+        connection.reads.postponed = waiting
         return waiting
     }
 
@@ -407,16 +345,13 @@ final class ReadServer: NodeComponent {
         -> Bool
     {
         let machine: StateMachine = replica.machine
-        let mayOffer: Bool = !connection.hasOfferedScript && !replica.isRefusingCommands && space.refused == .nothing
-        connection.hasOfferedScript = false
+        let mayOffer: Bool =
+            connection.reads.scriptProposal.take() == nil && !replica.isRefusingCommands && space.refused == .nothing
         switch machine.route(command, arguments) {
         case .readAfterCaching where mayOffer:
-            let internalCommand = Arguments()
-            internalCommand.replace(with: machine.scriptCacheUpdate(command, arguments))
-            connection.routing?.session = nil
-            writes.propose(.internalCommand, internalCommand, for: connection, database: 0)
-            connection.hasOfferedScript = true
-            if batch === connection.postponed {
+            own.propose(words: machine.scriptCacheUpdate(command, arguments))
+            connection.reads.scriptProposal = own.lastNumber
+            if batch === connection.reads.postponed {
                 batch.served -= 1
             } else {
                 putBack(command, connection, database: database, since: batch.since, wall: batch.wall)
@@ -439,9 +374,10 @@ final class ReadServer: NodeComponent {
     }
 
     private func propose(_ kind: CommandBatch.ItemKind, for connection: ClientConnection, database: Int) {
-        connection.routing?.session = nil
-        writes.propose(kind, arguments, for: connection, database: database)
-        connection.readsInFlight -= 1
+        var item: CommandBatch.Item = connection.item(kind)
+        item.database = database
+        own.propose(item, arguments)
+        connection.requests.advance(from: .read, to: .logged, in: own.shard)
         holdReads(of: connection)
     }
 

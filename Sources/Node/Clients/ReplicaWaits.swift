@@ -35,21 +35,18 @@ final class ReplicaWaits: NodeComponent {
     private let transport: PeerTransport
     private let replica: Replica
     private let clients: ClientTable
-    private let recorder: CommandRecorder
+    private let responder: Responder
     private var waits: [Wait] = []
     /// Empty while no client waits and no probe is unconfirmed.
     private var peers: [PeerState] = []
     private(set) var activeDeadline: Instant = .never
 
-    init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ clients: ClientTable,
-        _ recorder: CommandRecorder
-    ) {
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ clients: ClientTable, _ responder: Responder) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.clients = clients
-        self.recorder = recorder
+        self.responder = responder
     }
 
     var countWithTimeout: Int { waits.count { $0.until != .never } }
@@ -65,8 +62,8 @@ final class ReplicaWaits: NodeComponent {
             client: connection.id, index: replica.raft.commitIndex, replicas: replicas, until: until,
             reportsLocalDisk: reportsLocalDisk)
         // Earlier releases don't support the probe.
-        if isOver(wait, connection) || replica.machine.clusterVersion < .fifth { return reply(wait, connection) }
-        connection.waiting = .replicas
+        if isOver(wait, connection) || replica.clusterVersion < .fifth { return reply(wait, connection) }
+        connection.requests.beginWait(for: .replicas)
         waits.append(wait)
         context.isTurnWanted = true
     }
@@ -87,7 +84,7 @@ final class ReplicaWaits: NodeComponent {
 
     private func isOver(_ wait: Wait, _ connection: ClientConnection) -> Bool {
         // A client that has closed its sending side may be gone, and would hold its connection for the whole timeout.
-        wait.until <= context.now.instant || connection.hasInputEnded || context.lifecycle.isStopping
+        wait.until <= context.now.instant || connection.flow.hasInputEnded || context.lifecycle.isStopping
             || replicaCount(through: wait.index) >= min(wait.replicas, connection.routing?.replicasMax ?? .max)
     }
 
@@ -113,9 +110,7 @@ final class ReplicaWaits: NodeComponent {
         waits = waits.filter { wait in
             guard let connection = clients[wait.client] else { return false }
             if !isOver(wait, connection) { return true }
-            reply(wait, connection)
-            recorder.noteDeferredReplyAfterBlocking(connection)
-            clients.endWait(connection)
+            responder.endWait(of: wait.client) { reply(wait, $0) }
             return false
         }
         activeDeadline = waits.reduce(Instant.never) { min($0, $1.until) }

@@ -31,11 +31,8 @@ final class ReplyGate: NodeComponent {
     @inline(__always)
     private func output(of client: ClientConnection) -> ByteBuffer {
         // A connection that the driver is closing gets no more replies, so its output is older than the hold.
-        if !isHolding || client.isLeaving { return client.output }
-        if !client.output.isEmpty && !client.isListedForOutput {
-            client.isListedForOutput = true
-            heldOutput.append(client.id)
-        }
+        if !isHolding || client.flow.isLeaving { return client.output }
+        if !client.output.isEmpty && clients.markListed(client) { heldOutput.append(client.id) }
         return noOutput
     }
 

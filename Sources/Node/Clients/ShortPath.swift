@@ -6,8 +6,8 @@ import RESP
 ///
 /// Those checks depend on the connection (permissions, MULTI, tracking, subscriptions, CLIENT REPLY), on the node (pause, monitors, a
 /// busy script, refusals) or on the kind of command. A plain command changes none of them, so `beginRun` decides once for a run of such
-/// commands, and `CommandTraits.Route` has decided for each kind. Only ordering and backpressure remain, in the code that the general
-/// path also ends in. A new check in `Dispatcher.dispatch` needs its condition here too.
+/// commands, and `CommandTraits.Route` has decided for each kind. Only backpressure remains, in the methods of `OwnShard` that the general
+/// path also ends in. A new check in `Dispatcher.dispatch` or `Router.submit` needs its condition here too.
 final class ShortPath {
     /// Consecutive commands from one connection's input.
     struct Run {
@@ -23,23 +23,19 @@ final class ShortPath {
     private let space: DiskSpace
     private let monitors: MonitorFeed
     private let pause: ClientPause
-    private let writes: WriteSubmitter
-    private let reads: ReadServer
+    private let recorder: CommandRecorder
+    private let own: OwnShard
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ scripts: ScriptSupervisor, _ space: DiskSpace,
-        _ monitors: MonitorFeed,
-        _ pause: ClientPause, _ writes: WriteSubmitter, _ reads: ReadServer
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents) {
         self.context = context
-        self.replica = replica
-        self.queue = queue
-        self.scripts = scripts
-        self.space = space
-        self.monitors = monitors
-        self.pause = pause
-        self.writes = writes
-        self.reads = reads
+        replica = replication.replica
+        queue = replication.readIndex
+        scripts = replication.scripts
+        space = replication.space
+        monitors = clients.monitors
+        pause = clients.pause
+        recorder = clients.recorder
+        own = clients.own
     }
 
     /// Decides for the connection's next commands. The decision holds until one of them takes the general path.
@@ -61,23 +57,39 @@ final class ShortPath {
             if !staysHere(arguments[1], connection) { return nil }
             fallthrough
         case .read:
-            if connection.proposalsInFlight == 0 {
-                if reads.hasTooManyReads(connection) { return .mustWait }
+            if connection.requests.hasOnly(.read) {
+                if own.hasTooManyReads(connection) { return .mustWait }
                 let batch: Unmanaged<ReadQueue.Batch> = run.batch ?? .passUnretained(queue.open(for: connection))
                 run.batch = batch
-                batch._withUnsafeGuaranteedRef { reads.takePlain(command, arguments, from: connection, into: $0) }
+                recorder.notePlainDispatched(command, from: connection)
+                recorder.noteBypassedLog()
+                batch._withUnsafeGuaranteedRef { own.read(.passUnretained(command), arguments, of: connection, into: $0) }
                 return .taken
             }
             // A read follows its connection's unanswered writes through the log.
             markCoverage("readBehindWrites")
         }
-        // The write may move the reads into the log, which recycles their batch.
-        run.batch = nil
-        return writes.takePlain(command, arguments, from: connection)
+        return write(command, arguments, from: connection)
     }
 
-    /// Whether this shard owns the key, and has the connection's last command.
+    @inline(__always)
+    private func write(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
+        if !connection.requests.hasOnly(.logged) || arguments.byteCountBound > context.options.limits.unfragmentedBytesMax {
+            return nil
+        }
+        let database: Int = connection.database
+        if let wait = own.backpressure(on: connection, expecting: own.expectedReplyBytes(command, arguments, database: database))
+        {
+            return wait
+        }
+        recorder.notePlainDispatched(command, from: connection)
+        own.propose(connection.item(.command), arguments)
+        connection.requests.append(.logged, in: own.shard)
+        return .taken
+    }
+
+    /// Whether this shard owns the key, and has the connection's unanswered requests.
     private func staysHere(_ key: ByteView, _ connection: ClientConnection) -> Bool {
-        connection.routing?.session == nil && context.topology.slots.owner(of: key) == context.id.shard
+        (connection.isIdle || connection.requests.shard == own.shard) && context.topology.slots.owner(of: key) == own.shard
     }
 }

@@ -3,6 +3,26 @@ import Consensus
 import Database
 import RESP
 
+/// What `Subscribers` knows about the messages that a connection has received. Positions are sequence numbers of the state machine.
+struct SubscriberState {
+    /// After RESET, it receives no messages until this proposal is applied; 0 for none.
+    fileprivate(set) var mutedThrough: UInt64 = 0
+    /// The name under which the state machine knows it, so that it can resume after reconnecting.
+    fileprivate(set) var registeredName: [UInt8] = []
+    /// While messages are still in its output: the position up to which all its messages were sent.
+    fileprivate(set) var sentThrough: UInt64?
+    /// For a named subscriber: maps output offsets to positions.
+    fileprivate(set) var receipts: MessageReceipts?
+    /// After an orderly close: the position up to which the client has received all messages.
+    fileprivate(set) var receivedThrough: UInt64?
+    /// The position at which it began to close. It may lack any later message.
+    private(set) var openThrough: UInt64 = .max
+    /// When its unsent messages began to exceed the soft output limit.
+    fileprivate(set) var slowSince: Instant?
+
+    mutating func stopReceiving(after position: UInt64) { openThrough = min(openThrough, position) }
+}
+
 /// This node's pub/sub clients (docs/internals/pubsub.md). The state machine holds the subscriptions. This type writes messages
 /// to the connections, and reports the positions of named subscribers so that they can resume on any node.
 final class Subscribers: NodeComponent {
@@ -29,16 +49,16 @@ final class Subscribers: NodeComponent {
         self.proposer = proposer
         self.clients = clients
         self.gate = gate
-        marks = ChangeMarks(context.now.instant, changes: replica.machine.changes)
-        sequenceBeforeTurn = replica.machine.changes
+        marks = ChangeMarks(context.now.instant, changes: replica.changes)
+        sequenceBeforeTurn = replica.changes
         clients.messagesWrittenThrough = sequenceBeforeTurn
     }
 
-    func willApplyEntries() { sequenceBeforeTurn = replica.machine.changes }
+    func willApplyEntries() { sequenceBeforeTurn = replica.changes }
 
     func didApplyEntries() {
-        marks.note(context.now.instant, changes: replica.machine.changes)
-        clients.messagesWrittenThrough = replica.machine.changes
+        marks.note(context.now.instant, changes: replica.changes)
+        clients.messagesWrittenThrough = replica.changes
     }
 
     // MARK: subscriptions
@@ -59,12 +79,6 @@ final class Subscribers: NodeComponent {
 
     var all: [ClientConnection] { clients.ordered.filter { !$0.isClosing && isSubscribed($0) } }
 
-    /// Call before a command is proposed or queued.
-    @inline(__always)
-    func noteCommand(_ command: Command, of connection: ClientConnection) {
-        if command.changesSubscriptions { noteSubscriber(connection) }
-    }
-
     /// Call before proposing a change of the connection's subscriptions.
     func noteSubscriber(_ connection: ClientConnection) {
         connection.maySubscribe = true
@@ -79,12 +93,14 @@ final class Subscribers: NodeComponent {
 
     /// Tells the state machine a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
-        if !connection.maySubscribe || connection.name == connection.registeredName || !replica.machine.isHistoryEnabled {
+        if !connection.maySubscribe || connection.name == connection.subscriber.registeredName
+            || !replica.machine.isHistoryEnabled
+        {
             return
         }
         if connection.listener == .sentinel || Subscribers.libraryNames.contains(connection.name) { return }
-        connection.registeredName = connection.name
-        if connection.receipts == nil { connection.receipts = MessageReceipts() }
+        connection.subscriber.registeredName = connection.name
+        if connection.subscriber.receipts == nil { connection.subscriber.receipts = MessageReceipts() }
         let bytes = ByteBuffer(capacity: 64)
         bytes.append(byte: InternalCommand.subscriberNamed.rawValue)
         bytes.append(integer: connection.id.rawValue)
@@ -99,17 +115,17 @@ final class Subscribers: NodeComponent {
         if !connection.hasReplicatedState { return }
         proposer.propose(.clientDisconnected, connection.id.rawValue)
         connection.hasReplicatedState = false
-        connection.registeredName = []
-        connection.mutedThrough = proposer.lastNumber
+        connection.subscriber.registeredName = []
+        connection.subscriber.mutedThrough = proposer.lastNumber
     }
 
     /// Whether the state machine still has the subscriptions that a RESET has ended.
     func isMuted(_ connection: ClientConnection) -> Bool {
-        if connection.mutedThrough == 0 { return false }
+        if connection.subscriber.mutedThrough == 0 { return false }
         guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation,
-            last.number >= connection.mutedThrough
+            last.number >= connection.subscriber.mutedThrough
         else { return true }
-        connection.mutedThrough = 0
+        connection.subscriber.mutedThrough = 0
         return false
     }
 
@@ -130,14 +146,14 @@ final class Subscribers: NodeComponent {
     @inline(__always)
     func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
         let start: Int = connection.output.count
-        if start == 0 || connection.sentThrough == nil { connection.sentThrough = sequenceBeforeTurn }
+        if start == 0 || connection.subscriber.sentThrough == nil { connection.subscriber.sentThrough = sequenceBeforeTurn }
         if !clients.hasMemory(for: message.count, in: connection, wasExecuted: false) {
             return closeForMemory(connection, messageBytes: message.count)
         }
         connection.output.append(message)
-        if !connection.registeredName.isEmpty {
-            pushedThrough = replica.machine.changes
-            connection.receipts?.note(
+        if !connection.subscriber.registeredName.isEmpty {
+            pushedThrough = replica.changes
+            connection.subscriber.receipts?.note(
                 end: connection.output.passed + connection.output.count, turn: context.statistics.turns,
                 before: sequenceBeforeTurn,
                 through: deliveredThrough)
@@ -147,8 +163,8 @@ final class Subscribers: NodeComponent {
         // While `ReplyGate` holds replies, a large output does not mean that the client is slow.
         if connection.output.count > context.configuration.subscriberLimits.lowest && !gate.isHolding {
             enforceOutputLimit(connection)
-        } else if connection.slowSince != nil {
-            connection.slowSince = nil
+        } else if connection.subscriber.slowSince != nil {
+            connection.subscriber.slowSince = nil
         }
     }
 
@@ -158,17 +174,16 @@ final class Subscribers: NodeComponent {
             "closed subscriber \(connection.address): its copy of a message of \(messageBytes) bytes does not fit into the "
                 + "\(MemoryBudget.text(clients.outputBytesMax(of: connection, wasExecuted: false))) of memory that this node can spare "
                 + "for its unsent messages")
-        connection.hasLostOutput = true
         clients.closeForOutputLimit(connection)
     }
 
     /// The sequence number up to which messages are delivered. Those of a suspended script wait for its end.
-    private var deliveredThrough: UInt64 { replica.machine.isSuspended ? sequenceBeforeTurn : replica.machine.changes }
+    private var deliveredThrough: UInt64 { replica.isSuspended ? sequenceBeforeTurn : replica.changes }
 
     private func enforceOutputLimit(_ connection: ClientConnection) {
         let (limits, bytes, now) = (context.configuration.subscriberLimits, connection.output.count, context.now.instant)
-        let since: Instant = connection.slowSince ?? now
-        connection.slowSince = bytes > limits.soft ? since : nil
+        let since: Instant = connection.subscriber.slowSince ?? now
+        connection.subscriber.slowSince = bytes > limits.soft ? since : nil
         let reason: String
         if limits.hard > 0 && bytes > limits.hard {
             reason = "over the hard limit of \(limits.hard)"
@@ -181,7 +196,6 @@ final class Subscribers: NodeComponent {
             .warning,
             "closed client \(connection.address): slow subscriber with \(bytes) bytes of pending output, \(reason) (client-output-buffer-limit pubsub)"
         )
-        connection.hasLostOutput = true
         clients.closeForOutputLimit(connection)
     }
 
@@ -201,13 +215,13 @@ final class Subscribers: NodeComponent {
     ///
     /// - Parameter bytes: how much of the output the client has received, or is going to.
     func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
-        guard let receipts = connection.receipts else { return }
-        connection.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
+        guard let receipts = connection.subscriber.receipts else { return }
+        connection.subscriber.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
     }
 
     /// Keeps the position of a connection that has just closed, until `reportClosed` is called.
     func deferReport(of closed: ClientConnection) {
-        closed.openThrough = min(closed.openThrough, marks.changes(.milliseconds(50), before: context.now.instant))
+        closed.subscriber.stopReceiving(after: marks.changes(.milliseconds(50), before: context.now.instant))
         departing = closed
     }
 
@@ -219,11 +233,13 @@ final class Subscribers: NodeComponent {
         // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
         // noticed.
         var position: UInt64 =
-            closed.receivedThrough ?? min(closed.openThrough, marks.changes(.milliseconds(50), before: context.now.instant))
-        if !closed.output.isEmpty || closed.hasLostOutput {
+            closed.subscriber.receivedThrough
+            ?? min(closed.subscriber.openThrough, marks.changes(.milliseconds(50), before: context.now.instant))
+        if !closed.output.isEmpty || closed.flow.hasLostOutput {
             let sent: UInt64? =
-                closed.hasLostOutput ? nil : closed.receipts?.position(received: closed.output.passed, delivered: position)
-            position = min(position, sent ?? closed.sentThrough ?? .max)
+                closed.flow.hasLostOutput
+                ? nil : closed.subscriber.receipts?.position(received: closed.output.passed, delivered: position)
+            position = min(position, sent ?? closed.subscriber.sentThrough ?? .max)
         }
         proposer.propose(.clientDisconnected, closed.id.rawValue, position)
     }
@@ -247,9 +263,9 @@ final class Subscribers: NodeComponent {
         var position: UInt64 = marks.changes(.milliseconds(50), before: context.now.instant)
         var connections: [ClientConnection] = clients.all
         if let departing { connections.append(departing) }
-        for connection in connections where !connection.registeredName.isEmpty {
-            position = min(position, connection.openThrough)
-            if !connection.output.isEmpty, let left = connection.sentThrough { position = min(position, left) }
+        for connection in connections where !connection.subscriber.registeredName.isEmpty {
+            position = min(position, connection.subscriber.openThrough)
+            if !connection.output.isEmpty, let left = connection.subscriber.sentThrough { position = min(position, left) }
         }
         if position <= reportedThrough { return }
         reportedThrough = position

@@ -8,20 +8,20 @@ final class VolatileChannels {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
-    private let clients: ClientTable
     private let recorder: CommandRecorder
     private let deliveries: DeliveryRouter
+    private let responder: Responder
 
     init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ clients: ClientTable,
-        _ recorder: CommandRecorder, _ deliveries: DeliveryRouter
+        _ context: NodeContext, _ replication: ReplicaComponents, _ recorder: CommandRecorder, _ deliveries: DeliveryRouter,
+        _ responder: Responder
     ) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
-        self.clients = clients
+        transport = replication.transport
+        replica = replication.replica
         self.recorder = recorder
         self.deliveries = deliveries
+        self.responder = responder
     }
 
     /// Nil if the command is not for such a channel.
@@ -32,16 +32,13 @@ final class VolatileChannels {
             !machine.isSuspended, machine.shard == nil
         else { return nil }
         if !connection.isIdle { return .mustWait }
-        connection.beginReply()
         recorder.noteDispatched(command, arguments, from: connection)
         recorder.noteBypassedLog()
         let receivers: Int = machine.publishVolatile(arguments[1], arguments[2], isShard: isShard)
-        connection.writer.integer(receivers)
-        recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
-        clients.didReply(connection)
+        let outcome: Dispatch = responder.answer(command, arguments, of: connection) { connection.writer.integer(receivers) }
         deliveries.deliver()
         if receivers > 0 { for peer in transport.peers { send(arguments[1], arguments[2], isShard: isShard, to: peer.id) } }
-        return .taken
+        return outcome
     }
 
     private func send(_ channel: ByteView, _ message: ByteView, isShard: Bool, to peer: NodeID) {

@@ -18,32 +18,31 @@ final class Shutdown: NodeComponent {
     private let clients: ClientTable
     private let gate: ReplyGate
     private let subscribers: Subscribers
-    private let writes: WriteSubmitter
     private let view: NodeView
     private let shardComponents: ShardComponents
+    private let large: LargeCommands
     private var sharding: ShardComponents? { context.topology.hasLinks ? shardComponents : nil }
     /// When the node stops waiting for commands in flight and exits.
     private(set) var activeDeadline: Instant = .never
     private var hasSealedLog: Bool = false
 
     init(
-        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
-        _ reads: ReadIndexQueue, _ store: StateFileStore, _ clients: ClientTable, _ gate: ReplyGate, _ subscribers: Subscribers,
-        _ writes: WriteSubmitter, _ view: NodeView, _ sharding: ShardComponents
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ sharding: ShardComponents,
+        _ view: NodeView
     ) {
         self.context = context
-        self.disk = disk
-        self.transport = transport
-        self.replica = replica
-        self.proposer = proposer
-        self.reads = reads
-        self.store = store
-        self.clients = clients
-        self.gate = gate
-        self.subscribers = subscribers
-        self.writes = writes
+        disk = replication.disk
+        transport = replication.transport
+        replica = replication.replica
+        proposer = replication.proposer
+        reads = replication.readIndex
+        store = replication.store
+        self.clients = clients.table
+        gate = clients.gate
+        subscribers = clients.subscribers
         self.view = view
         shardComponents = sharding
+        large = clients.large
     }
 
     func begin(waits: Bool = true) {
@@ -84,9 +83,9 @@ final class Shutdown: NodeComponent {
     /// deliveries get time to be sent first.
     private func endIncarnation() {
         // A command that is going into the log in fragments could subscribe or block after the end.
-        if writes.hasLargeCommand { return }
+        if large.isBusy { return }
         if context.now.instant + .milliseconds(1_000) < activeDeadline,
-            clients.all.contains(where: { !$0.pendingDeliveries.isEmpty })
+            clients.all.contains(where: { !$0.deliveries.isEmpty })
         {
             return
         }
@@ -100,10 +99,10 @@ final class Shutdown: NodeComponent {
     /// Whether all commands are executed, their replies are sent, and the other nodes can continue without this one.
     private var isAllAnswered: Bool {
         if !context.lifecycle.hasEndedIncarnation { return false }
-        if !proposer.queue.isEmpty || writes.hasLargeCommand || gate.isHolding || sharding?.isDrained == false { return false }
-        if clients.all.contains(where: { $0.isSlowReader && !$0.isClosing }) { return false }
+        if !proposer.queue.isEmpty || large.isBusy || gate.isHolding || sharding?.isDrained == false { return false }
+        if clients.all.contains(where: { $0.flow.isSlowReader && !$0.isClosing }) { return false }
         // A command that waits for locks or other shards is in no queue.
-        if sharding != nil && clients.all.contains(where: \.awaitsShards) { return false }
+        if sharding != nil && clients.all.contains(where: \.awaitsExecution) { return false }
         return replica.raft.role == .leader ? transport.peers.isEmpty : reads.isEmpty
     }
 }

@@ -7,7 +7,7 @@ struct AccessCommands: LocalCommandFamily {
     let call: LocalCall
     let denials: DenialRecorder
     let passwords: PasswordGenerator
-    let writes: WriteSubmitter
+    let own: OwnShard
     let clusterWide: ClusterWideCommands?
 
     func run(_ local: LocalCommand) {
@@ -73,7 +73,7 @@ struct AccessCommands: LocalCommandFamily {
                 "ERR This Redis instance is not configured to use an ACL file. Users are stored with the data; to also keep them in a file, start kvd with --aclfile"
             )
         }
-        connection.waiting = .file
+        connection.requests.beginWait(for: .node)
         context.effects.usersFiles.append(
             UsersFileJob(connection: connection.id, path: path, text: saves ? machine.users.text : nil))
     }
@@ -99,7 +99,7 @@ struct AccessCommands: LocalCommandFamily {
             }
             let words: [[UInt8]] = [[InternalCommand.usersLoaded.rawValue], users.text]
             if let clusterWide { return clusterWide.changeSetting(words, for: connection) }
-            writes.propose(.internalCommand, arguments: words, for: connection, database: 0)
+            own.write(.internalCommand, words: words, for: connection)
         } catch {
             replyError("ERR \(error); no user was changed")
         }

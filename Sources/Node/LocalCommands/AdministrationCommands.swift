@@ -82,7 +82,7 @@ struct AdministrationCommands: LocalCommandFamily {
         }
         if verifier.isRunning || verifier.awaitsStateFile { return replyError("ERR another DEBUG RELOAD is in progress") }
         if machine.appliedIndex == .zero { return connection.writer.ok() }
-        connection.waiting = .selfCheck
+        connection.requests.beginWait(for: .node)
         verifier.request(for: connection.id, saves: saves)
     }
 

@@ -63,13 +63,12 @@ struct ClientCommands: LocalCommandFamily {
         let mode = arguments[2]
         if mode.equalsIgnoringCase("on") {
             // A closing connection may have missed replies or pushes.
-            if !connection.isClosing { connection.repliesAreOff = false }
-            connection.skipsReply = false
+            if !connection.hasOutputGap { connection.replyMode.turnOn() }
             connection.writer.ok()
         } else if mode.equalsIgnoringCase("off") {
-            connection.repliesAreOff = true
+            connection.replyMode.turnOff()
         } else if mode.equalsIgnoringCase("skip") {
-            if !connection.repliesAreOff { connection.skipsNextReply = true }
+            connection.replyMode.skipNext()
         } else {
             replyError("ERR syntax error")
         }
@@ -193,7 +192,6 @@ struct ClientCommands: LocalCommandFamily {
             killed += 1
         }
         connection.writer.integer(killed)
-        if connection.isClosing { clients.didReply(connection) }
     }
 
     private func kill(_ victim: ClientConnection) {

@@ -6,7 +6,7 @@ import RESP
 struct ConfigurationCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
-    let writes: WriteSubmitter
+    let own: OwnShard
     let clusterWide: ClusterWideCommands
 
     func run(_ local: LocalCommand) {
@@ -97,7 +97,7 @@ struct ConfigurationCommands: LocalCommandFamily {
             ["KV.SET-PARAMETER"] + replicated.flatMap { [context.configuration.parameters[$0.position].nameInLog, $0.value] }
         let words: [[UInt8]] = texts.map { Array($0.utf8) }
         if replicated.count == changes.count && !context.topology.isSharded {
-            return writes.propose(.command, arguments: words, for: connection, database: connection.database)
+            return own.write(.command, words: words, for: connection)
         }
         clusterWide.changeSetting(words, for: connection) { [unowned node, changes] in Self.set(changes, on: node) }
     }

@@ -10,7 +10,7 @@ struct ConnectionCommands: LocalCommandFamily {
     let subscribers: Subscribers
     let tracker: KeyTracker
     let authenticator: Authenticator
-    let transactions: Transactions
+    let watches: ShardWatches
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -101,15 +101,14 @@ struct ConnectionCommands: LocalCommandFamily {
     private func reset() {
         monitors.remove(connection)
         subscribers.reset(connection)
-        transactions.unwatch(connection)
+        watches.unwatch(connection)
         tracker.stop(connection)
         authenticator.logOut(connection)
         connection.version = .two
         connection.database = 0
         connection.name = []
         connection.mode.reset()
-        connection.repliesAreOff = false
-        connection.skipsNextReply = false
+        connection.replyMode.reset()
         connection.isNoEvict = false
         connection.isNoTouch = false
         connection.readMode = ReadMode()

@@ -5,32 +5,18 @@ import RESP
 /// Routes each command that the node answers itself to its family.
 final class LocalCommands: ScriptNode {
     private let view: NodeView
+    private let clients: ClientComponents
+    private let snapshots: SnapshotComponents
+    private let files: FileComponents
     private let archive: SnapshotArchive
     private let replica: Replica
     private let raft: RaftDriver
     private let store: StateFileStore
-    private let saver: StateFileSaver
-    private let verifier: ReloadVerifier
     private let budget: BackgroundBudget
-    private let snapshots: SnapshotCoordinator
-    private let parts: SnapshotPartWriter
-    private let downloads: SnapshotDownloads
-    private let logExporter: LogExporter
-    private let clients: ClientTable
-    private let monitors: MonitorFeed
-    private let recorder: CommandRecorder
-    private let pause: ClientPause
-    private let pauseBarrier: PauseBarrier
-    private let subscribers: Subscribers
-    private let tracker: KeyTracker
-    private let denials: DenialRecorder
-    private let authenticator: Authenticator
-    private let transactions: Transactions
-    private let writes: WriteSubmitter
-    private let replicaWaits: ReplicaWaits
     private let shutdown: Shutdown
     private let rdbDownloads: RDBDownloads
     private let settings: ClusterWideCommands
+    private let watches: ShardWatches
     private var clusterWide: ClusterWideCommands? { view.context.topology.isSharded ? settings : nil }
     /// The address at which the client of the running read-only script reached this node.
     private var scriptAddress: String = ""
@@ -39,52 +25,32 @@ final class LocalCommands: ScriptNode {
     private let scratch: Arguments = Arguments()
 
     init(
-        _ view: NodeView, _ archive: SnapshotArchive, _ replica: Replica, _ raft: RaftDriver, _ store: StateFileStore,
-        _ saver: StateFileSaver,
-        _ verifier: ReloadVerifier, _ budget: BackgroundBudget, _ snapshots: SnapshotCoordinator, _ parts: SnapshotPartWriter,
-        _ downloads: SnapshotDownloads, _ clients: ClientTable, _ monitors: MonitorFeed, _ recorder: CommandRecorder,
-        _ pause: ClientPause, _ subscribers: Subscribers, _ tracker: KeyTracker, _ denials: DenialRecorder,
-        _ authenticator: Authenticator, _ transactions: Transactions, _ writes: WriteSubmitter, _ replicaWaits: ReplicaWaits,
-        _ shutdown: Shutdown, _ logExporter: LogExporter, _ rdbDownloads: RDBDownloads, _ clusterWide: ClusterWideCommands,
-        _ pauseBarrier: PauseBarrier
+        _ replication: ReplicaComponents, _ clients: ClientComponents, _ snapshots: SnapshotComponents, _ files: FileComponents,
+        _ sharding: ShardComponents, view: NodeView, raft: RaftDriver, shutdown: Shutdown, rdbDownloads: RDBDownloads
     ) {
         self.view = view
-        self.archive = archive
-        self.replica = replica
+        archive = replication.archive
+        replica = replication.replica
         self.raft = raft
-        self.store = store
-        self.saver = saver
-        self.verifier = verifier
-        self.budget = budget
-        self.snapshots = snapshots
-        self.parts = parts
-        self.downloads = downloads
-        self.logExporter = logExporter
-        self.clients = clients
-        self.monitors = monitors
-        self.recorder = recorder
-        self.pause = pause
-        self.pauseBarrier = pauseBarrier
-        self.subscribers = subscribers
-        self.tracker = tracker
-        self.denials = denials
-        self.authenticator = authenticator
-        self.transactions = transactions
-        self.writes = writes
-        self.replicaWaits = replicaWaits
+        store = replication.store
+        budget = replication.budget
         self.shutdown = shutdown
         self.rdbDownloads = rdbDownloads
-        settings = clusterWide
+        settings = sharding.clusterWide
+        watches = sharding.watches
+        self.clients = clients
+        self.snapshots = snapshots
+        self.files = files
     }
 
     func run(_ command: Command, _ arguments: Arguments, for connection: ClientConnection, inTransaction: Bool = false) {
         guard let local = view.context.traits.local(command) else {
             check(command.isContainer, "the node answers every local command of the table")
-            return clients.replyError(connection, "ERR wrong number of arguments for '\(command.fullName)' command")
+            return clients.table.replyError(connection, "ERR wrong number of arguments for '\(command.fullName)' command")
         }
         let call = LocalCall(arguments: arguments, connection: connection, node: view)
         switch local {
-        case .multi, .exec, .discard: clients.replyError(connection, "ERR \(command.fullName.uppercased()) without MULTI")
+        case .multi, .exec, .discard: clients.table.replyError(connection, "ERR \(command.fullName.uppercased()) without MULTI")
         case .command, .commandCount, .commandInfo, .commandDocs, .commandList, .commandGetKeys, .commandGetKeysAndFlags,
             .commandHelp:
             check(
@@ -92,42 +58,45 @@ final class LocalCommands: ScriptNode {
                 "the table answers COMMAND")
         case .ping, .echo, .select, .auth, .hello, .reset, .quit, .monitor, .asking, .readonly, .readwrite:
             ConnectionCommands(
-                call: call, clients: clients, monitors: monitors, subscribers: subscribers, tracker: tracker,
-                authenticator: authenticator,
-                transactions: transactions
+                call: call, clients: clients.table, monitors: clients.monitors, subscribers: clients.subscribers,
+                tracker: clients.tracker,
+                authenticator: clients.authenticator,
+                watches: watches
             ).run(local)
         case .aclCategories, .aclGeneratePassword, .aclHelp, .aclLoad, .aclLog, .aclSave, .aclWhoAmI:
             accessCommands(call).run(local)
         case .clientID, .clientGetName, .clientSetName, .clientSetInfo, .clientInfo, .clientList, .clientKill, .clientReply,
             .clientNoEvict, .clientNoTouch, .clientPause, .clientUnpause, .clientCapabilities, .clientHelp:
             ClientCommands(
-                call: call, clients: clients, subscribers: subscribers, pause: pause, barrier: inTransaction ? nil : pauseBarrier
+                call: call, clients: clients.table, subscribers: clients.subscribers, pause: clients.pause,
+                barrier: inTransaction ? nil : clients.pauseBarrier
             ).run(local)
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
-            TrackingCommands(call: call, tracker: tracker).run(local)
+            TrackingCommands(call: call, tracker: clients.tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
-            ConfigurationCommands(call: call, recorder: recorder, writes: writes, clusterWide: settings).run(local)
+            ConfigurationCommands(call: call, recorder: clients.recorder, own: clients.own, clusterWide: settings).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
         case .kvShards: ShardCommands(call: call).run()
         case .shardAbort, .shardAdd, .shardEnable, .shardHelp, .shardMove, .shardRemove, .shardSizes, .shardStatus:
-            ReshardingCommands(call: call, writes: writes).run(local)
-        case .info: InfoCommand(call: call, recorder: recorder).info()
+            ReshardingCommands(call: call, own: clients.own).run(local)
+        case .info: InfoCommand(call: call, recorder: clients.recorder).info()
         case .replconf where rdbDownloads.configure(arguments, connection): break
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break
         case .role, .wait, .waitaof, .failover, .psync, .replconf, .replicaof, .slaveof, .sync:
-            ReplicationCommands(call: call, waits: replicaWaits, mayBlock: !inTransaction).run(local)
+            ReplicationCommands(call: call, waits: clients.replicaWaits, mayBlock: !inTransaction).run(local)
         case .slowLogGet, .slowLogLength, .slowLogReset, .slowLogHelp, .latencyDoctor, .latencyGraph, .latencyHelp,
             .latencyHistogram,
             .latencyHistory, .latencyLatest, .latencyReset:
-            DiagnosisCommands(call: call, recorder: recorder).run(local)
+            DiagnosisCommands(call: call, recorder: clients.recorder).run(local)
         case .memoryDoctor, .memoryHelp, .memoryAllocator, .memoryPurge, .memoryStats, .lolwut, .shutdown, .migrate, .moduleLoad,
             .moduleLoadWithParameters, .moduleUnload, .moduleList, .moduleHelp:
             ServerCommands(call: call, shutdown: shutdown).run(local)
-        case .save, .bgsave, .lastsave, .bgrewriteaof: PersistenceCommands(call: call, store: store, saver: saver).run(local)
+        case .save, .bgsave, .lastsave, .bgrewriteaof:
+            PersistenceCommands(call: call, store: store, saver: files.saver).run(local)
         case .debugSleep, .debugReload, .debugHelp, .debugError, .debugLoadAOF, .debugLog, .debugChangeReplicationID,
             .debugDictResizing, .debugPackedThreshold, .debugReplyBuffer, .debugDenyScripts, .kvStatus,
             .kvTransferLeader:
-            AdministrationCommands(call: call, replica: replica, pause: pause, verifier: verifier).run(local)
+            AdministrationCommands(call: call, replica: replica, pause: clients.pause, verifier: files.verifier).run(local)
         case .clusterFailureReports, .clusterHelp, .clusterInfo, .clusterKeySlot, .clusterLinks, .clusterMyID, .clusterMyShardID,
             .clusterNodes, .clusterReplicas, .clusterShards, .clusterSlaves, .clusterSlots:
             RedisClusterCommands(call: call).run(local)
@@ -136,28 +105,25 @@ final class LocalCommands: ScriptNode {
             .sentinelPeers, .sentinelSlaves:
             SentinelCommands(call: call).run(local)
         case .memberAdd, .memberHelp, .memberList, .memberRemove: MemberCommands(call: call, replica: replica).run(local)
-        case .snapshotLog: logExporter.serve(from: arguments[2], to: connection)
+        case .snapshotLog: snapshots.logExporter.serve(from: arguments[2], to: connection)
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotAbort, .snapshotFetch, .snapshotRemove, .snapshotHelp:
             SnapshotCommands(
-                call: call, driver: raft, budget: budget, snapshots: snapshots, archive: archive, parts: parts,
-                downloads: downloads
+                call: call, driver: raft, budget: budget, snapshots: snapshots.coordinator, archive: archive,
+                parts: snapshots.parts,
+                downloads: snapshots.downloads
             ).run(local)
         }
     }
 
     private func accessCommands(_ call: LocalCall) -> AccessCommands {
-        AccessCommands(call: call, denials: denials, passwords: passwords, writes: writes, clusterWide: clusterWide)
+        AccessCommands(call: call, denials: clients.denials, passwords: passwords, own: clients.own, clusterWide: clusterWide)
     }
 
     /// The driver has finished the file access of ACL LOAD or ACL SAVE.
     func usersFileDone(_ id: ConnectionID, _ outcome: UsersFileJob.Outcome) {
-        guard let connection = clients.open(id.rawValue) else { return }
-        connection.waiting = nil
-        let start: Int = connection.output.count
-        accessCommands(LocalCall(arguments: scratch, connection: connection, node: view)).fileDone(outcome)
-        if connection.hasDeferredReply { return }
-        recorder.noteDeferredReply(connection, from: start)
-        clients.endWait(connection)
+        clients.responder.endWait(of: id) {
+            accessCommands(LocalCall(arguments: scratch, connection: $0, node: view)).fileDone(outcome)
+        }
     }
 
     // MARK: read-only scripts
@@ -181,8 +147,6 @@ final class LocalCommands: ScriptNode {
         caller.version = version
         caller.listener = scriptListener
         caller.mode = ConnectionMode(of: scriptListener, view.options.server)
-        // This temporary connection must not appear in `NodeEffects.clientOutput`.
-        caller.isListedForOutput = true
         scratch.take(commandArguments.views, from: 0, count: commandArguments.count)
         run(command, scratch, for: caller)
         reply.append(caller.output.view)

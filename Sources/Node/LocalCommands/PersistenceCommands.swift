@@ -29,7 +29,7 @@ struct PersistenceCommands: LocalCommandFamily {
             saver.noteSaved(at: context.now.wall)
             return connection.writer.ok()
         }
-        connection.waiting = .stateFile
+        connection.requests.beginWait(for: .node)
         saver.save(for: connection.id)
     }
 

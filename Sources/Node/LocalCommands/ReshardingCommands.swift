@@ -5,7 +5,7 @@ import RESP
 /// KV.SHARD: moves slots, and adds and removes shards (docs/guides/scaling.md). It acts on this node's shard.
 struct ReshardingCommands: LocalCommandFamily {
     let call: LocalCall
-    let writes: WriteSubmitter
+    let own: OwnShard
 
     /// The keys that one call of SIZES looks at, and the size from which it names a key.
     private static let measuredKeysMax: Int = 8192
@@ -27,8 +27,7 @@ struct ReshardingCommands: LocalCommandFamily {
 
     private func propose(_ request: ShardRequest) {
         if node.replica.isRefusingCommands { return replyError(node.replica.refusal) }
-        connection.routing?.session = nil
-        writes.propose(.internalCommand, arguments: request.words, for: connection, database: 0)
+        own.write(.internalCommand, words: request.words, for: connection)
     }
 
     private func enable() {
@@ -101,7 +100,7 @@ struct ReshardingCommands: LocalCommandFamily {
             ("keys", (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }), ("bytes", machine.keyBytes),
             ("move-id", Int(move.id)), ("move-source", move.id == 0 ? -1 : (move.isSource ? node.ownShard : move.peer).rawValue),
             ("move-target", move.id == 0 ? -1 : (move.isSource ? move.peer : node.ownShard).rawValue),
-            ("move-permille", state?.moves.progress ?? 1000), ("move-keys", Int(move.keyCount)),
+            ("move-permille", machine.moveProgress), ("move-keys", Int(move.keyCount)),
             ("move-bytes", Int(move.byteCount)),
             ("move-changed-keys", state?.moves.changedKeyCount ?? 0),
         ]

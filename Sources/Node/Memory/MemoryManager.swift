@@ -36,15 +36,12 @@ final class MemoryManager: NodeComponent {
     /// A reused buffer for the eviction command.
     private let internalCommand: ByteBuffer = ByteBuffer(capacity: 16)
 
-    init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable,
-        _ sharding: ShardComponents
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ sharding: ShardComponents) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
-        self.proposer = proposer
-        self.clients = clients
+        transport = replication.transport
+        replica = replication.replica
+        proposer = replication.proposer
+        self.clients = clients.table
         shardComponents = sharding
     }
 
@@ -56,7 +53,7 @@ final class MemoryManager: NodeComponent {
     var catchUpBytes: Int {
         if report.limitBytes == 0 { return 0 }
         let data: Int = replica.machine.dataBytes
-        return report.catchUpBytes(held: replica.machine.usedMemory - data, data: data)
+        return report.catchUpBytes(held: replica.usedMemory - data, data: data)
     }
 
     func measured(_ sample: MemorySample) {
@@ -115,12 +112,12 @@ final class MemoryManager: NodeComponent {
         if let bytes = allowance.update(account, workBytes: machine.execution.budget.workBytes) {
             proposer.propose(.replyAllowance, bytes)
         }
-        for session in sharding?.forwarder.sessions ?? [] { session.announceAllowance() }
+        for session in sharding?.endpoints.sessions ?? [] { session.announceAllowance() }
     }
 
     /// Acts within the turn if the account has changed much, because a measurement may be 250 ms away.
     func prepareTurn() {
-        if followedIndex != replica.machine.appliedIndex && report.limitBytes != 0 { followState() }
+        if followedIndex != replica.appliedIndex && report.limitBytes != 0 { followState() }
         if account.shareBytes >= followedShare / 4 * 3 && account.shareBytes <= followedShare + followedShare / 2
             && !account.isTight
         {
@@ -146,7 +143,7 @@ final class MemoryManager: NodeComponent {
             isLow.toggle()
             if isLow { context.log(.warning, usageText) } else { context.log(.notice, "memory is no longer low") }
         }
-        if (replica.machine.execution.budget.nodeRemaining <= 0) != isRefusing {
+        if (replica.budget.nodeRemaining <= 0) != isRefusing {
             isRefusing.toggle()
             if isRefusing {
                 context.log(.warning, warning)
@@ -163,7 +160,7 @@ final class MemoryManager: NodeComponent {
 
     /// The memory warning that `kvctl status` shows; empty if there is none.
     var warning: String {
-        let budget: MemoryBudget = replica.machine.execution.budget
+        let budget: MemoryBudget = replica.budget
         if budget.nodeRemaining <= 0 {
             return "writes are refused: node \(budget.node) uses \(MemoryBudget.text(budget.nodeUsedBytes)) of its "
                 + "\(MemoryBudget.text(budget.nodeLimitBytes)) memory limit. Delete data or add memory"
@@ -232,7 +229,7 @@ final class MemoryManager: NodeComponent {
 
     func receiveKeyUsage(_ payload: ByteView, on link: PeerLink) {
         let execution: Execution = replica.machine.execution
-        if execution.usage.merge(payload, into: execution, at: max(context.now.wall, replica.machine.time)) { return }
+        if execution.usage.merge(payload, into: execution, at: max(context.now.wall, replica.time)) { return }
         transport.close(link, because: "a key usage frame is malformed")
     }
 }

@@ -2,6 +2,15 @@ import Base
 import Database
 import RESP
 
+/// A connection's last command, for CLIENT LIST.
+struct CommandActivity {
+    fileprivate(set) var lastCommandAt: Instant
+    /// The command table keeps it alive.
+    fileprivate(set) var lastCommand: Unmanaged<Command>?
+
+    init(since: Instant) { lastCommandAt = since }
+}
+
 /// Counts commands and their latencies, for INFO, SLOWLOG and LATENCY. Latencies are measured from turn to turn (`SlowLog` says why).
 final class CommandRecorder: NodeComponent {
     /// Consecutive calls of one command with the same latency, which is typical of a batch. They are added to the histograms
@@ -40,7 +49,7 @@ final class CommandRecorder: NodeComponent {
         if !monitors.isActive { return }
         monitors.show(command, arguments, from: connection)
         // Monitors see a script's calls when it executes, and the connection's next command must not precede them.
-        if command.runsScript || command.kind == .once { connection.awaitsOutcome = true }
+        if command.runsScript || command.kind == .once { connection.requests.hold() }
     }
 
     /// Counts an EXEC. Monitors see it when the transaction executes, so the connection's next command waits for that.
@@ -48,15 +57,26 @@ final class CommandRecorder: NodeComponent {
     func noteTransactionDispatched(_ exec: Command, from connection: ClientConnection) {
         notePlainDispatched(exec, from: connection)
         connection.tracking?.noteCommand()
-        if monitors.isActive { connection.awaitsOutcome = true }
+        if monitors.isActive { connection.requests.hold() }
     }
 
     /// The part of `noteDispatched` that applies without monitors and tracking.
     @inline(__always)
     func notePlainDispatched(_ command: Command, from connection: ClientConnection) {
-        connection.lastCommandAt = context.now.instant
-        connection.lastCommand = .passUnretained(command)
+        noteSeen(command, from: connection)
         count(command)
+    }
+
+    /// Notes that a connection is active, without counting a call. `command` is nil for one that CLIENT LIST does not show.
+    @inline(__always)
+    func noteSeen(_ command: Command?, from connection: ClientConnection) {
+        connection.activity.lastCommandAt = context.now.instant
+        if let command { connection.activity.lastCommand = .passUnretained(command) }
+    }
+
+    func noteForwarded() {
+        noteBypassedLog()
+        context.statistics.commandsForwardedToShards += 1
     }
 
     @inline(__always)
@@ -136,30 +156,11 @@ final class CommandRecorder: NodeComponent {
         noteLatency("command", latency)
     }
 
-    /// Remembers a command whose reply comes later (BLPOP, SAVE, DEBUG SLEEP), for `noteDeferredReply`.
-    func deferReply(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection) {
-        connection.deferredCommand = (index, arguments.copies, context.now.instant)
-    }
-
-    func noteDeferredReply(_ connection: ClientConnection) {
-        guard let deferredCommand = connection.deferredCommand.take() else { return }
-        scratch.replace(with: deferredCommand.commandArguments)
-        noteAnswered(deferredCommand.index, scratch, connection, taken: deferredCommand.taken)
+    func noteAnswered(_ index: Int, words: [[UInt8]], _ connection: ClientConnection, taken: Instant) {
+        scratch.replace(with: words)
+        noteAnswered(index, scratch, connection, taken: taken)
         // This frees the copy of a large command.
         scratch.replace(with: [])
-    }
-
-    /// Like `noteDeferredReply`, for a reply that may be an error. It begins at `start` in the output.
-    func noteDeferredReply(_ connection: ClientConnection, from start: Int) {
-        let isError: Bool = start < connection.output.count && connection.output.view[start] == UInt8(ascii: "-")
-        if isError, let index = connection.deferredCommand?.index { noteFailed(index) }
-        noteDeferredReply(connection)
-    }
-
-    /// Like `noteDeferredReply`, for a command that was blocked. The blocked time does not count as latency.
-    func noteDeferredReplyAfterBlocking(_ connection: ClientConnection) {
-        connection.deferredCommand?.taken = context.now.instant
-        noteDeferredReply(connection)
     }
 
     /// Moves the current run into the histograms. Call before reading them.
@@ -195,7 +196,7 @@ final class CommandRecorder: NodeComponent {
     var rates: ActivityMonitor.Rates { activity.rates(sums, at: context.now.instant) }
     var memoryPeak: Int { activity.memoryPeak }
 
-    func sampleActivity() { activity.note(sums, memory: replica.machine.usedMemory, at: context.now.instant) }
+    func sampleActivity() { activity.note(sums, memory: replica.usedMemory, at: context.now.instant) }
 
     func finishTurn() {
         context.statistics.turns += 1

@@ -19,7 +19,7 @@ struct DashboardData {
         return DashboardData.object(
             [
                 ("cluster", .text("\(node.options.clusterID)")), ("node", .number(Int64(node.id.rawValue))),
-                ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.machine.clusterVersion.rawValue))),
+                ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.clusterVersion.rawValue))),
                 ("leader", .number(Int64((node.replica.leader ?? NodeID(0)).rawValue))),
                 ("term", .number(Int64(clamping: raft.term.rawValue))),
                 ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
@@ -50,7 +50,8 @@ struct DashboardData {
             DashboardData.object([
                 ("from", .number(Int64(source.rawValue))), ("to", .number(Int64(target.rawValue))),
                 ("slots", .text(move.slots.description)), ("phase", .text(move.phase.name)),
-                ("permille", .number(Int64(moves.progress))), ("keys", .number(Int64(clamping: move.keyCount))),
+                ("permille", .number(Int64(node.replica.machine.moveProgress))),
+                ("keys", .number(Int64(clamping: move.keyCount))),
                 ("bytes", .number(Int64(clamping: move.byteCount))), ("failure", .text(move.failure)),
             ])
         ]

@@ -26,15 +26,12 @@ final class HTTPEndpoints: NodeComponent {
     /// Never on a node without an HTTP port.
     private var nextSampleAt: Instant = .never
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ reads: ReadIndexQueue, _ recorder: CommandRecorder,
-        _ view: NodeView
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ view: NodeView) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.reads = reads
-        self.recorder = recorder
+        disk = replication.disk
+        replica = replication.replica
+        reads = replication.readIndex
+        recorder = clients.recorder
         self.view = view
         if context.options.server.listeners.http != nil { nextSampleAt = history.nextSampleAt }
     }

@@ -72,7 +72,7 @@ final class MonitorFeed {
     private func send(_ line: ByteBuffer) {
         for id in monitors {
             guard let monitor = clients.open(id.rawValue) else { continue }
-            monitor.writer.simple(line.view)
+            monitor.unskippedWriter.simple(line.view)
             clients.didReply(monitor)
             let limit: Int = min(
                 context.options.limits.clientOutputBytesMax, clients.outputBytesMax(of: monitor, wasExecuted: false))

@@ -31,51 +31,46 @@ final class NodeView {
     let clients: ReadOnly<ClientTable>
     let pause: ReadOnly<ClientPause>
     let subscribers: ReadOnly<Subscribers>
-    let blocked: ReadOnly<BlockedClients>
     let replicaWaits: ReadOnly<ReplicaWaits>
     let tracker: ReadOnly<KeyTracker>
     let describer: ClientDescriber
     let users: ReadOnly<UserDirectory>
     let recorder: ReadOnly<CommandRecorder>
-    /// These two are nil in an unsharded cluster.
-    var shardLinks: ReadOnly<ShardLinks>? { context.topology.isSharded ? ReadOnly(sharding.links) : nil }
-    var forwarder: ReadOnly<Forwarder>? { context.topology.isSharded ? ReadOnly(sharding.forwarder) : nil }
-    private let sharding: ShardComponents
+    /// Nil in an unsharded cluster.
+    var shardLinks: ReadOnly<ShardLinks>? { context.topology.isSharded ? links : nil }
+    let endpoints: ReadOnly<ShardEndpoints>
+    private let links: ReadOnly<ShardLinks>
     private let clientTable: ClientTable
 
     init(
-        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
-        _ digests: DigestCheck, _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace, _ archive: SnapshotArchive,
-        _ time: ClusterTime, _ rejoin: RejoinGuard, _ membership: Membership, _ memory: MemoryManager, _ clients: ClientTable,
-        _ pause: ClientPause, _ subscribers: Subscribers, _ blocked: BlockedClients, _ replicaWaits: ReplicaWaits,
-        _ tracker: KeyTracker,
-        _ describer: ClientDescriber, _ users: UserDirectory, _ recorder: CommandRecorder, _ sharding: ShardComponents
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ files: FileComponents,
+        _ memory: MemoryManager
     ) {
         self.context = context
-        self.disk = ReadOnly(disk)
-        self.transport = ReadOnly(transport)
-        self.replica = ReadOnly(replica)
-        self.proposer = ReadOnly(proposer)
-        self.digests = ReadOnly(digests)
-        self.store = ReadOnly(store)
-        self.saver = ReadOnly(saver)
-        self.space = ReadOnly(space)
-        self.archive = ReadOnly(archive)
-        self.time = ReadOnly(time)
-        self.rejoin = ReadOnly(rejoin)
-        self.membership = ReadOnly(membership)
+        disk = ReadOnly(replication.disk)
+        transport = ReadOnly(replication.transport)
+        replica = ReadOnly(replication.replica)
+        proposer = ReadOnly(replication.proposer)
+        digests = ReadOnly(replication.digests)
+        store = ReadOnly(replication.store)
+        saver = ReadOnly(files.saver)
+        space = ReadOnly(replication.space)
+        archive = ReadOnly(replication.archive)
+        time = ReadOnly(replication.time)
+        rejoin = ReadOnly(replication.rejoin)
+        membership = ReadOnly(replication.membership)
         self.memory = ReadOnly(memory)
-        self.clients = ReadOnly(clients)
-        self.pause = ReadOnly(pause)
-        self.subscribers = ReadOnly(subscribers)
-        self.blocked = ReadOnly(blocked)
-        self.replicaWaits = ReadOnly(replicaWaits)
-        self.tracker = ReadOnly(tracker)
-        self.describer = describer
-        self.users = ReadOnly(users)
-        self.recorder = ReadOnly(recorder)
-        self.sharding = sharding
-        clientTable = clients
+        self.clients = ReadOnly(clients.table)
+        pause = ReadOnly(clients.pause)
+        subscribers = ReadOnly(clients.subscribers)
+        replicaWaits = ReadOnly(clients.replicaWaits)
+        tracker = ReadOnly(clients.tracker)
+        describer = clients.describer
+        users = ReadOnly(clients.users)
+        recorder = ReadOnly(clients.recorder)
+        endpoints = ReadOnly(clients.endpoints)
+        links = ReadOnly(replication.shardLinks)
+        clientTable = clients.table
     }
 
     var id: NodeID { context.id }
@@ -107,7 +102,7 @@ final class NodeView {
     /// The number of voters that this node is connected to, including itself if it is a voter.
     var connectedVoterCount: Int { replica.raft.configuration.voters.count { $0 == id || transport.openLink(to: $0) != nil } }
 
-    /// Answers a local command with an error, and counts it.
+    /// Answers a local command with an error.
     func replyError(_ connection: ClientConnection, _ text: String) { clientTable.replyError(connection, text) }
 
     // MARK: nodes that serve clients

@@ -27,7 +27,7 @@ final class ClusterTime {
 
     /// Sets `context.now` from the machine's clocks.
     func set(_ machine: Now) {
-        context.now = Now(instant: machine.instant, wall: clock.time(machine, log: max(replica.machine.time, entries.lastStamp)))
+        context.now = Now(instant: machine.instant, wall: clock.time(machine, log: max(replica.time, entries.lastStamp)))
     }
 
     func encodeClock(on link: PeerLink) {

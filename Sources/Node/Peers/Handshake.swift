@@ -16,19 +16,16 @@ final class Handshake {
     private let keepalives: Keepalives
     private let snapshots: SnapshotCoordinator
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer,
-        _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives, _ snapshots: SnapshotCoordinator
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, _ keepalives: Keepalives) {
         self.context = context
-        self.disk = disk
-        self.transport = transport
-        self.replica = replica
-        self.proposer = proposer
-        self.rejoin = rejoin
-        self.membership = membership
+        disk = replication.disk
+        transport = replication.transport
+        replica = replication.replica
+        proposer = replication.proposer
+        rejoin = replication.rejoin
+        membership = replication.membership
         self.keepalives = keepalives
-        self.snapshots = snapshots
+        self.snapshots = snapshots.coordinator
     }
 
     func dialled(_ id: PeerLinkID, to node: NodeID) {
@@ -123,9 +120,9 @@ final class Handshake {
     private func rejectionReason(_ hello: PeerHello, on link: PeerLink) -> String? {
         let id: NodeID = context.id
         if let reason = hello.mismatch(with: context.options) { return reason }
-        if hello.release.newest < replica.machine.clusterVersion {
+        if hello.release.newest < replica.clusterVersion {
             return "release \(hello.release.name) supports cluster versions up to \(hello.release.newest), but this cluster has "
-                + "version \(replica.machine.clusterVersion): start the newer release again"
+                + "version \(replica.clusterVersion): start the newer release again"
         }
         guard let peer = transport[hello.sender] else {
             if transport.peers.isEmpty && replica.raft.lastIndex > .zero && hello.lastIndex > .zero {

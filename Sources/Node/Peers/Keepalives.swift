@@ -25,21 +25,20 @@ final class Keepalives: NodeComponent {
     private(set) var activeDeadline: Instant = .never
 
     init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ time: ClusterTime, _ rejoin: RejoinGuard,
-        _ space: DiskSpace, _ placement: LeaderPlacement, _ upgrader: ClusterUpgrader, _ digestRounds: DigestRounds,
-        _ absentNodes: AbsentNodeTracker, _ recorder: CommandRecorder, _ view: NodeView
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ files: FileComponents,
+        _ view: NodeView
     ) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
-        self.time = time
-        self.rejoin = rejoin
-        self.space = space
-        self.placement = placement
-        self.upgrader = upgrader
-        self.digestRounds = digestRounds
-        self.absentNodes = absentNodes
-        self.recorder = recorder
+        transport = replication.transport
+        replica = replication.replica
+        time = replication.time
+        rejoin = replication.rejoin
+        space = replication.space
+        placement = replication.placement
+        upgrader = replication.upgrader
+        digestRounds = files.digestRounds
+        absentNodes = replication.absentNodes
+        recorder = clients.recorder
         self.view = view
     }
 
@@ -59,7 +58,7 @@ final class Keepalives: NodeComponent {
         time.compareClocks()
         recorder.flush()
         recorder.rotateRecentTimes()
-        let health: NodeHealth? = replica.machine.clusterVersion >= .third ? view.health : nil
+        let health: NodeHealth? = replica.clusterVersion >= .third ? view.health : nil
         for link in transport.orderedLinks.filter(\.isOpen) {
             if wasPaused { link.heardAt = now }
             if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {

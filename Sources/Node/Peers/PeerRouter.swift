@@ -29,33 +29,31 @@ final class PeerRouter: PeerTransportDelegate {
     private var otherShards: ShardFrameRouter? { context.topology.hasLinks ? shardFrames : nil }
 
     init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
-        _ busyKeepalive: BusyKeepalive, _ rejoin: RejoinGuard, _ membership: Membership, _ keepalives: Keepalives,
-        _ handshake: Handshake, _ sender: StateFileSender, _ fetcher: StateFileFetcher, _ installer: StateInstaller,
-        _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ subscribers: Subscribers, _ volatileChannels: VolatileChannels,
-        _ replicaWaits: ReplicaWaits, _ memory: MemoryManager, _ shutdown: Shutdown, otherShards: ShardFrameRouter
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ snapshots: SnapshotComponents,
+        _ files: FileComponents, _ sharding: ShardComponents, keepalives: Keepalives, handshake: Handshake, raft: RaftDriver,
+        memory: MemoryManager, shutdown: Shutdown
     ) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
-        self.entries = entries
-        self.proposer = proposer
-        self.busyKeepalive = busyKeepalive
-        self.rejoin = rejoin
-        self.membership = membership
+        transport = replication.transport
+        replica = replication.replica
+        entries = replication.entries
+        proposer = replication.proposer
+        busyKeepalive = replication.busyKeepalive
+        rejoin = replication.rejoin
+        membership = replication.membership
         self.keepalives = keepalives
         self.handshake = handshake
-        self.sender = sender
-        self.fetcher = fetcher
-        self.installer = installer
+        sender = files.sender
+        fetcher = files.fetcher
+        installer = files.installer
         self.raft = raft
-        self.snapshots = snapshots
-        self.subscribers = subscribers
-        self.volatileChannels = volatileChannels
-        self.replicaWaits = replicaWaits
+        self.snapshots = snapshots.coordinator
+        subscribers = clients.subscribers
+        volatileChannels = clients.volatileChannels
+        replicaWaits = clients.replicaWaits
         self.memory = memory
         self.shutdown = shutdown
-        shardFrames = otherShards
+        shardFrames = sharding.frames
     }
 
     func bytesArrived(_ id: PeerLinkID, _ bytes: ByteView) {

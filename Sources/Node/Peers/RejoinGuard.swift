@@ -71,7 +71,7 @@ final class RejoinGuard {
             return noteDataLoss("its files were damaged, and are kept in '\(place)'", .error, vote: nil)
         }
         if replica.machine.nodesWithSessions.allSatisfy(replica.machine.isSenderOfMessages) { return }
-        let loss: String = "its log is missing, including all writes after entry \(replica.machine.appliedIndex)"
+        let loss: String = "its log is missing, including all writes after entry \(replica.appliedIndex)"
         if transport.peers.isEmpty { return context.log(.error, "\(loss): continuing without them") }
         noteDataLoss(loss, .error, vote: nil)
     }

@@ -72,7 +72,7 @@ final class AbsentNodeTracker: NodeComponent {
             returnReportNumber = proposer.lastNumber
         }
         if replica.sink.hasBlockedClients
-            && context.now.instant - proposer.contactAt > Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 4)
+            && context.now.instant - proposer.lease.contactAt > Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 4)
         {
             reads.open()
         }

@@ -21,21 +21,17 @@ final class Applier: NodeComponent {
     private(set) var committed: [Entry] = []
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer, _ scripts: ScriptSupervisor,
-        _ digests: DigestCheck, _ budget: BackgroundBudget, _ upgrader: ClusterUpgrader, _ absentNodes: AbsentNodeTracker,
-        _ snapshots: SnapshotCoordinator, _ marker: ApplyMarker?
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, marker: ApplyMarker?) {
         self.context = context
-        self.replica = replica
-        self.entries = entries
-        self.proposer = proposer
-        self.scripts = scripts
-        self.digests = digests
-        self.budget = budget
-        self.upgrader = upgrader
-        self.absentNodes = absentNodes
-        self.snapshots = snapshots
+        replica = replication.replica
+        entries = replication.entries
+        proposer = replication.proposer
+        scripts = replication.scripts
+        digests = replication.digests
+        budget = replication.budget
+        upgrader = replication.upgrader
+        absentNodes = replication.absentNodes
+        self.snapshots = snapshots.coordinator
         self.marker = marker
     }
 

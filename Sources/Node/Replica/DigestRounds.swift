@@ -12,23 +12,20 @@ final class DigestRounds: NodeComponent {
     private let budget: BackgroundBudget
     private let installer: StateInstaller
 
-    init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ digests: DigestCheck,
-        _ budget: BackgroundBudget, _ installer: StateInstaller
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ installer: StateInstaller) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
-        self.proposer = proposer
-        self.digests = digests
-        self.budget = budget
+        transport = replication.transport
+        replica = replication.replica
+        proposer = replication.proposer
+        digests = replication.digests
+        budget = replication.budget
         self.installer = installer
     }
 
     /// On the leader: proposes a round if one is due.
     func requestIfDue() {
-        guard replica.canServe, replica.machine.clusterVersion >= .fourth, !transport.peers.isEmpty,
-            digests.takeDueRound(now: context.now.instant, changes: replica.machine.changes)
+        guard replica.canServe, replica.clusterVersion >= .fourth, !transport.peers.isEmpty,
+            digests.takeDueRound(now: context.now.instant, changes: replica.changes)
         else { return }
         let voters: [NodeID] = replica.raft.configuration(at: replica.raft.commitIndex).voters
         proposer.propose(.digestRequested, voters.map { UInt64($0.rawValue) })

@@ -194,7 +194,7 @@ final class EntryBuilder: NodeComponent {
 
     /// Returns false if Raft does not take the entry now.
     private func proposePayload() -> Bool {
-        let stamp: WallTime = max(context.now.wall, max(replica.machine.time, lastStamp))
+        let stamp: WallTime = max(context.now.wall, max(replica.time, lastStamp))
         let (bytes, seed): (Int, UInt64) = (payloadBytes, context.random.next())
         switch replica.propose(byteCount: bytes, { buildPayload(time: stamp, seed: seed) }) {
         case .appended(let index, _):

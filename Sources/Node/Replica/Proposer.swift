@@ -3,16 +3,9 @@ import Consensus
 import Database
 import RESP
 
-/// A shard that pops elements for this node's clients: its own (`Proposer`) or another (`ShardSession`).
-protocol DeliveryHost: AnyObject {
-    /// Whether a reply with a just-popped element may be sent at once.
-    var holdsDeliveryLease: Bool { get }
-    func propose(_ internalCommand: InternalCommand, _ numbers: [UInt64])
-}
-
 /// Batches this node's commands and sends them to the leader, which may be this node. After a change of leader or link it resends
 /// all commands that are not applied yet. The state machine skips duplicates by their numbers.
-final class Proposer: NodeComponent, DeliveryHost {
+final class Proposer: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
@@ -22,11 +15,7 @@ final class Proposer: NodeComponent, DeliveryHost {
     private var sentTo: (leader: NodeID, term: Term)?
     /// The last term in which this node sent its commands to itself.
     private var ledTerm: Term?
-    /// Commands up to this number may predate that leader, or the current link to it.
-    private var unconfirmedThrough: UInt64 = 0
-    /// A leader heard from this node at this instant or later, and everything committed by then is applied. The delivery lease
-    /// runs from this instant.
-    private(set) var contactAt: Instant = Instant(nanoseconds: 0)
+    private(set) var lease: DeliveryLease = DeliveryLease()
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder) {
         self.context = context
@@ -93,7 +82,7 @@ final class Proposer: NodeComponent, DeliveryHost {
 
     @inline(never)
     private func proposeReadTime() {
-        if replica.machine.clusterVersion >= .fourth {
+        if replica.clusterVersion >= .fourth {
             propose(.readTime, replica.machine.execution.origin.clock.announceReads())
         }
     }
@@ -115,7 +104,7 @@ final class Proposer: NodeComponent, DeliveryHost {
         if sentTo?.leader != leader || sentTo?.term != term {
             if leader != context.id && transport.openLink(to: leader) == nil { return }
             sentTo = (leader, term)
-            unconfirmedThrough = lastNumber
+            lease.interrupt(after: lastNumber)
             if replica.sink.hasBlockedClients { propose(.nodeReturned) }
             // A leader that has resynced within its term still has the batches that it took before.
             if ledTerm != term { queue.leaderChanged() }
@@ -164,16 +153,13 @@ final class Proposer: NodeComponent, DeliveryHost {
     }
 
     @inline(__always)
-    func noteContact(_ instant: Instant) { contactAt = max(contactAt, instant) }
+    func noteContact(_ instant: Instant) { lease.renew(from: instant) }
 
-    /// Whether a reply with a just-popped element may be sent at once. If true, the element can't have been requeued, and won't
-    /// be before the other nodes learn that the reply was sent (`AbsentNodeTracker`).
     var holdsDeliveryLease: Bool {
         guard let last = replica.machine.lastApplied(of: context.id), last.incarnation == context.incarnation else {
             return false
         }
-        return last.number > unconfirmedThrough
-            && context.now.instant - contactAt < Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 2)
+        return lease.isHeld(appliedThrough: last.number, context)
     }
 
     var leak: String? {

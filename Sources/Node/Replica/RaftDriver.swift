@@ -28,22 +28,18 @@ final class RaftDriver: NodeComponent {
     private var loads: [(operation: UInt64, peer: NodeID)] = []
     private var loggedLeader: (leader: NodeID?, term: Term) = (nil, .zero)
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder,
-        _ reads: ReadIndexQueue, _ applier: Applier, _ store: StateFileStore, _ fetcher: StateFileFetcher,
-        _ membership: Membership, _ rejoin: RejoinGuard
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ files: FileComponents, _ applier: Applier) {
         self.context = context
-        self.disk = disk
-        self.transport = transport
-        self.replica = replica
-        self.entries = entries
-        self.reads = reads
+        disk = replication.disk
+        transport = replication.transport
+        replica = replication.replica
+        entries = replication.entries
+        reads = replication.readIndex
         self.applier = applier
-        self.store = store
-        self.fetcher = fetcher
-        self.membership = membership
-        self.rejoin = rejoin
+        store = replication.store
+        fetcher = files.fetcher
+        membership = replication.membership
+        rejoin = replication.rejoin
     }
 
     func drain() {

@@ -54,7 +54,7 @@ final class ReadIndexQueue: NodeComponent {
         return confirmedLane.open()
     }
 
-    /// The batch for a connection's next reads. Call it before they are counted in `readsInFlight`.
+    /// The batch for a connection's next reads. Call it before they enter its `RequestQueue`.
     @inline(__always) func open(for connection: ClientConnection) -> ReadQueue.Batch {
         let consistency: ReadConsistency = connection.readMode.consistency ?? parameters.consistency
         if consistency == .linearizable && !connection.readMode.isQueuedLocally { return open() }
@@ -68,7 +68,7 @@ final class ReadIndexQueue: NodeComponent {
             hasLocalReads = true
             freshness.noteLocalRead(bound: bound, at: context.now.instant)
         }
-        if connection.readsInFlight == 0 { connection.readMode.isQueuedLocally = isFresh(within: bound) }
+        if connection.isIdle { connection.readMode.isQueuedLocally = isFresh(within: bound) }
         if connection.readMode.isQueuedLocally {
             hasLocalReads = true
             if localReaders.last.map({ $0.connection !== connection || $0.bound != bound }) ?? true {
@@ -137,7 +137,7 @@ final class ReadIndexQueue: NodeComponent {
     }
 
     private func followParameters() {
-        parameters = replica.machine.readParameters
+        parameters = replica.readParameters
         // Earlier releases would close a link on a lease message.
         replica.setLeaseMilliseconds(replica.followedVersion >= .fifth ? parameters.leaseMilliseconds : 0)
     }
@@ -189,7 +189,7 @@ final class ReadIndexQueue: NodeComponent {
 
     /// A refresh is complete when a linearizable read that arrived with its request would be served.
     private func completeRefresh() {
-        freshness.noteApplied(through: replica.machine.appliedIndex) { wall, since in
+        freshness.noteApplied(through: replica.appliedIndex) { wall, since in
             !replica.holdsBackReads && expiry.admits(at: wall, since: since)
         }
     }

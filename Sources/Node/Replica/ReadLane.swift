@@ -92,7 +92,7 @@ final class ReadLane {
     /// Serves the granted batches whose index is applied. No read sees the state in the middle of a script.
     func serveConfirmed() {
         while let batch = queue.next, !replica.holdsBackReads, let needed = batch.index {
-            let applied: LogIndex = replica.machine.appliedIndex
+            let applied: LogIndex = replica.appliedIndex
             if needed > applied { return markCoverage("readBeforeApply") }
             if awaitsExpiry(batch) { return }
             batch.runTasks(.confirmed(batch.wall))

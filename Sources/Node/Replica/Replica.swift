@@ -101,6 +101,20 @@ final class Replica: NodeComponent {
         return raft.log.cachedBytes > cacheBytesMax ? "more entries in memory than its limit" : nil
     }
 
+    // MARK: the applied state
+
+    // Most components need only these values. `machine` is for those that execute commands, or that read or write its files.
+    var appliedIndex: LogIndex { machine.appliedIndex }
+    var clusterVersion: ClusterVersion { machine.clusterVersion }
+    var time: WallTime { machine.time }
+    var changes: UInt64 { machine.changes }
+    var isSuspended: Bool { machine.isSuspended }
+    var usedMemory: Int { machine.usedMemory }
+    var users: Users { machine.users }
+    var budget: MemoryBudget { machine.execution.budget }
+    var readParameters: ReadParameters { machine.readParameters }
+    var crossShard: CrossShardParameters { machine.execution.crossShard }
+
     // MARK: the state machine
 
     func replaceMachine(with new: StateMachine) {

@@ -47,7 +47,7 @@ final class ScriptSupervisor: NodeComponent {
 
     /// Call before entries are applied.
     func forgetFinishedScript() {
-        if seenAt != nil && !replica.machine.isSuspended { seenAt = nil }
+        if seenAt != nil && !replica.isSuspended { seenAt = nil }
     }
 
     func prepareTurn() {

@@ -25,14 +25,14 @@ final class BackgroundScheduler: NodeComponent {
     private var workCount: UInt64 = 0
 
     init(
-        _ context: NodeContext, _ budget: BackgroundBudget, _ digests: DigestCheck, _ saver: StateFileSaver,
-        _ parts: SnapshotPartWriter, _ memory: MemoryManager
+        _ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, _ files: FileComponents,
+        _ memory: MemoryManager
     ) {
         self.context = context
-        self.budget = budget
-        self.digests = digests
-        self.saver = saver
-        self.parts = parts
+        budget = replication.budget
+        digests = replication.digests
+        saver = files.saver
+        parts = snapshots.parts
         self.memory = memory
     }
 

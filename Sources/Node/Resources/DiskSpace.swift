@@ -60,7 +60,7 @@ final class DiskSpace: NodeComponent {
         // Writes before the next measurement need space both in the log and in the state file.
         let growth: Int = disk.log.writtenBytes - writtenAtMeasurement
         writtenAtMeasurement = disk.log.writtenBytes
-        own.needed = DiskSpace.reserveMin + UInt64(stateFileReserve + min(replica.machine.usedMemory, segmentBytes) + 4 * growth)
+        own.needed = DiskSpace.reserveMin + UInt64(stateFileReserve + min(replica.usedMemory, segmentBytes) + 4 * growth)
         otherShards?.ownResources.disk = own
         otherShardsReserve = UInt64(
             clamping: otherShards?.sum { $0.disk.fileSystem == fileSystem ? Int(clamping: $0.disk.needed) : 0 } ?? 0)
@@ -72,7 +72,7 @@ final class DiskSpace: NodeComponent {
     /// The disk space reserved for state files. Two are kept besides the one being written, and the log can't be compacted
     /// without them.
     private var stateFileReserve: Int {
-        let state: Int = replica.machine.usedMemory
+        let state: Int = replica.usedMemory
         return max(state, state * (3 - min(store.files.count, 2)) - store.writingBytes)
     }
 
@@ -144,7 +144,7 @@ final class DiskSpace: NodeComponent {
         // The log must not take the space of the next state file. If that file does not fit anyway, the log may have the rest, so that
         // clients can delete data.
         let free: Int = Int(clamping: own.free)
-        let forLog: Int = free >= replica.machine.usedMemory - store.writingBytes ? max(0, free - stateFileReserve) : free
+        let forLog: Int = free >= replica.usedMemory - store.writingBytes ? max(0, free - stateFileReserve) : free
         log.segmentsAllowed = own.level == .sufficient || own.fileSystem == 0 ? nil : forLog / context.options.log.segmentBytes
         if own.level != before {
             checkAt = checkAt ?? context.now.instant

@@ -22,18 +22,15 @@ final class LogWriter: NodeComponent {
     /// Reused for each completion.
     private var durable: [WriteAheadLog.Durable] = []
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ rejoin: RejoinGuard, _ peers: PeerRouter,
-        _ clients: ClientTable, _ recorder: CommandRecorder, _ gate: ReplyGate
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ peers: PeerComponents) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.rejoin = rejoin
-        self.peers = peers
-        self.clients = clients
-        self.recorder = recorder
-        self.gate = gate
+        disk = replication.disk
+        replica = replication.replica
+        rejoin = replication.rejoin
+        self.peers = peers.router
+        self.clients = clients.table
+        recorder = clients.recorder
+        gate = clients.gate
     }
 
     var deadline: Instant { heldSequence != nil && snapshotHold?.isHolding == false ? context.now.instant : .never }

@@ -13,18 +13,15 @@ final class SpaceReclaimer: NodeComponent {
     private let space: DiskSpace
     private var lastSaveRequestAt: Instant = Instant(nanoseconds: 0)
 
-    init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder, _ reads: ReadIndexQueue,
-        _ store: StateFileStore, _ saver: StateFileSaver, _ space: DiskSpace
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ saver: StateFileSaver) {
         self.context = context
-        self.transport = transport
-        self.replica = replica
-        self.entries = entries
-        self.reads = reads
-        self.store = store
+        transport = replication.transport
+        replica = replication.replica
+        entries = replication.entries
+        reads = replication.readIndex
+        store = replication.store
         self.saver = saver
-        self.space = space
+        space = replication.space
     }
 
     func finishTurn() {

@@ -23,28 +23,37 @@ final class ClusterWideCommands: NodeComponent {
     private let space: DiskSpace
     private let clients: ClientTable
     private let links: ShardLinks
-    private let requests: ShardRequests
     private let bounced: BouncedCommands
+    private let responder: Responder
+    private let shards: ShardEndpoints
+    private let rounds: ShardRounds
     private var changes: [Change] = []
     private let scratch: Arguments = Arguments()
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ links: ShardLinks,
-        _ requests: ShardRequests, _ bounced: BouncedCommands
-    ) {
-        (self.context, self.replica, self.space, self.clients) = (context, replica, space, clients)
-        (self.links, self.requests, self.bounced) = (links, requests, bounced)
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ rounds: ShardRounds) {
+        self.context = context
+        replica = replication.replica
+        space = replication.space
+        self.clients = clients.table
+        links = replication.shardLinks
+        bounced = clients.bounced
+        responder = clients.responder
+        shards = clients.endpoints
+        self.rounds = rounds
     }
 
-    /// Takes a setting, or a read whose placement is `allShards`.
-    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if !connection.isIdle { return .mustWait }
-        let isSetting: Bool = command.placement == .setting
-        if let error = refusal(of: command, arguments, in: isSetting ? [.first] : links.slots.owners) {
-            return clients.refuseInOrder(connection, error)
+    /// Takes a setting, or a read whose placement is `allShards`. No other request of the connection precedes it.
+    func take(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
+        let isSetting: Bool = request.command.placement == .setting
+        if let error = refusal(of: request.command, request.arguments, in: isSetting ? [.first] : links.slots.owners) {
+            throw Refusal(error)
         }
-        requests.begin(command, arguments, from: connection)
-        if isSetting { change(command, arguments.copies, for: connection) } else { askAll(command, arguments, for: connection) }
+        responder.beginWait(for: request, of: connection)
+        if isSetting {
+            change(request.command, request.arguments.copies, for: connection)
+        } else {
+            askAll(request, for: connection)
+        }
         return .taken
     }
 
@@ -57,19 +66,33 @@ final class ClusterWideCommands: NodeComponent {
     func changeSetting(_ words: [[UInt8]], for connection: ClientConnection, accepted: @escaping () -> Void = {}) {
         guard let command = replica.table.find(ByteView("kv.set-parameter")) else { unreachable("every version has parameters") }
         scratch.replace(with: words)
-        if context.topology.isSharded {
-            if let error = refusal(of: command, scratch, in: [.first]) { return clients.replyError(connection, error) }
-            return change(command, words, for: connection, accepted: accepted)
+        if context.topology.isSharded, let error = refusal(of: command, scratch, in: [.first]) {
+            return clients.replyError(connection, error)
         }
-        connection.waiting = .shards
-        requests.write(.command, command, scratch, in: .first, for: connection) { [unowned self, id = connection.id] reply in
-            if reply?[0] != UInt8(ascii: "-") { accepted() }
-            guard let reply else { return requests.giveUp(on: id) }
-            requests.finish(id) { $0.preformatted(reply) }
+        connection.requests.beginWait(for: .shards)
+        if context.topology.isSharded { return change(command, words, for: connection, accepted: accepted) }
+        write(.command, command, for: connection) { [unowned self, id = connection.id] outcome in
+            guard case .reply(let reply) = outcome else {
+                accepted()
+                return responder.giveUp(on: id)
+            }
+            if reply[0] != UInt8(ascii: "-") { accepted() }
+            responder.endShardWait(of: id) { $0.preformatted(reply) }
         }
     }
 
-    private func refusal(of command: Command, _ arguments: Arguments, in shards: [ShardID]) -> String? {
+    /// Sends the item in `scratch` to shard 0.
+    private func write(
+        _ kind: CommandBatch.ItemKind, _ command: Command, for connection: ClientConnection,
+        then completion: @escaping ShardEndpoint.Completion
+    ) {
+        var item: CommandBatch.Item = connection.item(kind)
+        // A setting touches no key, and the other shards may not know the mark.
+        item.tracksAccess = true
+        shards[.first].write(Request(command: command, arguments: scratch, item: item), of: connection, then: completion)
+    }
+
+    func refusal(of command: Command, _ arguments: Arguments, in all: [ShardID]) -> String? {
         if arguments.byteCount > ClusterWideCommands.settingBytesMax {
             return "ERR a command for all shards has at most \(ClusterWideCommands.settingBytesMax) bytes; it was not executed"
         }
@@ -77,42 +100,25 @@ final class ClusterWideCommands: NodeComponent {
         if arguments.count >= CommandBatch.argumentsMax {
             return "ERR a command for all shards has at most \(CommandBatch.argumentsMax - 1) arguments; it was not executed"
         }
-        return requests.refusal(
-            by: shards, bytes: arguments.byteCount, isWrite: command.scope == .write, mayGrow: space.mayGrow(command, arguments))
+        return shards.refusal(
+            by: all, bytes: arguments.byteCount, isWrite: command.scope == .write, mayGrow: space.mayGrow(command, arguments))
     }
 
     // MARK: reads
 
-    func refusal(ofRead command: Command, _ arguments: Arguments) -> String? {
-        refusal(of: command, arguments, in: links.slots.owners)
-    }
-
     /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once.
-    func askAll(_ command: Command, _ arguments: Arguments, for connection: ClientConnection) {
-        let (id, database, words, owners): (ConnectionID, Int, [[UInt8]], [ShardID]) = (
-            connection.id, connection.database, arguments.copies, links.slots.owners
-        )
-        let partial: PartialReplies = PartialReplies(count: owners.count, context.account)
-        var (missing, coverage, hasFailed): (Int, UInt64, Bool) = (owners.count, 0, false)
-        for (position, shard) in owners.enumerated() {
-            requests.read(command, arguments, in: shard, for: connection, options: .covered) { [unowned self] stamped in
-                guard var reply = stamped else { return requests.giveUp(on: id) }
-                if reply.count >= GuestReads.stampBytes && reply[0] == GuestReads.stampMark {
-                    coverage &+= reply.integer(at: 1, as: UInt64.self)
-                    reply = reply.dropFirst(GuestReads.stampBytes)
-                } else if links.slots.owners.contains(shard) {
-                    hasFailed = true
-                }
-                partial.set(reply, at: position)
-                missing -= 1
-                if missing > 0 { return }
-                if !hasFailed && coverage != SlotSet.all.coverage {
-                    return bounced.retry(.command, words, database: database, watched: [], of: id)
-                }
-                let replies: [[UInt8]] = partial.take()
-                requests.finish(id, isRead: true) {
-                    ReplyMerge(command).write(replies, replica.machine.execution, random: context.random.next(), to: $0)
-                }
+    private func askAll(_ request: Request, for connection: ClientConnection) {
+        let (command, stored): (Command, StoredRequest) = (request.command, StoredRequest(request, from: shards.own.shard))
+        let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: stored.words) }
+        rounds.ask(parts, .read(.covered), of: command, item: stored.item, for: connection) {
+            [unowned self] answers, connection in
+            // The failure of a shard that has lost its slots since does not count.
+            let hasFailed: Bool = zip(parts, answers).contains { $1.stamp == nil && links.slots.owners.contains($0.shard) }
+            if !hasFailed && answers.reduce(0, { $0 &+ ($1.stamp?.high ?? 0) }) != SlotSet.all.coverage {
+                return bounced.retry(stored, of: connection.id)
+            }
+            responder.endShardWait(of: connection.id, isRead: true) {
+                ReplyMerge(command).write(answers.map(\.reply), replica.machine.execution, random: context.random.next(), to: $0)
             }
         }
     }
@@ -122,22 +128,23 @@ final class ClusterWideCommands: NodeComponent {
     private func change(
         _ command: Command, _ words: [[UInt8]], for connection: ClientConnection, accepted: @escaping () -> Void = {}
     ) {
-        connection.waiting = .shards
         let id: ConnectionID = connection.id
         // A Cluster client sends FUNCTION LOAD and DELETE to every master, but the first one has changed all shards.
         let mayBeRepeated: Bool = connection.listener == .cluster
         let library: [UInt8]? = mayBeRepeated && command.fullName == "function|load" ? words.last : nil
         scratch.replace(with: [[InternalCommand.changeSetting.rawValue]] + words)
-        requests.write(.internalCommand, command, scratch, in: .first, for: connection) { [unowned self] reply in
-            if reply == nil { accepted() }
-            guard let reply, let end = reply.firstIndex(of: 0x0A), end > 2, let version = parseInteger(reply.slice(1, end - 2))
-            else { return requests.giveUp(on: id) }
+        write(.internalCommand, command, for: connection) { [unowned self] outcome in
+            if case .unknown = outcome { accepted() }
+            guard case .reply(let reply) = outcome, let end = reply.firstIndex(of: 0x0A), end > 2,
+                let version = parseInteger(reply.slice(1, end - 2))
+            else { return responder.giveUp(on: id) }
             var result: [UInt8] = reply.dropFirst(end + 1).array
             if result.first != UInt8(ascii: "-") { accepted() }
-            if mayBeRepeated && command.fullName == "function|delete" && result.starts(with: "-ERR Library not found".utf8) {
+            if mayBeRepeated && command.fullName == "function|delete" && result == encodedError(ErrorText.libraryNotFound) {
                 result = Array("+OK\r\n".utf8)
             }
-            let existing: [UInt8]? = result.starts(with: "-ERR Library '".utf8) ? library : nil
+            let name: [UInt8]? = library?.withView(nameOfLibrary)
+            let existing: [UInt8]? = name.flatMap { result == encodedError(ErrorText.libraryExists($0)) ? library : nil }
             // A command that fails changes nothing, so it need not wait.
             let awaited: UInt64 = result.first == UInt8(ascii: "-") && existing == nil ? 0 : UInt64(clamping: version)
             changes.append(
@@ -148,7 +155,7 @@ final class ClusterWideCommands: NodeComponent {
         }
     }
 
-    private func shards(lacking version: UInt64) -> [ShardID] {
+    private func laggingShards(lacking version: UInt64) -> [ShardID] {
         links.slots.shards.filter { shard in
             if shard == context.id.shard { return replica.machine.shard?.record.settingsVersion ?? 0 < version }
             return shard != .first && links[shard].settingsVersion < version
@@ -157,9 +164,9 @@ final class ClusterWideCommands: NodeComponent {
 
     /// Returns false while the change must wait.
     private func answerIfDone(_ change: Change) -> Bool {
-        let lacking: [ShardID] = shards(lacking: change.version)
+        let lacking: [ShardID] = laggingShards(lacking: change.version)
         if !lacking.isEmpty && context.now.instant < change.deadline { return false }
-        requests.finish(change.connection) { writer in
+        responder.endShardWait(of: change.connection) { writer in
             let name: [UInt8]? = change.existingLibrary?.withView(nameOfLoadedLibrary)
             if lacking.isEmpty, let name { return name.withView { writer.bulk($0) } }
             if lacking.isEmpty || change.existingLibrary != nil && name == nil {
@@ -170,12 +177,16 @@ final class ClusterWideCommands: NodeComponent {
         return true
     }
 
+    private func nameOfLibrary(_ source: ByteView) -> [UInt8]? {
+        var header: ScriptHeader = ScriptHeader()
+        return ScriptHeader.readLibrary(source, into: &header) == nil ? header.name : nil
+    }
+
     /// Nil unless this node has a library with exactly this code.
     private func nameOfLoadedLibrary(_ source: ByteView) -> [UInt8]? {
-        var header: ScriptHeader = ScriptHeader()
-        guard ScriptHeader.readLibrary(source, into: &header) == nil else { return nil }
-        let key: [UInt8] = [UInt8(ascii: "f")] + header.name
-        return key.withView { replica.machine.execution.systemValue(.script, $0) }?.equals(source) == true ? header.name : nil
+        guard let name = nameOfLibrary(source) else { return nil }
+        let key: [UInt8] = [UInt8(ascii: "f")] + name
+        return key.withView { replica.machine.execution.systemValue(.script, $0) }?.equals(source) == true ? name : nil
     }
 
     func beforeProposing() { if !changes.isEmpty { changes.removeAll(where: answerIfDone) } }

@@ -3,14 +3,7 @@ import Database
 
 /// What a client connection has in other shards.
 final class ConnectionRouting {
-    /// The shard that has the connection's unanswered commands; nil for the node's own. A connection has commands in flight in one
-    /// shard at a time, which keeps them in order.
-    var session: ShardSession?
-    /// How many of those are reads outside the log. They count in `ClientConnection.proposalsInFlight` too.
-    var readsInFlight: Int = 0
-    /// How many of its reads in this node's shard must go through the log, because they follow a bounced command.
-    var readsForLog: Int = 0
-    var bounces: BounceQueue?
+    var attempts: Attempts?
     var window: ForwardingWindow = ForwardingWindow()
     /// The shards that may hold a blocked command, watches or subscriptions of the connection.
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []
@@ -19,10 +12,8 @@ final class ConnectionRouting {
     var channels: ShardChannels?
     /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
-    /// What `ClientConnection.answeredCount` will be once its last forwarded change of subscriptions is answered.
+    /// What `RequestQueue.answeredCount` will be once its last forwarded change of subscriptions is answered.
     var subscribesThrough: UInt64 = 0
-    /// It has lost its login while it waits for the reply to a command for several shards.
-    var closesAfterReply: Bool = false
     /// When another shard last answered a transaction with a part in this node's shard, which the node may not have applied yet.
     var transactionEndedAt: Instant?
     /// The other shards whose logs have commands of the connection.
@@ -70,15 +61,9 @@ extension SubscriptionCounts {
 }
 
 extension ClientConnection {
-    /// Whether its unanswered commands are in another shard.
-    var isForwarding: Bool { routing?.session != nil && proposalsInFlight > 0 }
-
-    /// Whether it has an unanswered command that ends without any action by a client.
-    var awaitsShards: Bool { !isClosing && (waiting == .shards || proposalsInFlight > 0 && !isBlocked) }
-
     /// Whether it has channels or patterns in other shards, or may get some from a command in flight.
     var maySubscribeInOtherShards: Bool {
-        routing.map { !$0.subscriptions.isEmpty || answeredCount < $0.subscribesThrough } ?? false
+        routing.map { !$0.subscriptions.isEmpty || requests.answeredCount < $0.subscribesThrough } ?? false
     }
 
     /// `routing`, which is created on first use.

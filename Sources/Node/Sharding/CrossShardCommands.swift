@@ -3,153 +3,148 @@ import Database
 import RESP
 
 /// Starts the commands and MULTI blocks whose keys are in several shards (docs/internals/cross-shard-commands.md). The state machine of
-/// the first key's shard coordinates them, so they don't depend on this node.
+/// the first key's shard, the *home*, coordinates them, so they don't depend on this node.
 final class CrossShardCommands {
     private let context: NodeContext
     private let replica: Replica
     private let space: DiskSpace
     private let clients: ClientTable
+    private let responder: Responder
     private let blocked: BlockedClients
-    private let forwarder: Forwarder
-    private let requests: ShardRequests
+    private let shards: ShardEndpoints
+    private let bounced: BouncedCommands
     private let sources: ScriptSources
     private let watches: ShardWatches
     private let reads: CrossShardReads
-    private let bounced: BouncedCommands
     private let waits: CrossShardWaits
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ space: DiskSpace, _ clients: ClientTable, _ blocked: BlockedClients,
-        _ forwarder: Forwarder, _ requests: ShardRequests, _ sources: ScriptSources, _ watches: ShardWatches,
-        _ bounced: BouncedCommands,
-        _ waits: CrossShardWaits
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, sources: ScriptSources,
+        watches: ShardWatches, reads: CrossShardReads, waits: CrossShardWaits
     ) {
+        self.context = context
+        replica = replication.replica
+        space = replication.space
+        self.clients = clients.table
+        responder = clients.responder
+        blocked = clients.blocked
+        shards = clients.endpoints
+        bounced = clients.bounced
+        self.sources = sources
+        self.watches = watches
+        self.reads = reads
         self.waits = waits
-        (self.context, self.replica, self.space, self.clients, self.blocked) = (context, replica, space, clients, blocked)
-        (self.forwarder, self.requests, self.sources, self.watches, self.bounced) = (
-            forwarder, requests, sources, watches, bounced
-        )
-        reads = CrossShardReads(context, replica, clients, requests)
     }
 
-    /// Takes a command of an idle connection.
+    /// Takes a request that no other of its connection precedes.
     ///
     /// - Parameter scripts: the hashes of the scripts that it names.
-    func take(
-        _ command: Command, _ arguments: Arguments, in shards: [ShardID], scripts: [[UInt8]], from connection: ClientConnection
-    )
+    func take(_ request: Request, in all: [ShardID], scripts: [[UInt8]], of connection: ClientConnection) throws(Refusal)
         -> Dispatch
     {
-        if let error = refusal(ofWaiting: command, arguments) { return clients.refuseInOrder(connection, error) }
-        let split: CommandSplit? = CommandSplit(command, arguments, context.topology.slots)
-        let isPlainRead: Bool = command.scope == .read && split != nil && arguments.count <= CrossShardParameters.keysMax + 1
-        // Values that travel take disk space, even if the command only reads them.
-        let error: String? = refusal(
-            by: shards, arguments, bytes: arguments.byteCount, isWrite: !isPlainRead,
-            mayGrow: space.mayGrow(command, arguments) || command.scope(of: arguments) == .read)
-        if let error { return clients.refuseInOrder(connection, error) }
-        if mustWait(for: shards) { return .noCapacity }
-        requests.begin(command, arguments, from: connection)
-        let words: [[UInt8]] = arguments.copies
-        let start: (ClientConnection) -> Void = { [unowned self] in
-            self.start(.command, words, command, scripts: scripts, watched: [], for: $0)
-        }
-        if isPlainRead, let split {
-            reads.read(command, words[...], split, for: connection, otherwise: start)
-        } else {
-            start(connection)
+        let (command, split): (Command, CommandSplit?) = (request.command, splitRead(request))
+        if let error = refusal(of: request, by: all, needsLocks: split == nil) { throw Refusal(error) }
+        // While a shard has no leader, a transaction would only keep the other shards' keys locked.
+        if shards.isCongested(all) { return .noCapacity }
+        responder.beginWait(for: request, of: connection)
+        let stored: StoredRequest = StoredRequest(request, from: shards.own.shard)
+        if let split {
+            reads.read(command, stored, split, for: connection) { [unowned self] in
+                transact(command, stored, scripts: [], for: $0)
+            }
+        } else if request.isBlock || !waits.begin(command, stored, for: connection) {
+            transact(command, stored, scripts: scripts, for: connection)
         }
         return .taken
     }
 
-    func refusal(ofWaiting command: Command, _ arguments: Arguments) -> String? {
-        // It would store the reply of an attempt that got nothing.
-        guard command.kind == .once, blocked.mayBlock(command, arguments) else { return nil }
-        return ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
+    /// The parts of a new read that needs no locks; nil for other requests. A bounced read has already met a moving slot.
+    func splitRead(_ request: Request) -> CommandSplit? {
+        guard request.isNew, request.command.scope == .read, request.arguments.count <= CrossShardParameters.keysMax + 1 else {
+            return nil
+        }
+        return CommandSplit(request.command, request.arguments, context.topology.slots)
     }
 
-    /// The error if a transaction can't begin now; otherwise nil.
-    func refusal(by shards: [ShardID], _ arguments: Arguments, bytes: Int, isWrite: Bool, mayGrow: Bool) -> String? {
-        let limits: CrossShardParameters = replica.machine.execution.crossShard
+    private func refusal(of request: Request, by all: [ShardID], needsLocks: Bool) -> String? {
+        // It would store the reply of an attempt that got nothing.
+        if !request.isBlock && request.command.kind == .once && blocked.mayBlock(request.command, request.arguments) {
+            return ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
+        }
+        let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
         if bytes > limits.bytesMax { return limits.refusal(ofLarge: "arguments") }
-        // A request has two arguments of its own, and a MULTI block a third.
-        if arguments.count > CommandBatch.argumentsMax - 3 {
+        // A `TransactionRequest` has two arguments of its own, and a MULTI block a third.
+        if request.arguments.count - (request.isBlock ? 1 : 0) > CommandBatch.argumentsMax - 3 {
             return ErrorText.needsOneShard("a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
         }
-        return requests.refusal(by: shards, bytes: bytes, isWrite: isWrite, mayGrow: mayGrow)
+        // Values that travel take disk space, even if the command only reads them.
+        return shards.refusal(by: all, bytes: bytes, isWrite: needsLocks, mayGrow: !request.isWrite || request.mayGrow(space))
     }
 
-    /// While a shard has no leader, a transaction would only keep the other shards' keys locked.
-    func mustWait(for shards: [ShardID]) -> Bool { requests.mustWait(for: shards) }
+    // MARK: transactions
 
-    /// Takes a closed MULTI block.
-    func execute(
-        _ transaction: QueuedTransaction, _ exec: Command, _ arguments: Arguments, watched: [ShardID],
-        from connection: ClientConnection
-    ) {
-        requests.begin(exec, arguments, from: connection)
-        start(
-            .transaction, transaction.commandArguments.copies, exec, scripts: transaction.sharding.orderedScripts,
-            watched: watched,
-            for: connection)
-    }
-
-    /// Nil unless one of the shards is short of memory, and all can read the limit.
-    private func announcedLimit(for shards: [ShardID]) -> AnnouncedLimit? {
-        let execution: Execution = replica.machine.execution
-        let workBytes: Int = shards.reduce(execution.budget.workBytes) { min($0, forwarder[$1]?.leaderStatus?.workBytes ?? .max) }
-        guard let limit = AnnouncedLimit(workBytes: workBytes, execution.crossShard), execution.clusterVersion >= .sixth,
-            forwarder.sessions.allSatisfy(\.knowsNoTouch)
-        else { return nil }
-        return limit
-    }
-
-    /// Sends the request for a connection that waits for `ShardRequests`.
-    func start(
-        _ kind: CommandBatch.ItemKind, _ words: [[UInt8]], _ command: Command, scripts: [[UInt8]], watched: [ShardID],
-        for connection: ClientConnection
-    ) {
-        if kind == .command && waits.begin(command, words, for: connection) { return }
-        let (id, selected, arguments): (ConnectionID, Int, Arguments) = (connection.id, connection.database, Arguments())
-        func encode(limit: AnnouncedLimit?) {
-            arguments.replace(with: words)
-            arguments.replace(
-                with: TransactionRequest.words(
-                    kind, arguments, connection: id.rawValue, watched: watched, context.topology.slots, replica.table,
-                    limit: limit))
-        }
-        encode(limit: nil)
-        guard let request = TransactionRequest(arguments, replica.table) else {
+    /// Sends a waiting request to its home.
+    private func transact(_ command: Command, _ request: StoredRequest, scripts: [[UInt8]], for connection: ClientConnection) {
+        let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
+        encode(request, limit: nil, into: arguments)
+        guard let decoded = TransactionRequest(arguments, replica.table) else {
             unreachable("a node's own request is well-formed")
         }
         let plan: TransactionPlan
         do throws(TransactionPlan.Refusal) {
-            plan = try TransactionPlan(request, database: selected, replica.table)
+            plan = try TransactionPlan(decoded, database: request.item.database, replica.table)
         } catch {
-            watches.release(watched, of: id)
-            return requests.finish(id) {
-                $0.error(text: kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text)
+            watches.release(request.watched, of: id)
+            return responder.endShardWait(of: id) {
+                $0.error(text: request.item.kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text)
             }
         }
-        if let limit = announcedLimit(for: plan.shards) { encode(limit: limit) }
+        if let limit = announcedLimit(for: plan.shards) { encode(request, limit: limit, into: arguments) }
         context.statistics.crossShardTransactions += 1
-        for hash in scripts { hash.withView { sources.supply($0, to: plan.home) } }
-        for session in plan.shards.compactMap({ forwarder[$0] }) { connection.shardRouting.noteWrite(in: session) }
+        sources.supply(scripts, to: shards[plan.home])
+        for session in plan.shards.compactMap(shards.session) { connection.shardRouting.noteWrite(in: session) }
+        var item: CommandBatch.Item = request.item
+        item.kind = .internalCommand
+        // The home passes the mark of CLIENT NO-TOUCH on to the other shards.
+        if !item.tracksAccess && !allShardsHaveVersion6 { item.tracksAccess = true }
         let mayOvertakeReplica: Bool = plan.home != context.id.shard && plan.shards.contains(context.id.shard)
-        // Until the reply, `words` is kept for a retry, and another copy for the slow log.
+        // Until the reply, the request is kept for a retry, and another copy for the slow log.
         let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * arguments.byteCount)
-        requests.write(.internalCommand, command, arguments, in: plan.home, for: connection) { [unowned self] bytes in
+        shards[plan.home].write(Request(command: command, arguments: arguments, item: item), of: connection) {
+            [unowned self] reply in
             charge.bytes = 0
-            if bytes.map(TransactionReply.isMoved) == true {
-                return bounced.retry(kind, words, database: selected, watched: watched, of: id)
-            }
+            let outcome: TransactionOutcome = if case .reply(let bytes) = reply { TransactionOutcome(bytes) } else { .unknown }
+            if case .moved = outcome { return bounced.retry(request, of: id) }
             if mayOvertakeReplica { clients[id]?.shardRouting.transactionEndedAt = context.now.instant }
-            // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
-            watches.release(watched, of: id)
-            guard let (reply, database) = bytes.flatMap(TransactionReply.read) else { return requests.giveUp(on: id) }
-            if let connection = clients.open(id.rawValue), waits.takesReply(reply, for: connection) { return }
-            if let database, database != selected { clients[id]?.database = database }
-            requests.finish(id) { $0.preformatted(reply) }
+            finish(request, outcome, of: id)
         }
     }
+
+    private func finish(_ request: StoredRequest, _ outcome: TransactionOutcome, of id: ConnectionID) {
+        // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
+        watches.release(request.watched, of: id)
+        guard case .reply(let reply, let database) = outcome else { return responder.giveUp(on: id) }
+        if let connection = clients.open(id.rawValue), waits.takesReply(reply, for: connection) { return }
+        if let database, database != request.item.database { clients[id]?.database = database }
+        responder.endShardWait(of: id) { $0.preformatted(reply) }
+    }
+
+    private func encode(_ request: StoredRequest, limit: AnnouncedLimit?, into arguments: Arguments) {
+        arguments.replace(with: request.words)
+        arguments.replace(
+            with: TransactionRequest.words(
+                request.item.kind, arguments, connection: request.item.connection, watched: request.watched,
+                context.topology.slots, replica.table, limit: limit))
+    }
+
+    /// Nil unless one of the shards is short of memory, and all can read the limit.
+    private func announcedLimit(for all: [ShardID]) -> AnnouncedLimit? {
+        let execution: Execution = replica.machine.execution
+        let workBytes: Int = all.reduce(execution.budget.workBytes) {
+            min($0, shards.session(of: $1)?.leaderStatus?.workBytes ?? .max)
+        }
+        return AnnouncedLimit(workBytes: workBytes, execution.crossShard).flatMap { allShardsHaveVersion6 ? $0 : nil }
+    }
+
+    private var allShardsHaveVersion6: Bool { replica.clusterVersion >= .sixth && shards.sessions.allSatisfy(\.hasVersion6) }
 }

@@ -8,28 +8,12 @@ import RESP
 /// have the same stamps and the second met no lock, the values were all current at the moment between the rounds. Only the second
 /// needs a read index, so the first round fetches nothing but stamps.
 final class CrossShardReads {
-    private final class Read {
+    private struct Read {
         let command: Command
+        let item: CommandBatch.Item
         let split: CommandSplit
-        let parts: [[[UInt8]]]
-        let connection: ConnectionID
+        let parts: [ShardRounds.Part]
         let fallback: (ClientConnection) -> Void
-        var round: Int = 0
-        var previous: [[UInt8]] = []
-        var stamps: [[UInt8]] = []
-        var replies: PartialReplies
-        var missing: Int = 0
-        var metLock: Bool = false
-
-        init(
-            _ command: Command, _ words: ArraySlice<[UInt8]>, _ split: CommandSplit, _ connection: ConnectionID,
-            _ account: MemoryAccount,
-            _ fallback: @escaping (ClientConnection) -> Void
-        ) {
-            (self.command, self.split, self.connection, self.fallback) = (command, split, connection, fallback)
-            replies = PartialReplies(count: 0, account)
-            parts = split.parts.map { $0.indexes.map { words[words.startIndex + $0] } }
-        }
     }
 
     /// Keys that keep changing need locks.
@@ -37,61 +21,46 @@ final class CrossShardReads {
 
     private let context: NodeContext
     private let replica: Replica
-    private let clients: ClientTable
-    private let requests: ShardRequests
+    private let responder: Responder
+    private let shards: ShardEndpoints
+    private let rounds: ShardRounds
 
-    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ requests: ShardRequests) {
-        (self.context, self.replica, self.clients, self.requests) = (context, replica, clients, requests)
+    init(_ context: NodeContext, _ replica: Replica, _ responder: Responder, _ shards: ShardEndpoints, _ rounds: ShardRounds) {
+        self.context = context
+        self.replica = replica
+        self.responder = responder
+        self.shards = shards
+        self.rounds = rounds
     }
 
     /// - Parameter fallback: runs the command as a transaction.
     func read(
-        _ command: Command, _ words: ArraySlice<[UInt8]>, _ split: CommandSplit, for connection: ClientConnection,
+        _ command: Command, _ request: StoredRequest, _ split: CommandSplit, for connection: ClientConnection,
         otherwise fallback: @escaping (ClientConnection) -> Void
     ) {
         context.statistics.crossShardReads += 1
-        ask(Read(command, words, split, connection.id, context.account, fallback), connection)
+        let parts: [ShardRounds.Part] = split.parts.map { part in
+            ShardRounds.Part(shard: part.shard, words: part.indexes.map { request.words[$0] })
+        }
+        ask(Read(command: command, item: request.item, split: split, parts: parts, fallback: fallback), round: 1, [], connection)
     }
 
-    private func ask(_ read: Read, _ connection: ClientConnection) {
-        read.round += 1
-        read.previous = read.stamps
-        read.stamps = Array(repeating: [], count: read.parts.count)
-        read.replies = PartialReplies(count: read.parts.count, context.account)
-        read.missing = read.parts.count
-        let (arguments, options): (Arguments, GuestReadOptions) = (Arguments(), read.round == 1 ? .stampOnly : .stamped)
-        for (position, part) in read.split.parts.enumerated() {
-            arguments.replace(with: read.parts[position])
-            requests.read(read.command, arguments, in: part.shard, for: connection, options: options) { [unowned self] reply in
-                take(reply ?? .empty, at: position, of: read)
+    private func ask(_ read: Read, round: Int, _ previous: [ReadStamp?], _ connection: ClientConnection) {
+        rounds.ask(read.parts, .read(round == 1 ? .stampOnly : .stamped), of: read.command, item: read.item, for: connection) {
+            [unowned self] answers, connection in
+            let (stamps, metLock): ([ReadStamp?], Bool) = (answers.map(\.stamp), answers.contains { $0.isLocked })
+            if answers.contains(where: { $0.isError }) || !metLock && stamps == previous {
+                return responder.endShardWait(of: connection.id, isRead: true) {
+                    read.split.merge(answers.map(\.reply), replica.machine.execution, random: 0, to: $0)
+                }
             }
-        }
-    }
-
-    private func take(_ reply: ByteView, at position: Int, of read: Read) {
-        if reply.count >= GuestReads.stampBytes && reply[0] == GuestReads.stampMark {
-            read.stamps[position] = reply.slice(0, GuestReads.stampBytes).array
-            read.replies.set(reply.dropFirst(GuestReads.stampBytes), at: position)
-        } else if reply.isEmpty {
-            read.metLock = true
-        } else {
-            read.replies.set(reply, at: position)
-        }
-        read.missing -= 1
-        guard read.missing == 0, let connection = clients.open(read.connection.rawValue) else { return }
-        let replies: [[UInt8]] = read.replies.take()
-        let hasFailed: Bool = replies.contains { $0.first == UInt8(ascii: "-") }
-        if hasFailed || !read.metLock && read.stamps == read.previous {
-            return requests.finish(read.connection, isRead: true) {
-                read.split.merge(replies, replica.machine.execution, random: 0, to: $0)
+            let needsLocks: Bool = metLock || round == CrossShardReads.roundsMax
+            if let error = shards.refusal(by: read.parts.map(\.shard), isWrite: needsLocks) {
+                return responder.endShardWait(of: connection.id) { $0.error(text: error) }
             }
+            if !needsLocks { return ask(read, round: round + 1, stamps, connection) }
+            context.statistics.crossShardReadFallbacks += 1
+            read.fallback(connection)
         }
-        let needsLocks: Bool = read.metLock || read.round == CrossShardReads.roundsMax
-        if let error = requests.refusal(by: read.split.parts.map(\.shard), bytes: 0, isWrite: needsLocks, mayGrow: false) {
-            return requests.finish(read.connection) { $0.error(text: error) }
-        }
-        if !needsLocks { return ask(read, connection) }
-        context.statistics.crossShardReadFallbacks += 1
-        read.fallback(connection)
     }
 }

@@ -11,6 +11,7 @@ final class ForwardedReplies {
     private let blocked: BlockedClients
     private let bounced: BouncedCommands
     private let channels: SubscriptionEvents
+    private let responder: Responder
     /// The item of the command that is being answered, if the slow log needs it; otherwise empty.
     private let item: ByteBuffer = ByteBuffer(capacity: 16)
     private let itemArguments: Arguments = Arguments()
@@ -18,14 +19,15 @@ final class ForwardedReplies {
     private var namedIndex: Int = -1
     private let scratch: ByteBuffer = ByteBuffer()
 
-    init(
-        _ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers,
-        _ blocked: BlockedClients, _ bounced: BouncedCommands, _ channels: SubscriptionEvents
-    ) {
-        (self.bounced, self.channels) = (bounced, channels)
-        (self.context, self.clients, self.recorder, self.subscribers, self.blocked) = (
-            context, clients, recorder, subscribers, blocked
-        )
+    init(_ context: NodeContext, _ clients: ClientComponents) {
+        self.context = context
+        self.clients = clients.table
+        recorder = clients.recorder
+        subscribers = clients.subscribers
+        blocked = clients.blocked
+        bounced = clients.bounced
+        channels = clients.channelEvents
+        responder = clients.responder
     }
 
     // MARK: the feed
@@ -69,11 +71,9 @@ final class ForwardedReplies {
 
     private func take(_ record: FeedRecord, of session: ShardSession) {
         switch record.kind {
-        case .bounced where record.bytes[0] == 1:
-            guard isWaiting(record.detail, in: session), clients[record.detail]?.claimed == nil, let bounce = Bounce(record.bytes)
-            else { return }
-            bounced.take(
-                bounce, of: ConnectionID(record.detail), number: record.subject, by: session, in: session.shard, discards: false)
+        case .bounced where Bounce(record.bytes)?.wasBlocked == true:
+            guard isBlocked(record.detail, in: session), let bounce = Bounce(record.bytes) else { return }
+            bounced.take(bounce, of: ConnectionID(record.detail), from: session)
         case .subscriptionEvent: channels.take(record.bytes, for: record.subject, from: session.shard)
         case .reply, .blocked, .parked, .bounced:
             if !session.parked.isEmpty, let request = session.parked.removeValue(forKey: record.subject) {
@@ -88,10 +88,10 @@ final class ForwardedReplies {
             session.noteApplied(through: record.subject)
             take(record, for: request, of: session)
         case .unblocked:
-            guard isWaiting(record.subject, in: session), clients[record.subject]?.claimed == nil else { return }
-            blocked.answer(record.subject, record.bytes, delivery: record.detail)
+            if isBlocked(record.subject, in: session) { blocked.answer(record.subject, record.bytes, delivery: record.detail) }
         case .claimed:
-            if isWaiting(record.subject, in: session) { blocked.claimAnswered(record.subject, isGranted: record.detail == 1) }
+            guard clients[record.subject]?.waits(in: session.shard) == true else { return }
+            blocked.claimAnswered(record.subject, isGranted: record.detail == 1)
         case .message:
             let message: ByteView = record.bytes.dropFirst(Int(record.subject) * 8)
             for position in 0..<Int(record.subject) {
@@ -108,21 +108,31 @@ final class ForwardedReplies {
     }
 
     @inline(__always)
-    private func take(_ record: FeedRecord, for request: ShardSession.Request, of session: ShardSession) {
+    private func take(_ record: FeedRecord, for request: ShardSession.Pending, of session: ShardSession) {
         switch record.kind {
         case .reply:
-            session.noteReply(bytes: record.bytes.count)
-            answer(request, record.bytes, delivery: record.detail)
+            session.recentReply.note(record.bytes.count)
+            if let completion = request.completion { return completion(.reply(record.bytes)) }
+            answer(request, .logged, record.bytes, delivery: record.detail)
         case .blocked: block(request)
         case .bounced:
             guard request.completion == nil, let bounce = Bounce(record.bytes) else { return close([request], of: session) }
-            bounced.take(bounce, of: request.connection, number: .max, by: session, in: session.shard, discards: request.discards)
+            bounced.take(bounce, of: request.connection, from: session)
         default: session.parked[request.number] = request
         }
     }
 
-    private func isWaiting(_ number: UInt64, in session: ShardSession) -> Bool {
-        clients[number].map { $0.routing?.session === session && ($0.isBlocked || $0.claimed != nil) } ?? false
+    /// Whether the client waits for data in the shard, and has not been given any.
+    private func isBlocked(_ number: UInt64, in session: ShardSession) -> Bool {
+        clients[number].map { $0.waits(in: session.shard) && $0.deliveries.claimed == nil } ?? false
+    }
+
+    /// The connection of a request that the shard has answered. No correct leader answers out of order; the connection is then closed.
+    private func connection(of request: ShardSession.Pending, _ stage: RequestQueue.Stage) -> ClientConnection? {
+        guard let connection = clients[request.connection] else { return nil }
+        if connection.requests.firstStage == stage { return connection }
+        clients.closeForUnknownOutcome(connection)
+        return nil
     }
 
     // MARK: replies
@@ -140,32 +150,31 @@ final class ForwardedReplies {
         return true
     }
 
-    /// An empty reply says that a key is locked. The read then waits in the log, and the connection's later reads follow it.
-    private func answerNextRead(of session: ShardSession, _ reply: ByteView) {
-        if let request = session.reads.first, request.completion == nil,
-            let connection = clients.open(request.connection.rawValue),
-            let routing = connection.routing, reply.isEmpty || connection.proposalsInFlight > routing.readsInFlight
+    /// A read that has met a lock waits in the log, and the connection's later reads follow it.
+    private func answerNextRead(of session: ShardSession, _ bytes: ByteView) {
+        guard let request = session.reads.first else { return }
+        let reply: ShardReply = ShardReply(ofRead: bytes)
+        if request.completion == nil, let connection = clients.open(request.connection.rawValue),
+            reply.isLocked || !connection.requests.hasOnly(.forwardedRead)
         {
-            routing.readsInFlight -= 1
+            connection.requests.advance(from: .forwardedRead, to: .logged, in: session.shard)
             return session.moveNextReadIntoLog()
         }
-        if let taken = session.reads.first?.taken, recorder.isSlow(since: taken) { session.copyItemOfNextRead(to: item) }
+        if recorder.isSlow(since: request.taken) { session.copyItemOfNextRead(to: item) }
         defer { if !item.isEmpty { item.removeAll() } }
-        guard let request = session.takeRead() else { return }
-        if request.completion == nil { clients[request.connection]?.routing?.readsInFlight -= 1 }
-        session.noteReply(bytes: reply.count)
-        answer(request, reply, isRead: true)
+        _ = session.takeRead()
+        session.recentReply.note(bytes.count)
+        if let completion = request.completion { completion(reply) } else { answer(request, .forwardedRead, bytes) }
     }
 
-    private func answer(_ request: ShardSession.Request, _ reply: ByteView, delivery: UInt64 = 0, isRead: Bool = false) {
-        if let completion = request.completion { return completion(reply) }
-        guard let connection = clients[request.connection] else { return }
+    private func answer(_ request: ShardSession.Pending, _ stage: RequestQueue.Stage, _ reply: ByteView, delivery: UInt64 = 0) {
+        guard let connection = connection(of: request, stage) else { return }
         // The delivery stays unconfirmed, so the shard puts the element back when the connection has closed.
         if delivery != 0 && connection.isClosing { return }
+        let isRead: Bool = stage == .forwardedRead
         let command: Command = request.command.takeUnretainedValue()
         let start: Int = connection.output.count
-        // The replies of SUBSCRIBE and its like are messages, which CLIENT REPLY does not turn off.
-        if !request.discards && !connection.repliesAreOff || command.changesSubscriptions && !connection.isClosing {
+        if connection.getsReply(to: command) {
             // A write's reply may hold the only copy of removed data. The shard has admitted it by this node's allowance.
             if reply.count <= MemoryAccount.shareBytesMin
                 || clients.hasMemory(for: reply.count, in: connection, wasExecuted: !isRead)
@@ -180,20 +189,14 @@ final class ForwardedReplies {
         }
         recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)
         if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }
-        connection.noteReply(bytes: reply.count)
-        if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
-        connection.proposalsInFlight -= 1
-        clients.didReply(connection)
-        clients.didAnswer(connection)
+        responder.complete(stage, of: connection, from: start, commandIndex: command.index)
     }
 
-    private func block(_ request: ShardSession.Request) {
-        // No correct leader blocks a command for all shards, or two commands of one connection.
-        if let completion = request.completion { return completion(nil) }
-        guard let connection = clients[request.connection] else { return }
-        if connection.isBlocked { return clients.closeForUnknownOutcome(connection) }
+    private func block(_ request: ShardSession.Pending) {
+        // No correct leader blocks a part of a command for several shards.
+        if let completion = request.completion { return completion(.unknown) }
+        guard let connection = connection(of: request, .logged) else { return }
         let command: Command = request.command.takeUnretainedValue()
-        if request.discards { connection.skippedProposal = request.number }
         blocked.block(connection, command.index, arguments(of: command))
     }
 
@@ -213,7 +216,7 @@ final class ForwardedReplies {
     /// The shard has had no leader for too long. Reads get an error. A write may still be executed, so its connection is closed.
     func giveUp(on session: ShardSession) {
         scratch.removeAll()
-        ReplyWriter(scratch).error(text: session.refusal)
+        ReplyWriter(scratch).error(text: session.noLeaderError)
         giveUpWrites(through: .max - 1, of: session)
         closeWaitingClients(of: session, because: "the shard has no known leader")
         while !session.reads.isEmpty { answerNextRead(of: session, scratch.view) }
@@ -227,18 +230,18 @@ final class ForwardedReplies {
 
     @inline(never)
     private func closeWriters(through number: UInt64, of session: ShardSession) {
-        var requests: [ShardSession.Request] = []
+        var requests: [ShardSession.Pending] = []
         while let request = session.takeWrite(through: number) { requests.append(request) }
         close(requests, of: session)
     }
 
-    private func close(_ requests: [ShardSession.Request], of session: ShardSession) {
+    private func close(_ requests: [ShardSession.Pending], of session: ShardSession) {
         var closed: Int = 0
         // A bounce may be among the missing replies.
         for id in Set(requests.map(\.connection)).ordered() { session.propose(.clientResumed, [id.rawValue]) }
         for request in requests {
             if let completion = request.completion {
-                completion(nil)
+                completion(.unknown)
             } else if let connection = clients[request.connection] {
                 if !connection.isClosing { closed += 1 }
                 clients.closeForUnknownOutcome(connection)
@@ -261,7 +264,7 @@ final class ForwardedReplies {
         close(exchange(&session.parked, with: NumberMap()).values.ordered { $0.number < $1.number }, of: session)
         var closed: Int = 0
         for connection in clients.ordered where !connection.isClosing {
-            if isWaiting(connection.id.rawValue, in: session) {
+            if connection.waits(in: session.shard) {
                 clients.closeForUnknownOutcome(connection)
             } else if connection.routing?.isSubscribed(in: session) == true {
                 clients.close(connection, .afterOutput)

@@ -19,12 +19,13 @@ final class GuestHost: NodeComponent {
     private var backlogged: [RemoteNode] = []
     private var keepalives: UInt64 = 0
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ entries: EntryBuilder, _ links: ShardLinks, _ directory: ShardDirectory,
-        _ reads: GuestReads
-    ) {
-        (self.context, self.replica, self.entries) = (context, replica, entries)
-        (self.links, self.directory, self.reads) = (links, directory, reads)
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ directory: ShardDirectory) {
+        self.context = context
+        replica = replication.replica
+        entries = replication.entries
+        links = replication.shardLinks
+        self.directory = directory
+        reads = clients.guestReads
     }
 
     // MARK: frames from guests; each returns false if the frame is malformed
@@ -66,7 +67,7 @@ final class GuestHost: NodeComponent {
         var reader: ByteReader = ByteReader(payload)
         guard var number = reader.integer(UInt64.self), GuestReads.areWellFormed(payload.dropFirst(8)) else { return false }
         if node.attachment == nil { return true }
-        let request: GuestReads.Request = GuestReads.Request(
+        let request: GuestReads.Reads = GuestReads.Reads(
             items: payload.dropFirst(8).array, replyBytesMax: node.status?.resources.replyBytes ?? MemoryReport.workBytesMin,
             unsentBytes: { node.link === link ? link.output.count : nil },
             answer: { [unowned self] replies, count in
@@ -132,7 +133,7 @@ final class GuestHost: NodeComponent {
             node.setTransmission(transmission.header.continues ? transmission : nil)
             if transmission.header.continues { continue }
             node.noteFeedSent(through: transmission.header.through, appliedMessages: transmission.header.appliedMessages)
-            if transmission.header.through >= replica.machine.appliedIndex { return }
+            if transmission.header.through >= replica.appliedIndex { return }
         }
     }
 
@@ -144,7 +145,7 @@ final class GuestHost: NodeComponent {
         let end: (index: LogIndex, appliedNumber: UInt64, bytes: Int) =
             (records.count > GuestHost.frameBytesMax
                 ? feed?.entry(after: attachment.position, reaching: GuestHost.frameBytesMax) : nil)
-            ?? (max(replica.machine.appliedIndex, attachment.position), feed?.appliedNumber ?? 0, records.count)
+            ?? (max(replica.appliedIndex, attachment.position), feed?.appliedNumber ?? 0, records.count)
         var header: FeedHeader = FeedHeader(
             attachID: attachment.id, through: end.index, appliedNumber: end.appliedNumber,
             appliedMessages: appliedMessages(of: node.id.shard))

@@ -7,7 +7,7 @@ import Structures
 /// the read index of the node's own reads, and are linearizable.
 final class GuestReads: NodeComponent {
     /// Consecutive reads of one guest.
-    struct Request {
+    struct Reads {
         let items: [UInt8]
         /// The largest reply that the guest has memory for.
         let replyBytesMax: Int
@@ -20,7 +20,7 @@ final class GuestReads: NodeComponent {
     /// A guest's unanswered requests.
     private final class Backlog {
         let guest: NodeID
-        var requests: RingBuffer<Request> = RingBuffer()
+        var requests: RingBuffer<Reads> = RingBuffer()
         /// The first request's next item.
         var offset: Int = 0
         var finished: Int = 0
@@ -37,35 +37,27 @@ final class GuestReads: NodeComponent {
 
     /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.
     private static let windowBytes: Int = 4 << 20
-    /// A stamp is this byte, with which no reply begins, and a `Digest`.
-    static let stampMark: UInt8 = 0
-    static let stampBytes: Int = 17
 
     private let context: NodeContext
     private let replica: Replica
     private let queue: ReadIndexQueue
     private let misses: MissedKeys
-    private let deliveries: DeliveryRouter
     private let arguments: Arguments = Arguments()
     private let replies: ByteBuffer = ByteBuffer()
     private var backlogs: [Backlog] = []
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ misses: MissedKeys,
-        _ deliveries: DeliveryRouter
-    ) {
-        (self.context, self.replica, self.queue) = (context, replica, queue)
-        (self.misses, self.deliveries) = (misses, deliveries)
+    init(_ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ misses: MissedKeys) {
+        self.context = context
+        self.replica = replica
+        self.queue = queue
+        self.misses = misses
     }
 
-    static func appendItem(
-        _ arguments: Arguments, of connection: ClientConnection, version: RESPVersion, options: GuestReadOptions,
-        to items: ByteBuffer
-    ) {
+    static func appendItem(_ request: Request, options: GuestReadOptions, to items: ByteBuffer) {
+        let item: CommandBatch.Item = request.item
         CommandBatch.appendItem(
-            database: connection.database,
-            connection: options.rawValue | (connection.isNoTouch ? GuestReadOptions.noTouch.rawValue : 0),
-            version: version, user: connection.login.user, arguments: arguments, to: items)
+            database: item.database, connection: options.union(item.tracksAccess ? [] : .noTouch).rawValue, version: item.version,
+            user: item.user, arguments: request.arguments, to: items)
     }
 
     static func areWellFormed(_ items: ByteView) -> Bool {
@@ -77,8 +69,18 @@ final class GuestReads: NodeComponent {
         return true
     }
 
+    /// Executes this shard's part of a request of this node.
+    func submit(_ request: Request, options: GuestReadOptions, then completion: @escaping ShardEndpoint.Completion) {
+        let item: ByteBuffer = ByteBuffer(capacity: 64)
+        GuestReads.appendItem(request, options: options, to: item)
+        let reads: Reads = Reads(
+            items: withExtendedLifetime(item) { item.view.array }, replyBytesMax: .max,
+            unsentBytes: { 0 }, answer: { replies, _ in completion(ShardReply(ofRead: replies.dropFirst(4))) })
+        submit(reads, of: context.id)
+    }
+
     /// Executes well-formed reads once the read index is applied, after the guest's earlier reads.
-    func submit(_ request: Request, of guest: NodeID) {
+    func submit(_ request: Reads, of guest: NodeID) {
         let backlog: Backlog = backlogs.first { $0.guest == guest } ?? Backlog(guest, context.account)
         if backlog.requests.isEmpty { backlogs.append(backlog) }
         backlog.requests.append(request)
@@ -90,7 +92,7 @@ final class GuestReads: NodeComponent {
         }
     }
 
-    private func wantsOnlyStamps(_ request: Request) -> Bool {
+    private func wantsOnlyStamps(_ request: Reads) -> Bool {
         request.items.withView { items in
             var reader: ByteReader = ByteReader(items)
             while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
@@ -109,7 +111,7 @@ final class GuestReads: NodeComponent {
 
     /// Serves the request until it is finished or its backlog pauses.
     private func serveFirstRequest(of backlog: Backlog, _ outcome: ReadQueue.Outcome) {
-        let request: Request = backlog.requests[0]
+        let request: Reads = backlog.requests[0]
         request.items.withView { items in
             var reader: ByteReader = ByteReader(items.dropFirst(backlog.offset))
             let (start, end): (Int, Int) = (backlog.offset, items.count - backlog.offset)
@@ -162,13 +164,12 @@ final class GuestReads: NodeComponent {
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
             return query.answer(arguments, for: guest, machine, writer)
         }
-        // An empty reply sends the read through the log.
+        // No bytes stand for `ShardReply.locked`.
         if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
         if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }
         if options.contains(.stampOnly) { return }
         if options.contains(.covered), let record = machine.shard?.record {
-            replies.append(byte: GuestReads.stampMark)
-            for number in [record.slots.slots(of: record.shard).coverage, 0] { replies.append(integer: number) }
+            ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: 0).append(to: replies)
         }
         let start: Int = replies.count
         context.statistics.reads += 1
@@ -181,16 +182,14 @@ final class GuestReads: NodeComponent {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
         if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
-        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+        if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
     }
 
     private func appendStamp(of command: Command, database: Int, _ machine: StateMachine) {
         var stamp: Digest = machine.readStamp(of: command, arguments, database: database)
         // Another state machine has counted other removals.
         for number in [UInt64(context.id.rawValue), context.incarnation.rawValue, replica.generation] { stamp.append(number) }
-        replies.append(byte: GuestReads.stampMark)
-        replies.append(integer: stamp.high)
-        replies.append(integer: stamp.low)
-        if !machine.execution.deliveries.isEmpty { deliveries.deliver() }
+        ReadStamp(high: stamp.high, low: stamp.low).append(to: replies)
+        if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
     }
 }

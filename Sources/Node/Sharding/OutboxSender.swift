@@ -23,17 +23,18 @@ final class OutboxSender: NodeComponent {
     private let proposer: Proposer
     private let links: ShardLinks
     private let directory: ShardDirectory
-    private let forwarder: Forwarder
+    private let endpoints: ShardEndpoints
     private let items: ByteBuffer = ByteBuffer()
     /// When the messages that have been applied by then are acknowledged.
     private(set) var activeDeadline: Instant = .never
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ directory: ShardDirectory,
-        _ forwarder: Forwarder
-    ) {
-        (self.context, self.replica, self.proposer) = (context, replica, proposer)
-        (self.links, self.directory, self.forwarder) = (links, directory, forwarder)
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ directory: ShardDirectory) {
+        self.context = context
+        replica = replication.replica
+        proposer = replication.proposer
+        links = replication.shardLinks
+        self.directory = directory
+        endpoints = clients.endpoints
     }
 
     /// Nil unless this node has messages to send.
@@ -47,7 +48,7 @@ final class OutboxSender: NodeComponent {
         let isDue: Bool = activeDeadline <= context.now.instant
         if isDue { activeDeadline = .never }
         guard let outboxes else { return }
-        for session in forwarder.sessions
+        for session in endpoints.sessions
         where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
             && proposer.queue.appliedThrough >= session.messages.proposal
         {
@@ -64,8 +65,8 @@ final class OutboxSender: NodeComponent {
 
     func afterProposing() {
         // A suspended script's entry is not completely applied.
-        guard let outboxes, !replica.machine.isSuspended else { return }
-        for session in forwarder.sessions { send(outboxes[session.shard], through: session) }
+        guard let outboxes, !replica.isSuspended else { return }
+        for session in endpoints.sessions { send(outboxes[session.shard], through: session) }
     }
 
     private func send(_ box: Outboxes.Box, through session: ShardSession) {

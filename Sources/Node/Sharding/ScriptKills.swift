@@ -50,29 +50,23 @@ final class ScriptKillSender: NodeComponent {
 
     private let context: NodeContext
     private let clients: ClientTable
-    private let recorder: CommandRecorder
     private let links: ShardLinks
-    private let requests: ShardRequests
+    private let responder: Responder
     private var round: Round?
     /// The clients for later rounds.
     private var waiting: [(client: ConnectionID, isFunction: Bool)] = []
 
-    init(
-        _ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ links: ShardLinks,
-        _ requests: ShardRequests
-    ) {
-        (self.context, self.clients, self.recorder) = (context, clients, recorder)
-        (self.links, self.requests) = (links, requests)
+    init(_ context: NodeContext, _ clients: ClientTable, _ links: ShardLinks, _ responder: Responder) {
+        self.context = context
+        self.clients = clients
+        self.links = links
+        self.responder = responder
     }
 
-    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if !connection.isIdle { return .mustWait }
-        connection.beginReply()
-        recorder.noteDispatched(command, arguments, from: connection)
-        recorder.deferReply(command.index, arguments, connection)
-        connection.waiting = .shards
+    func take(_ request: Request, of connection: ClientConnection) -> Dispatch {
+        responder.beginWait(for: request, of: connection)
         waiting.removeAll { clients[$0.client] == nil }
-        waiting.append((connection.id, command.kind == .functionKill))
+        waiting.append((connection.id, request.command.kind == .functionKill))
         context.isTurnWanted = true
         return .taken
     }
@@ -119,10 +113,10 @@ final class ScriptKillSender: NodeComponent {
 
     private func answer(_ client: ConnectionID, _ outcome: KillOutcome) {
         switch outcome {
-        case .killed: requests.finish(client) { $0.ok() }
-        case .notBusy: requests.finish(client) { $0.error(text: ScriptSupervisor.notBusyError) }
-        case .refused(let error): requests.finish(client) { $0.error(text: error) }
-        case .unknown: requests.giveUp(on: client)
+        case .killed: responder.endShardWait(of: client) { $0.ok() }
+        case .notBusy: responder.endShardWait(of: client) { $0.error(text: ScriptSupervisor.notBusyError) }
+        case .refused(let error): responder.endShardWait(of: client) { $0.error(text: error) }
+        case .unknown: responder.giveUp(on: client)
         }
     }
 
@@ -153,7 +147,10 @@ final class ScriptKillReceiver: NodeComponent {
     private var requests: [Request] = []
 
     init(_ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ links: ShardLinks) {
-        (self.context, self.replica, self.scripts, self.links) = (context, replica, scripts, links)
+        self.context = context
+        self.replica = replica
+        self.scripts = scripts
+        self.links = links
     }
 
     private var latestScript: (generation: UInt64, number: UInt64) { (replica.generation, replica.machine.scriptsStarted) }

@@ -20,8 +20,7 @@ final class ScriptSources {
 
     private let context: NodeContext
     private let replica: Replica
-    private let proposer: Proposer
-    private let forwarder: Forwarder
+    private let own: OwnShard
     private var scripts: [[UInt8]: Script] = [:]
     private var byteCount: Int = 0
     private var uses: UInt64 = 0
@@ -30,38 +29,39 @@ final class ScriptSources {
     /// The last proposal with a source for this node's own shard.
     private var lastOwnProposal: UInt64 = 0
 
-    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ forwarder: Forwarder) {
-        (self.context, self.replica, self.proposer, self.forwarder) = (context, replica, proposer, forwarder)
+    init(_ context: NodeContext, _ replica: Replica, _ own: OwnShard) {
+        self.context = context
+        self.replica = replica
+        self.own = own
     }
 
     /// Whether a source is on its way into this shard's log. Scripts must then follow it through the log.
-    var isSupplyingOwnShard: Bool { proposer.queue.appliedThrough < lastOwnProposal }
+    var isSupplyingOwnShard: Bool { own.appliedThrough < lastOwnProposal }
 
-    /// Call with the arguments of EVAL. As in Redis, one with a wrong number of keys caches nothing.
-    func remember(_ arguments: Arguments) {
-        guard let keys = parseInteger(arguments[2]), (0...Int64(arguments.count - 3)).contains(keys) else { return }
-        let source: ByteView = arguments[1]
+    /// Call with the source of each EVAL.
+    func remember(_ source: ByteView?) {
+        guard let source else { return }
         forgetIfFlushed()
         let hash: [UInt8] = SHA1.hash(source)
         use(scripts[hash] ?? add(hash, source))
     }
 
-    /// Makes sure that a shard has the script with this hash in hexadecimal, if this node knows its source.
-    func supply(_ digits: ByteView, to shard: ShardID) {
+    /// Makes sure that a shard has the scripts with these hashes in hexadecimal, as far as this node knows their sources.
+    func supply(_ hashes: [[UInt8]], to shard: any ShardEndpoint) {
+        for hash in hashes { hash.withView { supply($0, to: shard) } }
+    }
+
+    private func supply(_ digits: ByteView, to shard: any ShardEndpoint) {
         forgetIfFlushed()
         let execution: Execution = replica.machine.execution
         guard let hash = SHA1.hash(digits: digits), !execution.isScriptLoaded(hash) else { return }
-        let session: ShardSession? = forwarder[shard]
         let cached: ByteView? = execution.script(hash)
-        if session == nil && cached != nil || session?.isRefusingCommands ?? replica.isRefusingCommands { return }
+        if shard === own && cached != nil || shard.outage != nil { return }
         guard let script = scripts[hash] ?? cached.flatMap({ add(hash, $0) }) else { return }
         use(script)
-        guard script.shards.insert(shard).inserted else { return }
-        if let session { return session.propose([[InternalCommand.cacheScript.rawValue], script.source]) }
-        let bytes: ByteBuffer = ByteBuffer()
-        bytes.append([InternalCommand.cacheScript.rawValue] + script.source)
-        proposer.propose(bytes, argumentEnds: [1, bytes.count])
-        lastOwnProposal = proposer.lastNumber
+        guard script.shards.insert(shard.shard).inserted else { return }
+        shard.propose(words: [[InternalCommand.cacheScript.rawValue], script.source])
+        if shard === own { lastOwnProposal = own.lastNumber }
     }
 
     private func use(_ script: Script?) {

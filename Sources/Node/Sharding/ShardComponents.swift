@@ -1,77 +1,83 @@
 import Base
 import Database
 
-/// Creates and owns the components for sharding (docs/internals/sharding.md). They do nothing until the cluster is sharded.
+/// Creates and owns the components for sharding (docs/internals/sharding.md). Apart from `Router`, they do nothing until the cluster is sharded.
 final class ShardComponents {
     private let topology: Topology
     let links: ShardLinks
+    let endpoints: ShardEndpoints
+    private let guestReads: GuestReads
+    private let callbacks: CallbackWrites
     let directory: ShardDirectory
+    let replies: ForwardedReplies
     let forwarder: Forwarder
-    let reads: GuestReads
     let host: GuestHost
     let outbox: OutboxSender
-    let requests: ShardRequests
+    let mover: SlotMover
+    let rounds: ShardRounds
     let clusterWide: ClusterWideCommands
     let channels: SubscriptionRequests
-    let killSender: ScriptKillSender
-    let killReceiver: ScriptKillReceiver
-    let router: ShardRouter
-    let resender: Resender
-    let mover: SlotMover
+    let sources: ScriptSources
+    let watches: ShardWatches
     let guestInterests: GuestInterests
     let remoteInterests: RemoteInterests
     let waits: CrossShardWaits
+    let reads: CrossShardReads
+    let crossShard: CrossShardCommands
+    let killSender: ScriptKillSender
+    let killReceiver: ScriptKillReceiver
+    let destinations: Destinations
+    let router: Router
+    let resender: Resender
     let frames: ShardFrameRouter
 
     init(
-        _ context: NodeContext, _ links: ShardLinks, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
-        _ readIndex: ReadIndexQueue, _ absentNodes: AbsentNodeTracker, _ membership: Membership, _ space: DiskSpace,
-        _ clients: ClientTable, _ recorder: CommandRecorder, _ subscribers: Subscribers, _ blocked: BlockedClients,
-        _ bounced: BouncedCommands, _ events: SubscriptionEvents,
-        _ deliveries: DeliveryRouter, _ misses: MissedKeys, _ writes: WriteSubmitter, _ scripts: ScriptSupervisor,
-        _ raft: RaftDriver, _ snapshots: SnapshotCoordinator, _ tracker: KeyTracker
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ snapshots: SnapshotComponents,
+        raft: RaftDriver
     ) {
-        (topology, self.links) = (context.topology, links)
-        directory = ShardDirectory(context, replica, proposer, links, membership, absentNodes, space, scripts)
-        let replies: ForwardedReplies = ForwardedReplies(context, clients, recorder, subscribers, blocked, bounced, events)
-        forwarder = Forwarder(context, replica, links, space, clients, recorder, blocked, replies)
-        reads = GuestReads(context, replica, readIndex, misses, deliveries)
-        host = GuestHost(context, replica, entries, links, directory, reads)
-        outbox = OutboxSender(context, replica, proposer, links, directory, forwarder)
-        requests = ShardRequests(context, replica, proposer, space, clients, recorder, writes, forwarder, reads)
-        clusterWide = ClusterWideCommands(context, replica, space, clients, links, requests, bounced)
-        channels = SubscriptionRequests(context, replica, proposer, clients, subscribers, events, forwarder, requests)
-        let sources: ScriptSources = ScriptSources(context, replica, proposer, forwarder)
-        let watches: ShardWatches = ShardWatches(context, replica, proposer, clients, writes, forwarder, requests)
-        guestInterests = GuestInterests(context, replica, links, tracker)
-        remoteInterests = RemoteInterests(context, replica, clients, tracker, links, forwarder)
-        waits = CrossShardWaits(context, replica, clients, recorder, blocked, requests, bounced, remoteInterests)
-        let crossShard: CrossShardCommands = CrossShardCommands(
-            context, replica, space, clients, blocked, forwarder, requests, sources, watches, bounced, waits)
-        killSender = ScriptKillSender(context, clients, recorder, links, requests)
-        killReceiver = ScriptKillReceiver(context, replica, scripts, links)
-        let destinations: Destinations = Destinations(context, replica, clients, links)
-        resender = Resender(
-            context, replica, proposer, space, clients, recorder, subscribers, writes, bounced, destinations, forwarder, requests,
-            clusterWide, crossShard, watches, sources, channels)
-        mover = SlotMover(context, replica, proposer, directory, forwarder)
-        router = ShardRouter(
-            context, replica, clients, recorder, channels, writes, destinations, forwarder,
-            clusterWide, crossShard, watches, sources, killSender, waits, remoteInterests)
+        topology = context.topology
+        links = replication.shardLinks
+        endpoints = clients.endpoints
+        guestReads = clients.guestReads
+        callbacks = clients.callbacks
+        directory = ShardDirectory(context, replication)
+        replies = ForwardedReplies(context, clients)
+        forwarder = Forwarder(context, replication, clients, replies)
+        host = GuestHost(context, replication, clients, directory)
+        outbox = OutboxSender(context, replication, clients, directory)
+        mover = SlotMover(context, replication.replica, replication.proposer, directory, clients.endpoints)
+        rounds = ShardRounds(context, clients.table, clients.responder, clients.endpoints)
+        clusterWide = ClusterWideCommands(context, replication, clients, rounds)
+        channels = SubscriptionRequests(context, replication, clients)
+        sources = ScriptSources(context, replication.replica, clients.own)
+        watches = ShardWatches(context, clients.table, clients.responder, clients.endpoints, rounds)
+        guestInterests = GuestInterests(context, replication.replica, replication.shardLinks, clients.tracker)
+        remoteInterests = RemoteInterests(context, replication, clients)
+        waits = CrossShardWaits(context, replication, clients, remoteInterests)
+        reads = CrossShardReads(context, replication.replica, clients.responder, clients.endpoints, rounds)
+        crossShard = CrossShardCommands(
+            context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits)
+        killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
+        killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)
+        destinations = Destinations(context, replication.replica, clients.table, replication.shardLinks)
+        router = Router(
+            context, replication, clients, destinations: destinations, crossShard: crossShard, clusterWide: clusterWide,
+            channels: channels, kills: killSender, waits: waits, watches: watches, sources: sources, interests: remoteInterests)
+        resender = Resender(context, replication, clients, watches, router)
         frames = ShardFrameRouter(
-            context, links, directory, host, forwarder, killSender, killReceiver, raft, snapshots, guestInterests, remoteInterests
-        )
+            context, replication, snapshots, directory: directory, host: host, forwarder: forwarder, killSender: killSender,
+            killReceiver: killReceiver, guestInterests: guestInterests, remoteInterests: remoteInterests, raft: raft)
         remoteInterests.didChange = { [unowned waits] in waits.noteChange(of: $0) }
-        blocked.interceptsReply = { [unowned waits] in waits.takesReply($0, for: $1) }
-        tracker.didChange = { [unowned guestInterests, unowned waits] key in
+        clients.blocked.interceptsReply = { [unowned waits] in waits.takesReply($0, for: $1) }
+        clients.tracker.didChange = { [unowned guestInterests, unowned waits] key in
             guestInterests.noteChange(of: key)
             waits.noteChange(of: key)
         }
         links.transport.delegate = frames
         topology.didChange = { [unowned self, unowned context] wasSharded in
             if wasSharded != topology.isSharded { context.traits.setSharded(topology.isSharded) }
-            self.links.followTopology()
-            router.followTopology(hasBecomeSharded: !wasSharded, hasLostShard: forwarder.followTopology())
+            links.followTopology()
+            watches.followTopology(hasBecomeSharded: !wasSharded, hasLostShard: forwarder.followTopology())
         }
     }
 
@@ -79,12 +85,12 @@ final class ShardComponents {
     @inline(__always)
     func forEach(_ visitor: inout some ComponentVisitor) {
         if !topology.hasLinks {
-            if requests.hasOwnWrites { visitor.visit(requests) }
+            if !callbacks.isEmpty { visitor.visit(callbacks) }
             return
         }
         visitor.visit(directory)
         visitor.visit(links)
-        visitor.visit(reads)
+        visitor.visit(guestReads)
         visitor.visit(host)
         visitor.visit(guestInterests)
         visitor.visit(waits)
@@ -96,12 +102,12 @@ final class ShardComponents {
         visitor.visit(outbox)
         visitor.visit(killReceiver)
         visitor.visit(killSender)
-        visitor.visit(requests)
+        visitor.visit(callbacks)
         visitor.visit(clusterWide)
     }
 
     /// The bytes of the writes that other shards have not applied yet.
-    var queuedBytes: Int { forwarder.sessions.reduce(0) { $0 + $1.queue.bytes } }
+    var queuedBytes: Int { endpoints.sessions.reduce(0) { $0 + $1.queue.bytes } }
 
     /// Whether a stopping node has nothing more to wait for from other shards.
     var isDrained: Bool { forwarder.isDrained }

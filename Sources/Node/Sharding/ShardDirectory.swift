@@ -36,12 +36,15 @@ final class ShardDirectory: NodeComponent {
     /// The slot map that this node last sent as a leader, and `Topology.changes` then.
     private var announced: (slots: SlotMap, changes: UInt64)?
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ links: ShardLinks, _ membership: Membership,
-        _ absentNodes: AbsentNodeTracker, _ space: DiskSpace, _ scripts: ScriptSupervisor
-    ) {
-        (self.context, self.replica, self.proposer, self.links) = (context, replica, proposer, links)
-        (self.membership, self.absentNodes, self.space, self.scripts) = (membership, absentNodes, space, scripts)
+    init(_ context: NodeContext, _ replication: ReplicaComponents) {
+        self.context = context
+        replica = replication.replica
+        proposer = replication.proposer
+        links = replication.shardLinks
+        membership = replication.membership
+        absentNodes = replication.absentNodes
+        space = replication.space
+        scripts = replication.scripts
         for node in context.options.otherShards {
             givenMembers[node.id.shard, default: []].append(ShardMembers.Member(id: node.id, address: node.address))
         }
@@ -173,7 +176,7 @@ final class ShardDirectory: NodeComponent {
         current.status = record?.status ?? .member
         current.serves = replica.leader != nil && !replica.isRefusingCommands && !context.lifecycle.isStopping
         guard let record, replica.raft.role == .leader, replica.canServe, !replica.isRefusingCommands,
-            replica.machine.appliedIndex >= replica.raft.termStart
+            replica.appliedIndex >= replica.raft.termStart
         else { return current }
         (current.leads, current.settingsVersion, current.refusedWrites) = (true, record.settingsVersion, space.refused)
         current.quorumReplicas = replica.raft.configuration.voters.count / 2
@@ -186,11 +189,11 @@ final class ShardDirectory: NodeComponent {
 
     private var status: ShardStatus {
         var status: ShardStatus = ShardStatus()
-        (status.role, status.seed, status.appliedIndex) = (role, replica.machine.seed, replica.machine.appliedIndex)
+        (status.role, status.seed, status.appliedIndex) = (role, replica.machine.seed, replica.appliedIndex)
         status.shardCount = replica.machine.shard?.record.initialCount ?? 0
-        (status.resources, status.stateBytes) = (links.ownResources, replica.machine.usedMemory)
+        (status.resources, status.stateBytes) = (links.ownResources, replica.usedMemory)
         if !role.leads { return status }
-        status.workBytes = replica.machine.execution.budget.workBytes
+        status.workBytes = replica.budget.workBytes
         status.diskError = role.refusedWrites == .nothing ? "" : space.error
         let index: LogIndex = replica.raft.commitIndex
         let members: [ShardMembers.Member] = replica.raft.configuration(at: index).members.ordered().map {

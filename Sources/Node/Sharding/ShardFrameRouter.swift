@@ -18,14 +18,21 @@ final class ShardFrameRouter: PeerTransportDelegate {
     private let snapshots: SnapshotCoordinator?
 
     init(
-        _ context: NodeContext, _ links: ShardLinks, _ directory: ShardDirectory, _ host: GuestHost, _ forwarder: Forwarder,
-        _ killSender: ScriptKillSender, _ killReceiver: ScriptKillReceiver, _ raft: RaftDriver,
-        _ snapshots: SnapshotCoordinator, _ guestInterests: GuestInterests, _ remoteInterests: RemoteInterests
+        _ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, directory: ShardDirectory,
+        host: GuestHost, forwarder: Forwarder, killSender: ScriptKillSender, killReceiver: ScriptKillReceiver,
+        guestInterests: GuestInterests, remoteInterests: RemoteInterests, raft: RaftDriver
     ) {
-        (self.guestInterests, self.remoteInterests) = (guestInterests, remoteInterests)
-        (self.killSender, self.killReceiver, self.raft) = (killSender, killReceiver, raft)
-        self.snapshots = links.slots.shardCount <= SnapshotOptions.participantsMax ? snapshots : nil
-        (self.context, self.links, self.directory, self.host, self.forwarder) = (context, links, directory, host, forwarder)
+        self.context = context
+        links = replication.shardLinks
+        self.directory = directory
+        self.host = host
+        self.forwarder = forwarder
+        self.killSender = killSender
+        self.killReceiver = killReceiver
+        self.guestInterests = guestInterests
+        self.remoteInterests = remoteInterests
+        self.raft = raft
+        self.snapshots = replication.shardLinks.slots.shardCount <= SnapshotOptions.participantsMax ? snapshots.coordinator : nil
     }
 
     func isInOtherShard(_ node: NodeID) -> Bool { node.shard != context.id.shard }

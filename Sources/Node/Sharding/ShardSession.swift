@@ -5,25 +5,26 @@ import RESP
 /// This node as a *guest* of another shard: its commands that the shard has not answered, and its position in its feed.
 ///
 /// Writes are numbered and resent like a follower's (`ProposalQueue`), so each executes once. Reads are resent until they are answered.
-final class ShardSession: DeliveryHost {
+final class ShardSession {
     /// A command that waits for its reply.
-    struct Request {
+    struct Pending {
         var number: UInt64 = 0
         let connection: ConnectionID
         /// The command table keeps it alive.
         let command: Unmanaged<Command>
         let taken: Instant
-        /// CLIENT REPLY SKIP applies to it.
-        var discards: Bool = false
-        /// Set if the reply is not for the connection's output. It is called with nil if the outcome is unknown.
-        var completion: ((ByteView?) -> Void)?
+        /// Set if the reply is not for the connection's output.
+        let completion: ShardEndpoint.Completion?
         /// The size of its item in `readItems` or in its batch; 0 for a write in fragments.
         fileprivate var itemBytes: Int = 0
         /// Where a write's item begins among the items of its batch.
         fileprivate var itemOffset: Int = 0
 
-        init(connection: ConnectionID, command: Command, taken: Instant) {
-            (self.connection, self.command, self.taken) = (connection, .passUnretained(command), taken)
+        init(_ command: Command, of connection: ConnectionID, _ taken: Instant, _ completion: ShardEndpoint.Completion?) {
+            self.connection = connection
+            self.command = .passUnretained(command)
+            self.taken = taken
+            self.completion = completion
         }
     }
 
@@ -40,14 +41,16 @@ final class ShardSession: DeliveryHost {
     private static let readFrameBytesMax: Int = 1 << 20
 
     let shard: ShardID
-    private let context: NodeContext
+    let context: NodeContext
+    let replica: Replica
+    let space: DiskSpace
     private let links: ShardLinks
     private let buffer: BatchBuffer
     private(set) var queue: ProposalQueue
-    private(set) var writes: RingBuffer<Request> = RingBuffer()
+    private(set) var writes: RingBuffer<Pending> = RingBuffer()
     /// Writes that the shard has applied, and that wait there for locks or other shards.
-    var parked: NumberMap<Request> = NumberMap()
-    private(set) var reads: RingBuffer<Request> = RingBuffer()
+    var parked: NumberMap<Pending> = NumberMap()
+    private(set) var reads: RingBuffer<Pending> = RingBuffer()
     /// The items of `reads`, and how many of those reads and bytes were sent to the current leader.
     private let readItems: ByteBuffer = ByteBuffer()
     private var sent: (reads: Int, bytes: Int) = (0, 0)
@@ -67,16 +70,13 @@ final class ShardSession: DeliveryHost {
     private(set) var confirmationDue: Instant = .never
     /// The shard has applied the messages from this node's shard up to this number.
     private(set) var appliedMessages: UInt64 = 0
-    /// For the delivery lease, as in `Proposer`.
-    private var unconfirmedThrough: UInt64 = 0
-    private var contactAt: Instant = Instant(nanoseconds: 0)
+    private var lease: DeliveryLease = DeliveryLease()
     /// The shard's identity, once it is known.
     var identity: UInt64?
     /// The start of the outage for which clients were disconnected.
     var handledOutage: Instant?
     private var allowance: AnnouncedAllowance = AnnouncedAllowance()
-    /// The largest of the shard's recent replies; 0 while they are small.
-    private var recentReplyBytesMax: Int = 0
+    var recentReply: RecentReplySize = RecentReplySize()
     /// A command waits because of `expectsTooMuch`.
     var holdsCommands: Bool = false
     var messages: OutboxSender.Progress = OutboxSender.Progress()
@@ -84,8 +84,12 @@ final class ShardSession: DeliveryHost {
     var wantsFlush: () -> Void = {}
     private var isFlushWanted: Bool = false
 
-    init(_ context: NodeContext, _ links: ShardLinks, shard: ShardID) {
-        (self.context, self.links, self.shard) = (context, links, shard)
+    init(_ context: NodeContext, _ replica: Replica, _ links: ShardLinks, _ space: DiskSpace, shard: ShardID) {
+        self.context = context
+        self.replica = replica
+        self.links = links
+        self.space = space
+        self.shard = shard
         buffer = BatchBuffer(pool: context.payloads, limits: context.options.limits)
         queue = ProposalQueue(owner: context.id, incarnation: context.incarnation, buffer: buffer)
         unavailableSince = context.now.instant
@@ -100,27 +104,24 @@ final class ShardSession: DeliveryHost {
 
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
-    /// Whether the shard's log may hold the mark for CLIENT NO-TOUCH.
-    var knowsNoTouch: Bool { leaderStatus?.role.clusterVersion ?? .fifth >= .sixth }
+    /// Whether the shard's log may hold what cluster version 6 has added, such as the mark for CLIENT NO-TOUCH.
+    var hasVersion6: Bool { leaderStatus?.role.clusterVersion ?? .fifth >= .sixth }
 
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
     var isRefusingCommands: Bool { unavailableSince.map { context.now.instant - $0 >= context.options.noLeaderGrace } ?? false }
 
-    var refusal: String {
+    var noLeaderError: String {
         let reason: String = links[shard].problem ?? "a quorum of its nodes must be running and reachable from node \(context.id)"
         return ErrorText.noLeader(in: shard, reason: reason)
     }
 
     // MARK: memory for replies
 
-    @inline(__always)
-    func noteReply(bytes: Int) { ClientConnection.noteReply(bytes: bytes, in: &recentReplyBytesMax) }
-
     /// Whether the commands in flight may already return as much as this node and the shard can spare. Waiting for them avoids
     /// the errors that more commands would get.
     var expectsTooMuch: Bool {
-        recentReplyBytesMax > 0
-            && (writes.count + reads.count) * recentReplyBytesMax > min(
+        recentReply.bytes > 0
+            && (writes.count + reads.count) * recentReply.bytes > min(
                 context.account.shareBytes, leaderStatus?.workBytes ?? .max) / 4
     }
 
@@ -130,18 +131,6 @@ final class ShardSession: DeliveryHost {
     }
 
     // MARK: adding commands
-
-    /// Adds a command or a transaction that goes through the shard's log.
-    func addWrite(
-        _ kind: CommandBatch.ItemKind, _ arguments: Arguments, _ request: Request, of connection: ClientConnection,
-        tracksAccess: Bool? = nil
-    ) {
-        connection.shardRouting.noteWrite(in: self)
-        addWrite(
-            CommandBatch.Item(
-                kind: kind, database: connection.database, connection: connection.id.rawValue, version: connection.version,
-                user: connection.login.user, tracksAccess: tracksAccess ?? !connection.isNoTouch), arguments, request)
-    }
 
     /// Sends the oldest unanswered read through the log instead.
     func moveNextReadIntoLog() {
@@ -157,42 +146,45 @@ final class ShardSession: DeliveryHost {
         _ = takeRead()
     }
 
-    @inline(__always)
-    func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ request: Request) {
-        var request: Request = request
-        var header: CommandBatch.Item = header
-        if !header.tracksAccess && !knowsNoTouch { header.tracksAccess = true }
-        request.itemOffset = queue.openBytes
-        var count: Int = 0
-        header.append(arguments, limits: context.options.limits, to: { queue.openBuffer }) {
-            count += 1
-            (request.itemOffset, request.itemBytes) =
-                count == 1 ? (request.itemOffset, queue.openBytes - request.itemOffset) : (0, 0)
+    /// Adds an item for the shard's log, in fragments if it is large.
+    func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ pending: Pending) {
+        var (item, pending): (CommandBatch.Item, Pending) = (header, pending)
+        if !item.tracksAccess && !hasVersion6 { item.tracksAccess = true }
+        if item.needsFragments(arguments, context.options.limits) {
+            addFragments(item, arguments)
+        } else {
+            pending.itemOffset = queue.openBytes
+            CommandBatch.appendItem(
+                item.kind, database: item.database, connection: item.connection, version: item.version, user: item.user,
+                tracksAccess: item.tracksAccess, arguments: arguments, to: queue.openBuffer)
+            pending.itemBytes = queue.openBytes - pending.itemOffset
             itemAdded()
         }
-        request.number = queue.nextNumber - 1
-        writes.append(request)
+        pending.number = lastNumber
+        writes.append(pending)
     }
 
-    func addRead(
-        _ arguments: Arguments, _ request: Request, of connection: ClientConnection, version: RESPVersion,
-        options: GuestReadOptions
-    ) {
+    private func addFragments(_ item: CommandBatch.Item, _ arguments: Arguments) {
+        let bytesMax: Int = min(context.options.limits.fragmentBytesMax, context.options.limits.unfragmentedBytesMax)
+        var large: CommandBatch.LargeItem = CommandBatch.LargeItem(item, arguments)
+        while !large.isComplete {
+            large.appendFragment(arguments, bytesMax: bytesMax, to: queue.openBuffer)
+            itemAdded()
+        }
+    }
+
+    func addRead(_ request: Request, options: GuestReadOptions, _ pending: Pending) {
         let start: Int = readItems.count
-        GuestReads.appendItem(arguments, of: connection, version: version, options: options, to: readItems)
+        GuestReads.appendItem(request, options: options, to: readItems)
         lastReadNumber += 1
-        var request: Request = request
-        (request.number, request.itemBytes) = (lastReadNumber, readItems.count - start)
-        reads.append(request)
+        var pending: Pending = pending
+        pending.number = lastReadNumber
+        pending.itemBytes = readItems.count - start
+        reads.append(pending)
         requestFlush()
     }
 
-    func propose(_ internalCommand: InternalCommand, _ numbers: [UInt64]) {
-        propose([[internalCommand.rawValue]] + numbers.map { withUnsafeBytes(of: $0.littleEndian) { [UInt8]($0) } })
-    }
-
-    /// Adds an internal command that no client waits for.
-    func propose(_ words: [[UInt8]]) {
+    func propose(words: [[UInt8]]) {
         let arguments: Arguments = Arguments()
         arguments.replace(with: words)
         CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: queue.openBuffer)
@@ -230,7 +222,7 @@ final class ShardSession: DeliveryHost {
         links.sendCounted(.guestAttach, on: link) {
             GuestAttach(id: attachCount, term: term, position: position).encode(into: $0)
         }
-        unconfirmedThrough = queue.nextNumber - 1
+        lease.interrupt(after: lastNumber)
         // This ends an absence, and removes the clients of this node's earlier incarnation.
         if !context.lifecycle.hasEndedIncarnation { propose(.nodeReturned, []) }
         allowance.repeatSoon()
@@ -285,17 +277,17 @@ final class ShardSession: DeliveryHost {
 
     func noteApplied(through number: UInt64) {
         if number <= queue.appliedThrough { return }
-        if let taken = queue.takenAt(number) { contactAt = max(contactAt, taken) }
+        if let taken = queue.takenAt(number) { lease.renew(from: taken) }
         queue.applied(through: number)
         // The window may have held batches back.
         if !queue.isEmpty { requestFlush() }
     }
 
     /// Removes the oldest unanswered write, if its number is at most `number`.
-    func takeWrite(through number: UInt64) -> Request? { writes.first?.number ?? .max <= number ? writes.popFirst() : nil }
+    func takeWrite(through number: UInt64) -> Pending? { writes.first?.number ?? .max <= number ? writes.popFirst() : nil }
 
     /// Appends the item of a write that `noteApplied` has not passed yet.
-    func copyItem(ofWrite request: Request, to output: ByteBuffer) {
+    func copyItem(ofWrite request: Pending, to output: ByteBuffer) {
         guard let position = (0..<queue.batches.count).first(where: { queue.batches[$0].lastNumber >= request.number }),
             queue.batches[position].firstNumber <= request.number
         else { return }
@@ -312,7 +304,7 @@ final class ShardSession: DeliveryHost {
         output.append(readItems.view.slice(0, bytes))
     }
 
-    func takeRead() -> Request? {
+    func takeRead() -> Pending? {
         guard let read = reads.popFirst() else { return nil }
         readItems.consume(read.itemBytes)
         if readItems.isEmpty { readItems.removeAll() }
@@ -337,31 +329,5 @@ final class ShardSession: DeliveryHost {
         propose(.feedReceived, [position.rawValue])
     }
 
-    var holdsDeliveryLease: Bool {
-        queue.appliedThrough > unconfirmedThrough
-            && context.now.instant - contactAt < Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 2)
-    }
-}
-
-extension CommandBatch.Item {
-    /// Appends the item to a queue, in fragments if it is large. `didAppend` follows each of them, and may seal the batch.
-    @inline(__always)
-    func append(_ arguments: Arguments, limits: NodeLimits, to buffer: () -> ByteBuffer, didAppend: () -> Void) {
-        guard arguments.byteCountBound > limits.unfragmentedBytesMax, arguments.byteCount > limits.unfragmentedBytesMax,
-            kind != .internalCommand
-        else {
-            CommandBatch.appendItem(
-                kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
-                arguments: arguments, to: buffer()
-            )
-            return didAppend()
-        }
-        var item: CommandBatch.LargeItem = CommandBatch.LargeItem(
-            kind, database: database, connection: connection, version: version, user: user, tracksAccess: tracksAccess,
-            arguments: arguments)
-        while !item.isComplete {
-            item.appendFragment(arguments, bytesMax: min(limits.fragmentBytesMax, limits.unfragmentedBytesMax), to: buffer())
-            didAppend()
-        }
-    }
+    var holdsDeliveryLease: Bool { lease.isHeld(appliedThrough: queue.appliedThrough, context) }
 }

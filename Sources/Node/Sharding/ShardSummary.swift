@@ -28,7 +28,7 @@ extension NodeView {
         let map: SlotMap = context.topology.slots
         return map.shards.map { shard in
             guard shard != ownShard, let known = shardLinks?.shards[shard.rawValue] else { return ownSummary(map) }
-            let session: ShardSession? = forwarder?.sessions.first { $0.shard == shard }
+            let session: ShardSession? = endpoints.sessions.first { $0.shard == shard }
             // Configured peers are dialled while the shard is lost, even those that have left it.
             let stored: [NodeID]? = replica.shardState?.members(of: shard)?.members.map(\.id)
             return ShardSummary(

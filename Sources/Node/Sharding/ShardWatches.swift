@@ -4,21 +4,19 @@ import RESP
 
 /// WATCH in a sharded cluster. Each shard stores the watches on its own keys, and `ConnectionRouting.watched` lists those shards.
 final class ShardWatches {
-    private let replica: Replica
-    private let proposer: Proposer
-    private let clients: ClientTable
-    private let writes: WriteSubmitter
-    private let forwarder: Forwarder
-    private let requests: ShardRequests
     private let context: NodeContext
+    private let clients: ClientTable
+    private let responder: Responder
+    private let shards: ShardEndpoints
+    private let rounds: ShardRounds
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ writes: WriteSubmitter,
-        _ forwarder: Forwarder,
-        _ requests: ShardRequests
-    ) {
-        (self.replica, self.proposer, self.clients, self.writes) = (replica, proposer, clients, writes)
-        (self.forwarder, self.requests, self.context) = (forwarder, requests, context)
+    init(_ context: NodeContext, _ clients: ClientTable, _ responder: Responder, _ shards: ShardEndpoints, _ rounds: ShardRounds)
+    {
+        self.context = context
+        self.clients = clients
+        self.responder = responder
+        self.shards = shards
+        self.rounds = rounds
     }
 
     /// Call before a WATCH is sent to a shard.
@@ -27,79 +25,90 @@ final class ShardWatches {
         if !connection.isWatching { routing.watched.removeAll(keepingCapacity: true) }
         if !routing.watched.contains(shard) { routing.watched.append(shard) }
         // A bounced EXEC leaves the watches in place, although the connection no longer counts as watching.
-        if shard == context.id.shard { connection.hasReplicatedState = true }
+        shards[shard].noteState(of: connection)
     }
 
-    /// Takes an idle connection's WATCH on keys of several shards. This node's own shard comes last, because it answers the
-    /// connection directly.
-    func watch(_ command: Command, _ arguments: Arguments, in shards: [ShardID], from connection: ClientConnection) -> Dispatch {
-        if let error = requests.refusal(by: shards, bytes: arguments.byteCount, isWrite: true, mayGrow: false) {
-            return clients.refuseInOrder(connection, error)
+    /// Takes an idle connection's WATCH on keys of several shards. This node's own shard comes last, because it must store the
+    /// connection's id and then answers the connection directly.
+    func watch(_ request: Request, in all: [ShardID], of connection: ClientConnection) throws(Refusal) -> Dispatch {
+        if let error = shards.refusal(by: all, bytes: request.byteCount, isWrite: true) { throw Refusal(error) }
+        if shards.isCongested(all) { return .noCapacity }
+        responder.beginWait(for: request, of: connection)
+        let words: [[UInt8]] = request.arguments.copies
+        let owners: [ShardID] = (1..<words.count).map { context.topology.slots.owner(of: request.arguments[$0]) }
+        var parts: [ShardRounds.Part] = all.map { shard in
+            ShardRounds.Part(
+                shard: shard, words: [words[0]] + owners.indices.filter { owners[$0] == shard }.map { words[$0 + 1] })
         }
-        if requests.mustWait(for: shards) { return .noCapacity }
-        requests.begin(command, arguments, from: connection)
-        var parts: [ShardID: [[UInt8]]] = [:]
-        for index in 1..<arguments.count {
-            parts[context.topology.slots.owner(of: arguments[index]), default: [arguments[0].array]].append(
-                arguments[index].array)
-        }
-        let (id, part, sessions): (ConnectionID, Arguments, [ShardSession]) = (
-            connection.id, Arguments(), shards.compactMap { forwarder[$0] }
-        )
-        let own: [[UInt8]]? = shards.first { forwarder[$0] == nil }.flatMap { parts[$0] }
-        var (missing, error): (Int, [UInt8]?) = (sessions.count, nil)
-        for shard in shards {
+        for shard in all {
             note(shard, of: connection)
             connection.isWatching = true
         }
-        for session in sessions {
-            connection.shardRouting.noteState(in: session)
-            part.replace(with: parts[session.shard] ?? [])
-            requests.write(.command, command, part, in: session.shard, for: connection) { [unowned self] reply in
-                guard let reply else { return requests.giveUp(on: id) }
-                if !reply.equals(ByteView("+OK\r\n")) { error = reply.array }
-                missing -= 1
-                if missing == 0 { finishWatch(of: id, error: error, own: own) }
-            }
+        let own: ShardRounds.Part? = all.firstIndex(of: shards.own.shard).map { parts.remove(at: $0) }
+        rounds.ask(parts, .write, of: request.command, item: request.item, for: connection) {
+            [unowned self] answers, connection in
+            responder.endWait(of: connection.id) { finishWatch(of: $0, answers, own: own) }
         }
         return .taken
     }
 
-    private func finishWatch(of id: ConnectionID, error: [UInt8]?, own: [[UInt8]]?) {
-        if let error { return requests.finish(id) { writer in error.withView { writer.preformatted($0) } } }
-        guard let own else { return requests.finish(id) { $0.ok() } }
-        if replica.isRefusingCommands { return requests.finish(id) { $0.error(text: replica.refusal) } }
-        guard let connection = clients.open(id.rawValue) else { return }
-        connection.routing?.session = nil
-        connection.deferredCommand = nil
-        writes.propose(.command, arguments: own, for: connection, database: connection.database)
-        clients.endWait(connection)
+    private func finishWatch(of connection: ClientConnection, _ answers: [ShardRounds.Answer], own: ShardRounds.Part?) {
+        if let failed = answers.first(where: \.isError) { return failed.reply.withView { connection.writer.preformatted($0) } }
+        guard let own else { return connection.writer.ok() }
+        if let error = shards.own.outage { return connection.writer.error(text: error) }
+        shards.own.write(.command, words: own.words, for: connection)
+    }
+
+    // MARK: removing watches
+
+    /// Removes the watches without a reply, unless they are all in one shard that can answer: UNWATCH can't fail. Returns false if
+    /// it must wait.
+    func prepareUnwatch(of connection: ClientConnection) -> Bool {
+        let watched: [ShardID] = connection.watchedShards
+        if watched.count <= 1 && watched.first.flatMap({ shards.session(of: $0)?.unavailableSince }) == nil { return true }
+        if !connection.isIdle { return false }
+        unwatch(connection)
+        return true
+    }
+
+    /// Also for an unsharded cluster.
+    func unwatch(_ connection: ClientConnection) {
+        if !exchange(&connection.isWatching, with: false) { return }
+        if context.topology.isSharded { return release(connection.routing?.watched ?? [], of: connection.id) }
+        shards.own.propose(.unwatched, [connection.id.rawValue])
     }
 
     /// Removes a connection's watches. Its later commands follow these proposals in each shard.
-    func release(_ shards: [ShardID], of connection: ConnectionID) {
-        for shard in shards where exists(shard) { host(shard).propose(.unwatched, [connection.rawValue]) }
+    func release(_ all: [ShardID], of connection: ConnectionID) {
+        for shard in all where exists(shard) { shards[shard].propose(.unwatched, [connection.rawValue]) }
     }
 
     /// Makes the connection's next transaction abort, if it checks the watches in that shard.
     func breakWatch(in shard: ShardID, of connection: ClientConnection) {
-        if let session = forwarder[shard] {
-            connection.shardRouting.noteState(in: session)
-        } else {
-            connection.hasReplicatedState = true
+        shards[shard].noteState(of: connection)
+        shards[shard].propose(.unwatched, [connection.id.rawValue, 1])
+    }
+
+    // MARK: changes of the shards
+
+    func followTopology(hasBecomeSharded: Bool, hasLostShard: Bool) {
+        if !context.topology.isSharded || !hasBecomeSharded && !hasLostShard { return }
+        for connection in clients.ordered where connection.isWatching {
+            shards.own.noteState(of: connection)
+            connection.shardRouting.watched =
+                hasBecomeSharded ? [shards.own.shard] : replacingRemoved(connection.watchedShards, of: connection)
         }
-        host(shard).propose(.unwatched, [connection.id.rawValue, 1])
     }
 
     /// The watches in a removed shard are lost, so a broken one in this node's shard takes their place.
     func replacingRemoved(_ watched: [ShardID], of connection: ClientConnection) -> [ShardID] {
         if watched.allSatisfy(exists) { return watched }
-        breakWatch(in: context.id.shard, of: connection)
-        return watched.filter { exists($0) && $0 != context.id.shard } + [context.id.shard]
+        let own: ShardID = shards.own.shard
+        breakWatch(in: own, of: connection)
+        return watched.filter { exists($0) && $0 != own } + [own]
     }
 
     private func exists(_ shard: ShardID) -> Bool { shard.rawValue < context.topology.slots.shardCount }
-    private func host(_ shard: ShardID) -> any DeliveryHost { forwarder[shard] ?? proposer }
 }
 
 extension ClientConnection {

@@ -17,15 +17,15 @@ final class LogExporter: NodeComponent {
     private let replica: Replica
     private let store: StateFileStore
     private let clients: ClientTable
-    private let recorder: CommandRecorder
+    private let responder: Responder
     private var reads: [(operation: UInt64, client: ConnectionID)] = []
 
-    init(_ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ clients: ClientTable, _ recorder: CommandRecorder) {
+    init(_ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ clients: ClientTable, _ responder: Responder) {
         self.disk = disk
         self.replica = replica
         self.store = store
         self.clients = clients
-        self.recorder = recorder
+        self.responder = responder
     }
 
     func serve(from argument: ByteView, to connection: ClientConnection) {
@@ -43,7 +43,7 @@ final class LogExporter: NodeComponent {
             return reply([], to: connection)
         }
         reads.append((operation, connection.id))
-        connection.waiting = .file
+        connection.requests.beginWait(for: .node)
     }
 
     private func reply(_ entries: [Entry], to connection: ClientConnection) {
@@ -69,7 +69,7 @@ final class LogExporter: NodeComponent {
         guard let client = takeRead(operation) else { return false }
         do throws(StorageError) {
             let entries: [Entry] = try disk.log.entriesRead(number: operation, bytes: bytes).entries
-            answer(client) { reply(entries, to: $0) }
+            responder.endWait(of: client) { reply(entries, to: $0) }
         } catch {
             fail(client, "\(error)")
         }
@@ -85,19 +85,11 @@ final class LogExporter: NodeComponent {
 
     private func fail(_ client: ConnectionID, _ reason: String) {
         store.noteLogDamage(reason)
-        answer(client) { clients.replyError($0, "ERR this node's log can't be read: \(reason)") }
+        responder.endWait(of: client) { clients.replyError($0, "ERR this node's log can't be read: \(reason)") }
     }
 
     private func takeRead(_ operation: UInt64) -> ConnectionID? {
         reads.firstIndex { $0.operation == operation }.map { reads.remove(at: $0).client }
-    }
-
-    private func answer(_ client: ConnectionID, _ write: (ClientConnection) -> Void) {
-        guard let connection = clients[client] else { return }
-        let start: Int = connection.output.count
-        write(connection)
-        recorder.noteDeferredReply(connection, from: start)
-        clients.endWait(connection)
     }
 
     var leak: String? { reads.isEmpty ? nil : "disk reads" }

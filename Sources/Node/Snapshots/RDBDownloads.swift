@@ -40,17 +40,16 @@ final class RDBDownloads: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
     private let clients: ClientTable
-    private let recorder: CommandRecorder
     private let memory: MemoryManager
+    private let responder: Responder
     private var downloads: [Download] = []
 
-    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder, _ memory: MemoryManager)
-    {
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ memory: MemoryManager, _ responder: Responder) {
         self.context = context
         self.replica = replica
         self.clients = clients
-        self.recorder = recorder
         self.memory = memory
+        self.responder = responder
     }
 
     // MARK: commands
@@ -86,7 +85,7 @@ final class RDBDownloads: NodeComponent {
         var mark: String = ""
         while mark.utf8.count < 40 { mark += String(context.random.next() & 15, radix: 16) }
         downloads.append(Download(client: connection.id, mark: mark, now: context.now.instant))
-        connection.waiting = .file
+        connection.requests.beginWait(for: .node)
         context.isTurnWanted = true
         return true
     }
@@ -104,19 +103,19 @@ final class RDBDownloads: NodeComponent {
 
     private func mayDownload(_ connection: ClientConnection) -> Bool {
         connection.rdbRequest.contains(.functionsOnly)
-            || replica.machine.users[id: connection.login.user]?.readsAllKeys == true
+            || replica.users[id: connection.login.user]?.readsAllKeys == true
     }
 
     // MARK: sending
 
     func afterProposing() {
         // A view is opened, encoded and closed only between log entries.
-        if downloads.isEmpty || replica.machine.isSuspended { return }
+        if downloads.isEmpty || replica.isSuspended { return }
         downloads = downloads.filter { advance($0) }
     }
 
     var activeDeadline: Instant {
-        if downloads.isEmpty || replica.machine.isSuspended { return .never }
+        if downloads.isEmpty || replica.isSuspended { return .never }
         return downloads.reduce(.never) { min($0, $1.advancedAt + .milliseconds(RDBDownloads.stallSeconds * 1000)) }
     }
 
@@ -155,7 +154,7 @@ final class RDBDownloads: NodeComponent {
     private var auxiliaryFields: [(name: String, value: String)] {
         [
             ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(context.now.wall.milliseconds / 1000)"),
-            ("coracle-index", "\(replica.machine.appliedIndex)"),
+            ("coracle-index", "\(replica.appliedIndex)"),
         ]
     }
 
@@ -173,19 +172,16 @@ final class RDBDownloads: NodeComponent {
     }
 
     private func finish(_ download: Download, _ connection: ClientConnection) -> Bool {
-        connection.output.append(text: download.mark)
+        responder.endWait(of: connection.id) { $0.output.append(text: download.mark) }
         context.log(.notice, "sent an RDB file to client \(connection.address)")
-        end(connection)
         clients.closeAfterReply(connection)
         return false
     }
 
     private func fail(_ download: Download, _ connection: ClientConnection, _ reason: String) -> Bool {
         context.log(.warning, "the RDB download of client \(connection.address) failed: \(reason)")
-        end(connection)
         if download.view == nil {
-            clients.replyError(connection, "ERR can't send an RDB file: \(reason)")
-            clients.endWait(connection)
+            responder.endWait(of: connection.id) { clients.replyError($0, "ERR can't send an RDB file: \(reason)") }
         } else {
             // The missing end mark tells the client that the file is incomplete.
             connection.output.removeAll()
@@ -194,8 +190,4 @@ final class RDBDownloads: NodeComponent {
         return false
     }
 
-    private func end(_ connection: ClientConnection) {
-        connection.waiting = nil
-        recorder.noteDeferredReply(connection)
-    }
 }

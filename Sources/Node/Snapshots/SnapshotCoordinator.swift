@@ -22,17 +22,14 @@ final class SnapshotCoordinator: NodeComponent {
     /// Parts that were recorded in the middle of a script. Their view of the database is taken when its entry is applied.
     private var deferred: [(id: SnapshotID, state: LocalState, members: Configuration, part: SnapshotPart?)] = []
 
-    init(
-        _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, _ gate: ReplyGate,
-        _ archive: SnapshotArchive, _ parts: SnapshotPartWriter, otherShards: ShardLinks
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ parts: SnapshotPartWriter) {
         self.context = context
-        self.transport = transport
-        links = otherShards
-        self.replica = replica
-        self.proposer = proposer
-        self.gate = gate
-        self.archive = archive
+        transport = replication.transport
+        links = replication.shardLinks
+        replica = replication.replica
+        proposer = replication.proposer
+        gate = clients.gate
+        archive = replication.archive
         self.parts = parts
         var options: SnapshotOptions = context.options.snapshots
         options.node = context.id
@@ -100,7 +97,7 @@ final class SnapshotCoordinator: NodeComponent {
 
     /// The size of the largest shard's state.
     var stateBytesMax: Int {
-        (otherShards?.all ?? []).reduce(replica.machine.usedMemory) { max($0, $1.status?.stateBytes ?? 0) }
+        (otherShards?.all ?? []).reduce(replica.usedMemory) { max($0, $1.status?.stateBytes ?? 0) }
     }
 
     func begin(_ request: SnapshotRequest) throws(SnapshotRefusal) -> SnapshotID {
@@ -145,7 +142,7 @@ final class SnapshotCoordinator: NodeComponent {
         // The view can be taken later: the result of the current entry depends on no future input, except for its script's
         // quotas.
         let members: Configuration = replica.raft.configuration
-        if replica.machine.isSuspended { deferred.append((id, state, members, nil)) } else { beginPart(id, state, members) }
+        if replica.isSuspended { deferred.append((id, state, members, nil)) } else { beginPart(id, state, members) }
     }
 
     private func beginPart(_ id: SnapshotID, _ state: LocalState, _ members: Configuration) {

@@ -7,8 +7,8 @@ import Storage
 final class SnapshotDownloads: NodeComponent {
     private let disk: Disk
     private let clients: ClientTable
-    private let recorder: CommandRecorder
     private let archive: SnapshotArchive
+    private let responder: Responder
     private var reads: [Read] = []
 
     private struct Read {
@@ -19,11 +19,11 @@ final class SnapshotDownloads: NodeComponent {
         let endsPart: SnapshotID?
     }
 
-    init(_ disk: Disk, _ clients: ClientTable, _ recorder: CommandRecorder, _ archive: SnapshotArchive) {
+    init(_ disk: Disk, _ clients: ClientTable, _ archive: SnapshotArchive, _ responder: Responder) {
         self.disk = disk
         self.clients = clients
-        self.recorder = recorder
         self.archive = archive
+        self.responder = responder
     }
 
     var isIdle: Bool { reads.isEmpty }
@@ -33,7 +33,7 @@ final class SnapshotDownloads: NodeComponent {
         if case .part(let id)? = SnapshotFile(name), offset + count == fileBytes { endsPart = id }
         let operation: UInt64 = disk.emit(.read(name: name, offset: offset, count: count))
         reads.append(Read(operation: operation, client: connection.id, fileBytes: fileBytes, endsPart: endsPart))
-        connection.waiting = .file
+        connection.requests.beginWait(for: .node)
     }
 
     func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool {
@@ -52,11 +52,7 @@ final class SnapshotDownloads: NodeComponent {
     private func answer(_ operation: UInt64, _ reply: (ClientConnection, Read) -> Void) -> Bool {
         guard let index = reads.firstIndex(where: { $0.operation == operation }) else { return false }
         let read = reads.remove(at: index)
-        guard let connection = clients[read.client] else { return true }
-        let start: Int = connection.output.count
-        reply(connection, read)
-        recorder.noteDeferredReply(connection, from: start)
-        clients.endWait(connection)
+        responder.endWait(of: read.client) { reply($0, read) }
         return true
     }
 }

@@ -27,17 +27,14 @@ final class SnapshotPartWriter {
     private let downloads: SnapshotDownloads
     private(set) var manifests: [PendingManifest] = []
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ archive: SnapshotArchive,
-        _ space: DiskSpace, _ budget: BackgroundBudget, _ downloads: SnapshotDownloads
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ downloads: SnapshotDownloads) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.store = store
-        self.archive = archive
-        self.space = space
-        self.budget = budget
+        disk = replication.disk
+        replica = replication.replica
+        store = replication.store
+        archive = replication.archive
+        space = replication.space
+        budget = replication.budget
         self.downloads = downloads
     }
 
@@ -84,7 +81,7 @@ final class SnapshotPartWriter {
             snapshot: id.rawValue)
         let writer = StateFileWriter(
             name: SnapshotFile.part(id).name, header: header, chunkBytes: context.options.stateFiles.chunkBytes)
-        budget.begin(stateBytes: replica.machine.usedMemory)
+        budget.begin(stateBytes: replica.usedMemory)
         archive.addJob(SnapshotPartJob(id, record, state, writer))
         return true
     }

@@ -16,13 +16,12 @@ struct ClusterPort {
 
     let context: NodeContext
     let replica: Replica
-    let proposer: Proposer
-    let clients: ClientTable
+    let responder: Responder
     let recorder: CommandRecorder
     let pause: ClientPause
     let subscribers: Subscribers
     let authenticator: Authenticator
-    let forwarder: Forwarder
+    let shards: ShardEndpoints
 
     /// Whether the command must be routed through this type (`CommandTraits.needsAdmission`).
     static func handles(_ command: Command) -> Bool {
@@ -56,27 +55,24 @@ struct ClusterPort {
         // The dispatcher refuses or holds these.
         if connection.version == .two && subscribers.isSubscribed(connection) || pause.holds(command, arguments) { return nil }
         // A library may not wait for the reply to SUBSCRIBE before it counts subscribers on another connection.
-        let session: ShardSession? = query.kind == .shard ? nil : forwarder[.first]
-        let isRefusing: Bool = session?.isRefusingCommands ?? replica.isRefusingCommands
-        let awaited: UInt64 = connection.awaitedProposal ?? (session?.queue.nextNumber ?? proposer.queue.nextNumber) - 1
-        if session?.queue.appliedThrough ?? proposer.queue.appliedThrough < awaited && !isRefusing {
+        let shard: any ShardEndpoint = query.kind == .shard ? shards.own : shards[.first]
+        let awaited: UInt64 = connection.awaitedProposal ?? shard.lastNumber
+        if shard.appliedThrough < awaited && shard.outage == nil {
             connection.awaitedProposal = awaited
             return authenticator.retry(connection, at: context.now.instant + ClusterPort.retryInterval)
         }
         connection.awaitedProposal = nil
-        if isRefusing { return clients.refuseInOrder(connection, session?.refusal ?? replica.refusal) }
+        if let error = shard.outage { return responder.refuse(connection, error) }
         recorder.noteDispatched(command, arguments, from: connection)
-        if let session {
-            forwarder.read(command, arguments, from: connection, in: session, options: .ownSubscribers)
-            return .taken
+        if shard === shards.own {
+            recorder.noteBypassedLog()
+            return responder.answer(command, arguments, of: connection) {
+                query.answer(arguments, for: context.id, replica.machine, connection.writer)
+            }
         }
-        connection.beginReply()
-        recorder.noteBypassedLog()
-        let start: Int = connection.output.count
-        query.answer(arguments, for: context.id, replica.machine, connection.writer)
-        if clients.countIfError(connection, from: start) { recorder.noteFailed(command.index) }
-        recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
-        clients.didReply(connection)
+        recorder.noteForwarded()
+        let request: Request = Request(command: command, arguments: arguments, item: connection.item(.command))
+        shard.read(request, of: connection, options: .ownSubscribers, then: nil)
         return .taken
     }
 }

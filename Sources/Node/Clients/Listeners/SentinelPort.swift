@@ -13,7 +13,7 @@ struct SentinelPort {
     }
 
     let context: NodeContext
-    let clients: ClientTable
+    let responder: Responder
     let recorder: CommandRecorder
 
     /// Nil for a local command that is executed as on any other port.
@@ -36,18 +36,17 @@ struct SentinelPort {
         recorder.noteDispatched(command, arguments, from: connection)
         connection.maySubscribe = true
         if names.isEmpty { names = connection.sentinelSubscriptions.names(change.kind) }
-        if names.isEmpty { confirm(change, nil, connection) }
-        for name in names {
-            if change.adds {
-                connection.sentinelSubscriptions.add(change.kind, name)
-            } else {
-                connection.sentinelSubscriptions.remove(change.kind, name)
+        return responder.answer(command, arguments, of: connection) {
+            if names.isEmpty { confirm(change, nil, connection) }
+            for name in names {
+                if change.adds {
+                    connection.sentinelSubscriptions.add(change.kind, name)
+                } else {
+                    connection.sentinelSubscriptions.remove(change.kind, name)
+                }
+                confirm(change, name, connection)
             }
-            confirm(change, name, connection)
         }
-        recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
-        clients.didReply(connection)
-        return .taken
     }
 
     private func isServed(_ command: Command) -> Bool {
@@ -60,13 +59,11 @@ struct SentinelPort {
     }
 
     private func refuse(_ command: Command, _ connection: ClientConnection, _ text: String) -> Dispatch {
-        connection.lastCommandAt = context.now.instant
-        recorder.noteRejected(command)
-        return clients.refuseInOrder(connection, text)
+        responder.refuse(connection, text, rejected: command)
     }
 
     private func confirm(_ change: SubscriptionCommand, _ name: [UInt8]?, _ connection: ClientConnection) {
-        let writer: ReplyWriter = connection.writer
+        let writer: ReplyWriter = connection.unskippedWriter
         writer.push(3)
         writer.bulk(text: change.rawValue)
         if let name { name.withView { writer.bulk($0) } } else { writer.null() }

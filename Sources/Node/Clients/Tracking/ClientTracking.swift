@@ -31,7 +31,7 @@ final class ClientTracking {
     /// The REDIRECT target has closed.
     var isBroken = false
     var caching = Caching.none
-    /// The positions (`ClientConnection.answeredCount`) of the commands in flight to which CLIENT CACHING applies.
+    /// The positions (`RequestQueue.answeredCount`) of the commands in flight to which CLIENT CACHING applies.
     private var cachingPositions: RingBuffer<UInt64> = RingBuffer()
     /// The BCAST prefixes, sorted.
     var prefixes: [[UInt8]] = []

@@ -119,7 +119,7 @@ final class KeyTracker: NodeComponent {
 
     /// Notes the keys that a command of a tracking client reads.
     func noteRead(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, inTransaction: Bool = false) {
-        if !KeyTracker.isRead(command) || connection.tracking?.notesKeys(at: connection.answeredCount) != true { return }
+        if !KeyTracker.isRead(command) || connection.tracking?.notesKeys(at: connection.requests.answeredCount) != true { return }
         noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.execution.deliveries.list.count : nil)
     }
 
@@ -129,7 +129,9 @@ final class KeyTracker: NodeComponent {
     func noteFinished(_ command: Command, by connection: ClientConnection, from start: Int = 0) {
         // A read that the last leader confirmed may finish long after that leader is gone. Its result must be invalidated too.
         hasFlushedWithoutLeader = false
-        if !command.categories.contains(.scripting) || connection.tracking?.notesKeys(at: connection.answeredCount) != true {
+        if !command.categories.contains(.scripting)
+            || connection.tracking?.notesKeys(at: connection.requests.answeredCount) != true
+        {
             return
         }
         let deliveries: Deliveries = replica.machine.execution.deliveries
@@ -176,7 +178,7 @@ final class KeyTracker: NodeComponent {
     private func finishRemoteReads() {
         for id in exchange(&remoteReaders, with: []) {
             guard let connection = clients[id], let tracking = connection.tracking, tracking.isRemoteReader else { continue }
-            let stale: [[UInt8]]? = tracking.remoteReads.takeStaleKeys(answered: connection.answeredCount)
+            let stale: [[UInt8]]? = tracking.remoteReads.takeStaleKeys(answered: connection.requests.answeredCount)
             if stale?.isEmpty != true {
                 sendInvalidation(connection, tracking) { writer in
                     guard let stale else { return writer.null() }
@@ -230,7 +232,7 @@ final class KeyTracker: NodeComponent {
         guard let connection = clients[number], let tracking = connection.tracking, !tracking.options.contains(.broadcasts) else {
             return
         }
-        tracking.remoteReads.noteChange(of: key, answered: connection.answeredCount)
+        tracking.remoteReads.noteChange(of: key, answered: connection.requests.answeredCount)
         sendInvalidation(connection, tracking) { writer in
             writer.array(1)
             writer.bulk(key)
@@ -251,7 +253,7 @@ final class KeyTracker: NodeComponent {
                     tracking.options.contains(.noLoop) ? prefix.changes.filter { $0.changedBy != number } : prefix.changes
                 if changes.isEmpty { continue }
                 for change in changes where tracking.isRemoteReader {
-                    change.key.withView { tracking.remoteReads.noteChange(of: $0, answered: connection.answeredCount) }
+                    change.key.withView { tracking.remoteReads.noteChange(of: $0, answered: connection.requests.answeredCount) }
                 }
                 sendInvalidation(connection, tracking) { writer in
                     writer.array(changes.count)
@@ -274,8 +276,7 @@ final class KeyTracker: NodeComponent {
         guard let tracking = connection.tracking else { return }
         sendInvalidation(connection, tracking) { $0.null() }
         if connection.isIdle || !distrustsCommandsInFlight && !tracking.isRemoteReader { return }
-        let first: UInt64 = connection.answeredCount
-        tracking.remoteReads.noteChangeOfAllKeys(unanswered: first..<max(first + 1, connection.nextPosition))
+        tracking.remoteReads.noteChangeOfAllKeys(unanswered: connection.requests.answeredCount..<connection.requests.nextPosition)
         if !exchange(&tracking.isRemoteReader, with: true) { remoteReaders.append(connection.id) }
     }
 

@@ -3,7 +3,7 @@ import Base
 /// The keys that a tracking client's unanswered commands read in other shards.
 ///
 /// An invalidation can overtake such a reply, and it ends the tracking of its key. So it is sent again after the reply.
-/// Positions are those of `ClientConnection.answeredCount`.
+/// Positions are those of `RequestQueue.answeredCount`.
 struct ReadsInFlight {
     private var reads: RingBuffer<(position: UInt64, key: [UInt8])> = RingBuffer()
     /// By key: the position of its last read, and the position before which its reads may be stale.

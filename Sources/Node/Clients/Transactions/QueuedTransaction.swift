@@ -16,7 +16,7 @@ final class QueuedTransaction {
     /// One of the commands is a write, or is treated as one by CLIENT PAUSE.
     private(set) var hasWrites = false
     /// All commands are plain reads. A script may turn out to write, or outlast a turn; PUBSUB must follow earlier subscriptions.
-    private(set) var onlyReads: Bool = true
+    private var onlyReads: Bool = true
     /// One of the commands may grow the data set.
     var mayGrow = false
     /// The total of its DEBUG SLEEP commands, and when EXEC has waited that long (`ClientPause`).
@@ -26,9 +26,15 @@ final class QueuedTransaction {
     private(set) var changesConnection = false
     /// One of the commands is node-local, not counting SELECT.
     var hasLocalCommand = false
-    /// The expected reply size of the commands that return stored data (`WriteSubmitter`); nil if there are none.
+    /// The expected reply size of the commands that return stored data (`OwnShard.backpressure`); nil if there are none.
     private(set) var expectedBytes: Int?
     var sharding: TransactionNeeds = TransactionNeeds()
+    /// The size of its commands.
+    private(set) var byteCount: Int = 0
+    /// The next three are set by `close`. Watched keys and KV.ONCE ids are replicated state, so a block with either is no read.
+    private var isClosed: Bool = false
+    private(set) var isRead: Bool = false
+    private(set) var watched: [ShardID] = []
     /// For `commandArguments`.
     private let charge: MemoryCharge
 
@@ -55,22 +61,12 @@ final class QueuedTransaction {
         }
         counts.append(variable: UInt64(arguments.count))
         commands += 1
+        byteCount = bytes.count
         if commandArguments.count > 64 { charge.bytes = QueuedTransaction.argumentBytes * commandArguments.count }
         let mayWrite = command.flags.contains(.write) || command.flags.contains(.mayReplicate)
         if mayWrite && !changesNoData && !command.categories.contains(.transaction) { hasWrites = true }
         if command.scope(of: arguments) != .read || command.runsScript || command.flags.contains(.pubsub) { onlyReads = false }
         if command.scope == .local { changesConnection = true }
-    }
-
-    /// The range of each command in `commandArguments`, which can be read until the next command is added.
-    func commandRanges() -> [Range<Int>] {
-        commandArguments.rebase(bytes.view)
-        var (reader, end): (ByteReader, Int) = (ByteReader(counts.view), 0)
-        return (0..<commands).map { _ in
-            let start: Int = end
-            end += Int(reader.variable() ?? 0)
-            return start..<end
-        }
     }
 
     /// Notes that a command replies with stored data.
@@ -79,17 +75,22 @@ final class QueuedTransaction {
     /// Discards the commands and makes EXEC fail.
     func fail() {
         isFailed = true
+        byteCount = 0
         charge.bytes = 0
         bytes.removeAll(keeping: 256)
         commandArguments.removeAll(over: .empty)
         counts.removeAll(keeping: 256)
     }
 
-    /// Completes the transaction. Afterwards `commandArguments` holds the arguments of the log item.
-    func close(watches: Bool, once id: ByteView?) {
+    /// Completes the transaction. Afterwards `commandArguments` holds the arguments of the log item. An EXEC that has to wait calls
+    /// it again.
+    func close(of connection: ClientConnection, once id: ByteView?) {
         check(!isFailed, "a failed transaction is never executed")
+        watched = connection.watchedShards
+        if exchange(&isClosed, with: true) { return }
+        isRead = onlyReads && !connection.isWatching && id == nil
         let start = bytes.count
-        let flags = (watches ? TransactionItem.watches : 0) | (id == nil ? 0 : TransactionItem.once)
+        let flags = (connection.isWatching ? TransactionItem.watches : 0) | (id == nil ? 0 : TransactionItem.once)
         TransactionItem.beginTable(flags: flags, commands: commands, to: bytes)
         bytes.append(counts.view)
         if let id { bytes.append(id) }

@@ -12,8 +12,6 @@ final class RunningTransaction: TransactionHost {
         /// Where the current command's reply begins in the output, and where its deliveries begin.
         var replyStart: Int
         var deliveryStart: Int = 0
-        /// The node has answered the current command with an error, and has counted that.
-        var isErrorCounted: Bool = false
         var database: Int
     }
 
@@ -23,30 +21,26 @@ final class RunningTransaction: TransactionHost {
     private let recorder: CommandRecorder
     private let tracker: KeyTracker
     private let local: LocalCommands
+    private let responder: Responder
     private var state: State?
     private let arguments: Arguments = Arguments()
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ tracker: KeyTracker, _ local: LocalCommands
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ local: LocalCommands) {
         self.context = context
-        self.replica = replica
-        self.clients = clients
-        self.recorder = recorder
-        self.tracker = tracker
+        replica = replication.replica
+        self.clients = clients.table
+        recorder = clients.recorder
+        tracker = clients.tracker
         self.local = local
+        responder = clients.responder
     }
 
-    func begin(_ connection: ClientConnection, database: Int, taken: Instant?, discards: Bool) {
-        // The replies of local commands are skipped with the others.
-        connection.skipsReply = discards
+    func begin(_ connection: ClientConnection, database: Int, taken: Instant?) {
         state = State(connection: connection, taken: taken, replyStart: connection.output.count, database: database)
     }
 
     func end() {
         guard let ended = state.take() else { unreachable("a transaction that ends has begun") }
-        ended.connection.skipsReply = false
         recorder.noteTransactionEnded(ended.connection, database: ended.database)
     }
 
@@ -59,7 +53,6 @@ final class RunningTransaction: TransactionHost {
     func answer(_ command: Command, _ commandArguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         guard let connection = state?.connection else { unreachable("a node answers only in its own clients' transactions") }
         arguments.take(commandArguments.views, from: 0, count: commandArguments.count)
-        let errors: UInt64 = context.statistics.errorReplies
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
         } else if context.traits.local(command) == .debugSleep && ClientPause.sleepDuration(arguments) != nil {
@@ -68,17 +61,16 @@ final class RunningTransaction: TransactionHost {
         } else {
             local.run(command, arguments, for: connection, inTransaction: true)
         }
-        state?.isErrorCounted = context.statistics.errorReplies > errors
         // Within a transaction, CLIENT CACHING applies to all the commands that follow.
-        connection.tracking?.applyCaching(at: connection.answeredCount, answered: connection.answeredCount)
+        connection.tracking?.applyCaching(at: connection.requests.answeredCount, answered: connection.requests.answeredCount)
         connection.tracking?.noteCommand()
-        check(!connection.hasDeferredReply, "within a transaction a node answers at once")
+        check(connection.requests.wait == nil, "within a transaction a node answers at once")
         return connection.writer
     }
 
     func didReplyWithoutExecuting() {
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
-        clients.countIfError(current.connection, from: current.replyStart)
+        responder.countIfError(current.connection, from: current.replyStart, commandIndex: nil)
         state?.replyStart = current.connection.output.count
     }
 
@@ -96,10 +88,7 @@ final class RunningTransaction: TransactionHost {
             tracker.noteRead(command, commandArguments, by: connection, inTransaction: true)
             tracker.noteFinished(command, by: connection, from: current.deliveryStart)
         }
-        if current.isErrorCounted || clients.countIfError(connection, from: current.replyStart) {
-            recorder.noteFailed(command.index)
-        }
-        state?.isErrorCounted = false
+        responder.countIfError(connection, from: current.replyStart, commandIndex: command.index)
         if var taken = current.taken {
             // DEBUG SLEEP waited before EXEC was dispatched, so add that time to its latency.
             if context.traits.local(command) == .debugSleep {

@@ -163,7 +163,7 @@ extension InfoSection {
                 $0.statistics.readRequests
             },
             .text("read_consistency", "The cluster's default for reads: `linearizable`, `lease` or `local`.") {
-                $0.node.replica.machine.readParameters.consistency.name.description
+                $0.node.replica.readParameters.consistency.name.description
             },
             .gauge("lease_held", "1 if this node is the leader and holds a read lease.") {
                 $0.raft.holdsLease(at: $0.node.now.instant) ? 1 : 0

@@ -51,7 +51,7 @@ extension InfoSection {
                 source.node.clients.all.reduce(0) { max($0, $1.output.count) }
             },
             .gauge("blocked_clients", "Clients of this node waiting in a blocking command or CLIENT PAUSE.") { source in
-                source.node.clients.all.count(where: \.isInBlockingCommand)
+                source.node.clients.all.count { $0.requests.wait?.isBlocking == true }
                     + source.node.pause.paused.count { source.node.clients[$0.rawValue] != nil }
             },
             .gauge("total_blocking_keys", "Keys that clients of any node are blocked on, in this shard.") {

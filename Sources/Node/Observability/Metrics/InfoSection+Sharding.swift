@@ -17,7 +17,7 @@ extension InfoSection {
                 $0.statistics.commandsForwardedToShards
             },
             .gauge("shard_waiting_bytes", "Bytes of commands that this node holds for other shards.") {
-                $0.node.forwarder?.sessions.reduce(0) { $0 + $1.bytes } ?? 0
+                $0.node.endpoints.sessions.reduce(0) { $0 + $1.bytes }
             },
             .gauge("shard_feed_bytes", "Bytes of replies and messages kept until the nodes of other shards confirm them.") {
                 $0.machine.feeds?.byteCount ?? 0

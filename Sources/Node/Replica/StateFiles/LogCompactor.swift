@@ -12,15 +12,12 @@ final class LogCompactor: NodeComponent {
     private let sender: StateFileSender
     private let verifier: ReloadVerifier
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ space: DiskSpace,
-        _ sender: StateFileSender, _ verifier: ReloadVerifier
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ sender: StateFileSender, _ verifier: ReloadVerifier) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.store = store
-        self.space = space
+        disk = replication.disk
+        replica = replication.replica
+        store = replication.store
+        space = replication.space
         self.sender = sender
         self.verifier = verifier
     }
@@ -59,7 +56,7 @@ final class LogCompactor: NodeComponent {
     /// Whether a new state file is needed to cover the abandoned segments, and one begun now would cover them.
     var needsFileForRepair: Bool {
         guard store.logDamage != nil, let last = disk.log.lastAbandonedIndex(of: replica.id) else { return false }
-        return last > store.newestIndex && last <= replica.machine.appliedIndex
+        return last > store.newestIndex && last <= replica.appliedIndex
     }
 
     /// Drops the abandoned segments once a state file covers them.

@@ -33,7 +33,7 @@ final class ReloadVerifier: NodeComponent {
 
     /// - Parameter saves: whether to write a state file first; otherwise the newest one is used, with more of the log.
     func request(for client: ConnectionID, saves: Bool) {
-        pending = (client, saves ? replica.machine.appliedIndex : .zero)
+        pending = (client, saves ? replica.appliedIndex : .zero)
         if !beginIfReady() { store.requestFile() }
     }
 
@@ -42,7 +42,7 @@ final class ReloadVerifier: NodeComponent {
         guard let (client, index) = pending, store.newestIndex >= max(index, replica.raft.baseIndex), !replica.holdsBackReads
         else { return false }
         pending = nil
-        begin(through: replica.machine.appliedIndex)
+        begin(through: replica.appliedIndex)
         running?.selfCheck = (client, replica.machine.digest())
         return true
     }

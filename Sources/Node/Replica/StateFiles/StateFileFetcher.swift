@@ -20,15 +20,12 @@ final class StateFileFetcher: NodeComponent {
     private var rebuildAt: Instant = Instant(nanoseconds: 0)
     private var transferAt: Instant = Instant(nanoseconds: 0)
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ store: StateFileStore,
-        _ saver: StateFileSaver, _ installer: StateInstaller
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ saver: StateFileSaver, _ installer: StateInstaller) {
         self.context = context
-        self.disk = disk
-        self.transport = transport
-        self.replica = replica
-        self.store = store
+        disk = replication.disk
+        transport = replication.transport
+        replica = replication.replica
+        store = replication.store
         self.saver = saver
         self.installer = installer
     }
@@ -83,7 +80,7 @@ final class StateFileFetcher: NodeComponent {
         }
         guard context.now.instant >= retryAt, replica.takeDueResyncRequest() else { return }
         // Requiring a later index also ensures that the file's name differs from those of this node's own files.
-        begin(from: leader, index: replica.machine.appliedIndex.next)
+        begin(from: leader, index: replica.appliedIndex.next)
     }
 
     /// The successor is random, or two resyncing nodes could pass the leadership back and forth.

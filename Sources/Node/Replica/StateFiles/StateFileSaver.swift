@@ -31,15 +31,12 @@ final class StateFileSaver: NodeComponent {
         var count: UInt64 = 0
     }
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ store: StateFileStore, _ budget: BackgroundBudget,
-        _ verifier: ReloadVerifier, _ compactor: LogCompactor
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ verifier: ReloadVerifier, _ compactor: LogCompactor) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.store = store
-        self.budget = budget
+        disk = replication.disk
+        replica = replication.replica
+        store = replication.store
+        budget = replication.budget
         self.verifier = verifier
         self.compactor = compactor
     }
@@ -115,7 +112,7 @@ final class StateFileSaver: NodeComponent {
             store.isWanted || store.lacksFileForLog || compactor.needsFileForRepair
             || disk.log.writtenBytes - store.logMark > store.logBytesMax + arrivedBytes
         guard isNeeded, store.hasUnsavedEntries, !replica.holdsBackReads else { return false }
-        return !store.isDiscardPending(from: replica.machine.appliedIndex) && !store.wouldReplaceOnlyFile
+        return !store.isDiscardPending(from: replica.appliedIndex) && !store.wouldReplaceOnlyFile
     }
 
     /// The data that a slot move has brought so far. A file would not be smaller than its log entries, and an arriving collection

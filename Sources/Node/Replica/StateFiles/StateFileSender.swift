@@ -17,16 +17,13 @@ final class StateFileSender: NodeComponent {
     private(set) var chunks: [OutgoingChunk] = []
     private var lastSent: (index: LogIndex, until: Instant)?
 
-    init(
-        _ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder,
-        _ store: StateFileStore
-    ) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents) {
         self.context = context
-        self.disk = disk
-        self.transport = transport
-        self.replica = replica
-        self.entries = entries
-        self.store = store
+        disk = replication.disk
+        transport = replication.transport
+        replica = replication.replica
+        entries = replication.entries
+        store = replication.store
     }
 
     /// The index of the file that a peer is fetching, or was a moment ago.
@@ -56,7 +53,7 @@ final class StateFileSender: NodeComponent {
     /// Starts a state file through `index` for a resyncing peer, which will repeat its request soon.
     private func prepareFile(through index: LogIndex) {
         guard replica.canServe, store.writing == nil else { return }
-        if replica.machine.appliedIndex >= index {
+        if replica.appliedIndex >= index {
             store.scheduleFile()
         } else if replica.raft.lastIndex < index {
             entries.requestEmptyEntry()

@@ -59,7 +59,7 @@ final class StateFileStore {
 
     var newest: StateFile? { files.last }
     var newestIndex: LogIndex { files.last?.index ?? .zero }
-    var hasUnsavedEntries: Bool { replica.machine.appliedIndex > newestIndex }
+    var hasUnsavedEntries: Bool { replica.appliedIndex > newestIndex }
     var isPaused: Bool { context.now.instant < retryAt }
     /// Whether a file is being written, or is about to be. A retry that waits for the end of a pause does not count.
     var isSaving: Bool { writing != nil || isWanted && !isPaused }
@@ -76,7 +76,7 @@ final class StateFileStore {
     /// for another entry.
     var wouldReplaceOnlyFile: Bool {
         lacksFileForLog && !context.lifecycle.isStopping
-            && unusable.contains(StateFileFormat.fileName(group: replica.id, index: replica.machine.appliedIndex))
+            && unusable.contains(StateFileFormat.fileName(group: replica.id, index: replica.appliedIndex))
     }
 
     /// How much the log may grow after the newest file. It differs a little between nodes, so that they don't all write at once.
@@ -160,7 +160,7 @@ final class StateFileStore {
         discardUnusable(except: file.name)
         // A resyncing node may have much log after the file already.
         logMark = disk.log.writtenBytes - disk.log.bytes(after: file.index, of: replica.id)
-        changesAtSave = replica.machine.changes
+        changesAtSave = replica.changes
     }
 
     private func discardUnusable(except name: FileName) {

@@ -22,21 +22,20 @@ final class StateInstaller: NodeComponent {
     private(set) var retired: [StateMachine] = []
 
     init(
-        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ entries: EntryBuilder, _ proposer: Proposer,
-        _ scripts: ScriptSupervisor, _ digests: DigestCheck, _ absentNodes: AbsentNodeTracker, _ snapshots: SnapshotCoordinator,
-        _ applier: Applier, _ store: StateFileStore, _ verifier: ReloadVerifier, _ saver: StateFileSaver
+        _ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, applier: Applier,
+        verifier: ReloadVerifier, saver: StateFileSaver
     ) {
         self.context = context
-        self.disk = disk
-        self.replica = replica
-        self.entries = entries
-        self.proposer = proposer
-        self.scripts = scripts
-        self.digests = digests
-        self.absentNodes = absentNodes
-        self.snapshots = snapshots
+        disk = replication.disk
+        replica = replication.replica
+        entries = replication.entries
+        proposer = replication.proposer
+        scripts = replication.scripts
+        digests = replication.digests
+        absentNodes = replication.absentNodes
+        self.snapshots = snapshots.coordinator
         self.applier = applier
-        self.store = store
+        store = replication.store
         self.verifier = verifier
         self.saver = saver
     }
@@ -90,7 +89,7 @@ final class StateInstaller: NodeComponent {
         verifier.abort("ERR a state file from the leader is replacing this node's state; try again")
         if replica.resync != nil { return }
         replica.beginResync()
-        if replica.machine.isSuspended {
+        if replica.isSuspended {
             replica.machine.dropSuspended()
             replica.sink.scriptWasDropped()
             snapshots.failDeferredParts()
@@ -154,7 +153,7 @@ final class StateInstaller: NodeComponent {
     /// Returns false if those files can't give a correct state now.
     func beginRebuild() -> Bool {
         // The next entry may have been applied in part, so the new state must include it.
-        let index: LogIndex = replica.machine.appliedIndex.next
+        let index: LogIndex = replica.appliedIndex.next
         guard !replica.isDiverged, !verifier.isRunning, index <= replica.raft.commitIndex, canInstall(through: index) else {
             return false
         }
@@ -169,7 +168,7 @@ final class StateInstaller: NodeComponent {
     func finishRebuild() -> Bool {
         guard let machine = verifier.takeState() else { return false }
         context.log(.notice, "rebuilt this node's state through entry \(machine.appliedIndex)")
-        context.statistics.entriesApplied += machine.appliedIndex.rawValue - replica.machine.appliedIndex.rawValue
+        context.statistics.entriesApplied += machine.appliedIndex.rawValue - replica.appliedIndex.rawValue
         replica.applied(through: machine.appliedIndex)
         replaceState(with: machine)
         // A state file may be due, and should cover the backlog.

@@ -12,10 +12,10 @@ final class ShardChannels {
     /// A request that a shard has not answered. A connection has at most one.
     struct Sent {
         let request: SubscriptionRequest
-        let shard: ShardID
-        /// Nil for the node's own shard.
-        let session: ShardSession?
+        let endpoint: any ShardEndpoint
         let number: UInt64
+
+        var shard: ShardID { endpoint.shard }
     }
 
     /// The SSUBSCRIBE or SUNSUBSCRIBE that the client waits for.

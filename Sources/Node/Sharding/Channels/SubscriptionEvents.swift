@@ -11,7 +11,9 @@ final class SubscriptionEvents {
     var busy: [ShardChannels] = []
 
     init(_ context: NodeContext, _ clients: ClientTable, _ subscribers: Subscribers) {
-        (self.context, self.clients, self.subscribers) = (context, clients, subscribers)
+        self.context = context
+        self.clients = clients
+        self.subscribers = subscribers
     }
 
     /// Returns a connection's channels, and lists them as busy.

@@ -10,44 +10,35 @@ final class SubscriptionRequests: NodeComponent {
 
     private let context: NodeContext
     private let replica: Replica
-    private let proposer: Proposer
     private let clients: ClientTable
     private let subscribers: Subscribers
     private let events: SubscriptionEvents
-    private let forwarder: Forwarder
-    private let requests: ShardRequests
+    private let responder: Responder
+    private let shards: ShardEndpoints
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ subscribers: Subscribers,
-        _ events: SubscriptionEvents, _ forwarder: Forwarder, _ requests: ShardRequests
-    ) {
-        (self.context, self.replica, self.proposer, self.clients) = (context, replica, proposer, clients)
-        (self.subscribers, self.events, self.forwarder, self.requests) = (subscribers, events, forwarder, requests)
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents) {
+        self.context = context
+        replica = replication.replica
+        self.clients = clients.table
+        subscribers = clients.subscribers
+        events = clients.channelEvents
+        responder = clients.responder
+        shards = clients.endpoints
     }
 
     // MARK: commands
 
-    /// A Cluster client uses only the channels of this node's shard, so its commands go through the log as usual.
-    static func handles(_ command: Command, of connection: ClientConnection) -> Bool {
-        command.placement == .shardChannels && connection.listener != .cluster
-    }
-
-    func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch {
-        if !connection.isIdle { return .mustWait }
-        requests.begin(command, arguments, from: connection)
-        start(command, arguments, for: connection)
-        return .taken
-    }
-
-    /// The connection must be waiting for `ShardRequests.finish`.
-    func start(_ command: Command, _ arguments: Arguments, for connection: ClientConnection) {
+    /// Takes an SSUBSCRIBE or SUNSUBSCRIBE that no other request of its connection precedes.
+    func take(_ request: Request, of connection: ClientConnection) -> Dispatch {
+        responder.beginWait(for: request, of: connection)
+        let (command, arguments): (Command, Arguments) = (request.command, request.arguments)
         let channels: ShardChannels = events.activate(connection)
         if !exchange(&channels.isComplete, with: true) && !subscribers.isMuted(connection) {
             for name in replica.machine.shardChannels(of: context.reference(to: connection)) {
                 channels[name] = .shard(context.id.shard)
             }
         }
-        let subscribes: Bool = command.name == "ssubscribe"
+        let subscribes: Bool = command.kind == .shardSubscribe
         let names: [[UInt8]] = arguments.count > 1 ? (1..<arguments.count).map { arguments[$0].array } : channels.names
         connection.maySubscribe = true
         channels.change = ShardChannels.Change(
@@ -55,13 +46,14 @@ final class SubscriptionRequests: NodeComponent {
             error: subscribes
                 ? Execution.refusal(ofTopics: arguments.views, 1..<arguments.count) ?? refusal(ofAll: names, channels) : nil)
         if names.isEmpty { events.confirmNext(of: channels, to: connection) }
+        return .taken
     }
 
     /// Refuses an SSUBSCRIBE as a whole, if it is known already that a part of it would fail.
     private func refusal(ofAll names: [[UInt8]], _ channels: ShardChannels) -> String? {
         let new: [[UInt8]] = names.filter { channels[$0] == nil }
         return Execution.refusal(ofSubscriptions: new.count, beside: channels.count)
-            ?? requests.refusal(by: Set(new.map(owner)).ordered(), bytes: 0, isWrite: true, mayGrow: false)
+            ?? shards.refusal(by: Set(new.map(owner)).ordered(), isWrite: true)
     }
 
     // MARK: the end of a turn
@@ -114,7 +106,7 @@ final class SubscriptionRequests: NodeComponent {
         while let change = channels.change {
             guard change.error == nil, let next = change.unconfirmed.first else {
                 channels.change = nil
-                return requests.finish(connection.id) { if let error = change.error { $0.error(text: error) } }
+                return responder.endShardWait(of: connection.id) { if let error = change.error { $0.error(text: error) } }
             }
             if destination(of: next, in: channels) != nil { return }
             // The messages since the move must precede the confirmation.
@@ -143,34 +135,27 @@ final class SubscriptionRequests: NodeComponent {
         }
         let request: SubscriptionRequest = SubscriptionRequest(
             kind, names, connection: connection.id.rawValue, user: connection.login.user, epoch: epoch)
-        if let session = forwarder[shard] {
-            connection.shardRouting.noteState(in: session)
-            session.propose(request.words)
-            channels.sent = .init(request: request, shard: shard, session: session, number: session.queue.nextNumber - 1)
-        } else {
-            subscribers.noteSubscriber(connection)
-            proposer.propose(words: request.words)
-            channels.sent = .init(request: request, shard: context.id.shard, session: nil, number: proposer.lastNumber)
-        }
+        let endpoint: any ShardEndpoint = shards[shard]
+        // This node knows the shard channels in other shards, so they are not checked by the user's rules as a whole.
+        if endpoint === shards.own { endpoint.noteSubscriber(connection) } else { endpoint.noteState(of: connection) }
+        endpoint.propose(words: request.words)
+        channels.sent = ShardChannels.Sent(request: request, endpoint: endpoint, number: endpoint.lastNumber)
     }
 
     private func refusal(of kind: SubscriptionRequest.Kind, by shard: ShardID, _ channels: ShardChannels) -> String? {
         // The shards have removed this node's subscribers already, and would keep a later one.
-        if context.lifecycle.hasEndedIncarnation { return Resender.stoppingError }
-        let timeout: Int = replica.machine.execution.crossShard.timeoutMilliseconds
+        if context.lifecycle.hasEndedIncarnation { return ErrorText.stopping }
+        let timeout: Int = replica.crossShard.timeoutMilliseconds
         if channels.attempts > 1 && context.now.instant - channels.since >= .milliseconds(UInt64(timeout)) {
-            return Resender.timeoutError(milliseconds: timeout)
+            return ErrorText.slotMoveTimeout(milliseconds: timeout)
         }
         // A moved subscription waits for a long script, as the shard's other subscribers do.
-        return kind == .resume ? nil : requests.refusal(by: [shard], bytes: 0, isWrite: true, mayGrow: false)
+        return kind == .resume ? nil : shards.refusal(by: [shard], isWrite: true)
     }
 
     /// Whether a gap in the feed or a state file has skipped the answer, or the shard has had no leader for too long.
     private func isLost(_ sent: ShardChannels.Sent) -> Bool {
-        guard let session = sent.session else {
-            return proposer.queue.appliedThrough >= sent.number || replica.isRefusingCommands
-        }
-        return session.queue.appliedThrough >= sent.number || session.isRefusingCommands || forwarder[sent.shard] !== session
+        sent.endpoint.appliedThrough >= sent.number || sent.endpoint.outage != nil || shards[sent.shard] !== sent.endpoint
     }
 
     private func giveUp(_ sent: ShardChannels.Sent, of connection: ClientConnection) {

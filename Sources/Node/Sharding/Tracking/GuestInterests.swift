@@ -36,7 +36,10 @@ final class GuestInterests: NodeComponent {
     private var followed: (links: UInt64, generation: UInt64) = (0, 0)
 
     init(_ context: NodeContext, _ replica: Replica, _ links: ShardLinks, _ tracker: KeyTracker) {
-        (self.context, self.replica, self.links, self.tracker) = (context, replica, links, tracker)
+        self.context = context
+        self.replica = replica
+        self.links = links
+        self.tracker = tracker
     }
 
     // MARK: frames from guests

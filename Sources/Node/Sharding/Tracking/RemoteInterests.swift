@@ -31,7 +31,7 @@ final class RemoteInterests: NodeComponent {
     private let clients: ClientTable
     private let tracker: KeyTracker
     private let links: ShardLinks
-    private let forwarder: Forwarder
+    private let endpoints: ShardEndpoints
     /// Gets each reported key; nil if any key may have changed.
     var didChange: (ByteView?) -> Void = { _ in }
     /// By shard.
@@ -48,12 +48,14 @@ final class RemoteInterests: NodeComponent {
     /// The attachments were compared at this `ShardLinks.changes`; nil if they must be compared again.
     private var followedLinks: UInt64?
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ tracker: KeyTracker, _ links: ShardLinks,
-        _ forwarder: Forwarder
-    ) {
-        (self.context, self.clients, self.tracker, self.links, self.forwarder) = (context, clients, tracker, links, forwarder)
-        (self.replica, mapChanges) = (replica, context.topology.changes)
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents) {
+        self.context = context
+        replica = replication.replica
+        self.clients = clients.table
+        tracker = clients.tracker
+        links = replication.shardLinks
+        endpoints = clients.endpoints
+        mapChanges = context.topology.changes
     }
 
     // MARK: adding interests
@@ -64,10 +66,23 @@ final class RemoteInterests: NodeComponent {
         if key.count <= KeyNotice.keyBytesMax && add(key) == nil { tracker.observers.insert(.waits) }
     }
 
-    /// Call when a tracking client's command has been sent to other shards.
+    /// Call when a request has been sent to other shards.
     ///
     /// - Parameter isTransaction: it reaches the shards through its home, and so may overtake the interests.
-    func noteSent(
+    func noteSent(_ request: Request, by connection: ClientConnection, at position: UInt64, isTransaction: Bool) {
+        if connection.tracking == nil { return }
+        guard request.isBlock, let reader = TransactionItem.Reader(request.arguments) else {
+            return noteSent(request.command, request.arguments, by: connection, at: position, isTransaction: isTransaction)
+        }
+        let arguments: Arguments = Arguments()
+        for range in reader.ranges {
+            arguments.take(request.arguments.views, from: range.lowerBound, count: range.count)
+            guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue() else { continue }
+            noteSent(command, arguments, by: connection, at: position, isTransaction: isTransaction)
+        }
+    }
+
+    private func noteSent(
         _ command: Command, _ arguments: Arguments, by connection: ClientConnection, at position: UInt64, isTransaction: Bool
     ) {
         guard let tracking = connection.tracking else { return }
@@ -83,20 +98,9 @@ final class RemoteInterests: NodeComponent {
         }
     }
 
-    /// The same for a closed MULTI block.
-    func noteSent(block: Arguments, by connection: ClientConnection, at position: UInt64, isTransaction: Bool) {
-        guard connection.tracking != nil, let reader = TransactionItem.Reader(block) else { return }
-        let arguments: Arguments = Arguments()
-        for range in reader.ranges {
-            arguments.take(block.views, from: range.lowerBound, count: range.count)
-            guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue() else { continue }
-            noteSent(command, arguments, by: connection, at: position, isTransaction: isTransaction)
-        }
-    }
-
     /// Nil for a key of this node's shard.
     private func add(_ key: ByteView) -> Interests? {
-        guard let session = forwarder[context.topology.slots.owner(of: key)] else { return nil }
+        guard let session = endpoints.session(of: context.topology.slots.owner(of: key)) else { return nil }
         let interests: Interests = self.interests(in: session)
         if interests.unsentKeys.count > KeyNotice.namesBytesMax { sendKeys(interests) }
         if interests.unsentKeys.isEmpty { unsent.append(interests) }
@@ -144,7 +148,7 @@ final class RemoteInterests: NodeComponent {
         if confirmedVersion == prefixVersion { return }
         let version: UInt64 = shards.values.reduce(prefixVersion) { $1.attachID == nil ? $0 : min($0, $1.confirmedVersion) }
         if version <= confirmedVersion { return }
-        for connection in clients.ordered where connection.listener != .cluster && !forwarder.sessions.isEmpty {
+        for connection in clients.ordered where connection.listener != .cluster && !endpoints.sessions.isEmpty {
             guard let added = connection.tracking?.prefixesAddedIn, added > confirmedVersion, added <= version else { continue }
             tracker.invalidateAll(of: connection)
         }
@@ -198,10 +202,10 @@ final class RemoteInterests: NodeComponent {
             followedLinks = nil
         }
         if exchange(&followedLinks, with: links.changes) == links.changes { return }
-        for interests in shards.values where forwarder[interests.session.shard] !== interests.session {
+        for interests in shards.values where endpoints.session(of: interests.session.shard) !== interests.session {
             _ = shards.removeValue(forKey: UInt64(interests.session.shard.rawValue))
         }
-        for session in forwarder.sessions where !prefixes.isEmpty && shards[UInt64(session.shard.rawValue)] == nil {
+        for session in endpoints.sessions where !prefixes.isEmpty && shards[UInt64(session.shard.rawValue)] == nil {
             interests(in: session).missesBroadcasts = confirmedVersion == prefixVersion
         }
         for interests in shards.values { follow(interests) }

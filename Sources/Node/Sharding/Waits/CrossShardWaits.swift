@@ -22,10 +22,10 @@ final class CrossShardWaits: NodeComponent {
     private let replica: Replica
     private let clients: ClientTable
     private let recorder: CommandRecorder
-    private let blocked: BlockedClients
-    private let requests: ShardRequests
     private let bounced: BouncedCommands
     private let interests: RemoteInterests
+    private let responder: Responder
+    private let shards: ShardEndpoints
     /// By connection.
     private var waits: NumberMap<CrossShardWait> = NumberMap()
     private var byteCount: Int = 0
@@ -36,29 +36,31 @@ final class CrossShardWaits: NodeComponent {
     /// The waits whose CLIENT UNBLOCK waits for the outcome of an attempt.
     private var unblocked: [CrossShardWait] = []
 
-    init(
-        _ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ recorder: CommandRecorder,
-        _ blocked: BlockedClients,
-        _ requests: ShardRequests, _ bounced: BouncedCommands, _ interests: RemoteInterests
-    ) {
-        (self.context, self.replica, self.clients, self.recorder, self.blocked) = (context, replica, clients, recorder, blocked)
-        (self.requests, self.bounced, self.interests) = (requests, bounced, interests)
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ interests: RemoteInterests) {
+        self.context = context
+        replica = replication.replica
+        self.clients = clients.table
+        recorder = clients.recorder
+        bounced = clients.bounced
+        self.interests = interests
+        responder = clients.responder
+        shards = clients.endpoints
     }
 
     // MARK: beginning and ending
 
-    /// Takes a command for which the connection waits in `ShardRequests`. Returns false if it must run as a transaction: it never
+    /// Takes a request that waits for several shards. Returns false if it must run as a transaction: it never
     /// blocks, or it is an attempt.
-    func begin(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection) -> Bool {
-        guard command.flags.contains(.blocking), attempt(of: connection) == nil, let parsed = BlockingCommand(command, words)
+    func begin(_ command: Command, _ request: StoredRequest, for connection: ClientConnection) -> Bool {
+        guard command.flags.contains(.blocking), attempt(of: connection) == nil,
+            let parsed = BlockingCommand(command, request.words)
         else { return false }
         // The transaction replies that the timeout is out of range.
         if parsed.milliseconds > Int64.max - context.now.wall.milliseconds { return false }
         if let earlier = waits[connection.id.rawValue] { end(earlier) }
-        let wait: CrossShardWait = CrossShardWait(parsed, of: connection, now: context.now.instant)
-        takeBack(connection, for: wait)
+        let wait: CrossShardWait = CrossShardWait(parsed, item: request.item, of: connection, now: context.now.instant)
         if let error = limitError(for: wait) {
-            requests.finish(connection.id) { $0.error(text: error) }
+            responder.endShardWait(of: connection.id) { $0.error(text: error) }
             return true
         }
         waits[connection.id.rawValue] = wait
@@ -76,17 +78,9 @@ final class CrossShardWaits: NodeComponent {
         return "ERR the commands that wait for data would have more than \(Execution.waiterBytesMax) bytes, which is the limit"
     }
 
-    /// Leaves the connection with nothing in flight. No later command is in flight either, because they wait for a blocking one.
-    private func takeBack(_ connection: ClientConnection, for wait: CrossShardWait) {
-        if let queue = connection.routing?.bounces, exchange(&queue.isDeferred, with: false) { connection.proposalsInFlight -= 1 }
-        (connection.waiting, connection.skipsReply) = (wait.isBlocked ? .keys : .shards, wait.discards)
-    }
-
     private func finish(_ wait: CrossShardWait, _ reply: (ReplyWriter) -> Void) {
-        // The blocked time does not count as latency.
-        if wait.isBlocked { clients[wait.connection]?.deferredCommand?.taken = context.now.instant }
         end(wait)
-        requests.finish(wait.connection, reply)
+        responder.endShardWait(of: wait.connection, reply)
     }
 
     private func end(_ wait: CrossShardWait) {
@@ -108,7 +102,7 @@ final class CrossShardWaits: NodeComponent {
         let isError: Bool = arguments.count == 4 && arguments[3].equalsIgnoringCase("error")
         guard isError || arguments.count == 3 || arguments.count == 4 && arguments[3].equalsIgnoringCase("timeout"),
             let number = parseInteger(arguments[2]), let wait = waits[UInt64(bitPattern: number)],
-            self.connection(of: wait)?.answeredCount == wait.position
+            self.connection(of: wait)?.requests.answeredCount == wait.position
         else { return nil }
         if !connection.isIdle { return .mustWait }
         if wait.phase == .attempting {
@@ -116,10 +110,8 @@ final class CrossShardWaits: NodeComponent {
             return .noCapacity
         }
         finish(wait) { if isError { $0.error("UNBLOCKED client unblocked via CLIENT UNBLOCK") } else { $0.nullArray() } }
-        connection.beginReply()
         recorder.noteDispatched(command, arguments, from: connection)
-        clients.replyInOrder(connection) { $0.integer(1) }
-        return .taken
+        return responder.reply(to: connection) { $0.integer(1) }
     }
 
     // MARK: probing
@@ -129,25 +121,30 @@ final class CrossShardWaits: NodeComponent {
         let owners: [ShardID] = keys.map { $0.withView { context.topology.slots.owner(of: $0) } }
         (wait.phase, wait.isOutdated, wait.round) = (.probing, false, wait.round + 1)
         if wait.isBlocked && context.lifecycle.isStopping { return sleep(wait, connection) }
-        if let error = requests.refusal(by: Set(owners).ordered(), bytes: 0, isWrite: false, mayGrow: false) {
-            return wait.isBlocked && error.hasPrefix("BUSY") ? sleep(wait, connection) : finish(wait) { $0.error(text: error) }
+        if let error = shards.refusal(by: Set(owners).ordered(), isWrite: false) {
+            return wait.isBlocked && ErrorCode(ofText: error) == .busy
+                ? sleep(wait, connection) : finish(wait) { $0.error(text: error) }
         }
         guard let command = replica.table.find(ByteView("type")) else { unreachable("every command table has TYPE") }
         wait.findings = Array(repeating: .unanswered, count: keys.count)
-        let (arguments, round): (Arguments, Int) = (Arguments(), wait.round)
+        var request: Request = Request(command: command, arguments: Arguments(), item: wait.item)
+        request.item.version = .two
+        let round: Int = wait.round
         for (position, key) in keys.enumerated() {
             key.withView(interests.awaitChange)
-            arguments.replace(with: KeyProbe.words(key: key, group: wait.command.group))
-            requests.read(command, arguments, in: owners[position], for: connection, options: .probe) { [unowned self] reply in
-                if wait.round == round && wait.phase == .probing { take(reply ?? .empty, at: position, of: wait) }
+            request.arguments.replace(with: KeyProbe.words(key: key, group: wait.command.group))
+            shards[owners[position]].read(request, of: connection, options: .probe) { [unowned self] reply in
+                if wait.round == round && wait.phase == .probing { take(reply, at: position, of: wait) }
             }
         }
     }
 
-    private func take(_ reply: ByteView, at position: Int, of wait: CrossShardWait) {
+    private func take(_ reply: ShardReply, at position: Int, of wait: CrossShardWait) {
         guard let connection = connection(of: wait) else { return }
-        if reply.rawBuffer.starts(with: "-CLUSTERDOWN".utf8) { return finish(wait) { $0.preformatted(reply) } }
-        if let probe = KeyProbe(reply) {
+        if case .reply(let error) = reply, ErrorCode(ofReply: error) == .clusterDown {
+            return finish(wait) { $0.preformatted(error) }
+        }
+        if case .reply(let bytes) = reply, let probe = KeyProbe(bytes) {
             let count: Int = wait.command.take(probe, at: position, isBlocked: wait.isBlocked)
             wait.findings[position] = count > 0 ? .data(clients: count) : .nothing
         } else {
@@ -169,16 +166,11 @@ final class CrossShardWaits: NodeComponent {
     /// `Resender` routes the attempt, and follows a move of its slot.
     private func attempt(_ positions: [Int], of wait: CrossShardWait, _ connection: ClientConnection) {
         // Its user has been deleted.
-        if connection.routing?.closesAfterReply == true { return close(wait, connection) }
+        if connection.login.isRevoked { return close(wait, connection) }
         wait.phase = .attempting
         wait.attempted.formUnion(positions.filter { wait.findings[$0] == .unknown })
         attempting.append(wait)
-        bounced.retry(.command, wait.command.attempt(at: positions), database: wait.database, watched: [], of: wait.connection)
-        if let queue = connection.routing?.bounces {
-            // It has not been bounced, so it needs no pause.
-            for entry in exchange(&queue.returned, with: []) { queue.waiting.append(entry) }
-            (queue.position, queue.notBefore) = (nil, context.now.instant)
-        }
+        bounced.route(StoredRequest(wait.item, wait.command.attempt(at: positions), from: shards.own.shard), of: connection)
         guard case .data(let count) = wait.findings[positions[0]], count > 1 else { return }
         let key: [UInt8] = wait.command.keys[wait.command.keys.startIndex + positions[0]]
         for other in lines.first(min(count, CrossShardWaits.burstMax), for: key, like: wait) where other.phase == .sleeping {
@@ -187,7 +179,9 @@ final class CrossShardWaits: NodeComponent {
     }
 
     private func attempt(of connection: ClientConnection) -> CrossShardWait? {
-        waits[connection.id.rawValue].flatMap { $0.phase == .attempting && $0.position == connection.answeredCount ? $0 : nil }
+        waits[connection.id.rawValue].flatMap {
+            $0.phase == .attempting && $0.position == connection.requests.answeredCount ? $0 : nil
+        }
     }
 
     /// Returns true if the reply is the empty one of an attempt, and must not be sent.
@@ -195,11 +189,7 @@ final class CrossShardWaits: NodeComponent {
         guard reply.count <= 5, let wait = attempt(of: connection), CrossShardWaits.emptyReplies.contains(reply.array) else {
             return false
         }
-        if connection.isBlocked {
-            blocked.unblock(connection)
-            (connection.proposalsInFlight, connection.skippedProposal) = (connection.proposalsInFlight - 1, 0)
-        }
-        takeBack(connection, for: wait)
+        connection.requests.beginWait(for: wait.isBlocked ? .dataInShards : .shards)
         attempting.removeAll { $0 === wait }
         (wait.phase, wait.misses) = (.sleeping, wait.misses + 1)
         if wait.isBlocked { timersDue = min(timersDue, wait.deadline) }
@@ -210,7 +200,7 @@ final class CrossShardWaits: NodeComponent {
     /// Ends the waits whose attempts have been answered.
     private func followAttempts() {
         for wait in exchange(&attempting, with: []) where wait.phase == .attempting {
-            if connection(of: wait)?.answeredCount == wait.position { attempting.append(wait) } else { end(wait) }
+            if connection(of: wait)?.requests.answeredCount == wait.position { attempting.append(wait) } else { end(wait) }
         }
     }
 
@@ -226,8 +216,11 @@ final class CrossShardWaits: NodeComponent {
     private func sleep(_ wait: CrossShardWait, _ connection: ClientConnection) {
         let now: Instant = context.now.instant
         if wait.deadline <= now { return finish(wait) { $0.nullArray() } }
-        if connection.hasInputEnded || connection.routing?.closesAfterReply == true { return close(wait, connection) }
-        (wait.phase, wait.isBlocked, wait.attempted, connection.waiting) = (.sleeping, true, [], .keys)
+        if connection.flow.hasInputEnded || connection.login.isRevoked { return close(wait, connection) }
+        wait.phase = .sleeping
+        wait.isBlocked = true
+        wait.attempted = []
+        connection.requests.beginWait(for: .dataInShards)
         clients.regulateReading(connection)
         // Entries that are added before `$` is resolved are never read.
         let isUnresolved: Bool = (0..<wait.command.keys.count).contains(where: wait.command.isUnresolved)

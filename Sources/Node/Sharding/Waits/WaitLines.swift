@@ -24,11 +24,10 @@ final class CrossShardWait {
     }
 
     let connection: ConnectionID
-    /// `ClientConnection.answeredCount` until the command is answered.
+    /// `RequestQueue.answeredCount` until the command is answered.
     let position: UInt64
-    let database: Int
-    /// CLIENT REPLY SKIP applies to it.
-    let discards: Bool
+    /// The header of its log item.
+    let item: CommandBatch.Item
     let deadline: Instant
     let byteCount: Int
     var command: BlockingCommand
@@ -46,9 +45,12 @@ final class CrossShardWait {
     /// The positions of the `unknown` keys that it has attempted since it last slept. They must not starve the later keys.
     var attempted: Set<Int> = []
 
-    init(_ command: BlockingCommand, of client: ClientConnection, now: Instant) {
-        (self.command, byteCount, connection, position) = (command, command.byteCount, client.id, client.answeredCount)
-        (database, discards) = (client.database, client.skipsReply)
+    init(_ command: BlockingCommand, item: CommandBatch.Item, of client: ClientConnection, now: Instant) {
+        self.command = command
+        self.item = item
+        byteCount = command.byteCount
+        connection = client.id
+        position = client.requests.answeredCount
         // The larger timeouts exceed 30 years, and could overflow.
         deadline = (1..<1 << 40).contains(command.milliseconds) ? now + .milliseconds(UInt64(command.milliseconds)) : .never
     }
@@ -64,7 +66,7 @@ struct WaitLines {
         let consumes: Bool
 
         init(_ key: [UInt8], _ wait: CrossShardWait) {
-            (self.key, database, type) = (key, wait.database, wait.command.type)
+            (self.key, database, type) = (key, wait.item.database, wait.command.type)
             (group, consumes) = (wait.command.group, wait.command.consumes)
         }
     }

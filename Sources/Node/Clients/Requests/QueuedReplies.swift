@@ -4,7 +4,7 @@ import Base
 /// pipeline from stalling at such a command.
 final class QueuedReplies {
     private let bytes: ByteBuffer = ByteBuffer(capacity: 64)
-    /// Consecutive replies that are due when `ClientConnection.answeredCount` reaches `position`.
+    /// Consecutive replies that are due when `RequestQueue.answeredCount` reaches `position`.
     private var groups: RingBuffer<(position: UInt64, count: Int)> = RingBuffer()
 
     init(_ account: MemoryAccount) { bytes.charge(to: account) }

@@ -9,28 +9,32 @@ enum Destination: Equatable {
     case shard(ShardID)
     /// It must be atomic in these shards, which are in ascending order (`CrossShardCommands`).
     case acrossShards([ShardID])
-    /// It involves all shards (`ClusterWideCommands`).
-    case cluster
+    /// These two are for `ClusterWideCommands`: a read of all shards' keys, and a change that shard 0 passes on to the others.
+    case allShards
+    case setting
+    /// Only a whole request goes to these: `SubscriptionRequests` and `ScriptKillSender`.
+    case subscriptions
+    case scriptKill
     case refused(String)
 
     /// Whether a Cluster client is refused because this node knows no address to which it could send it.
-    var lacksClusterPort: Bool { if case .refused(let error) = self { error.hasPrefix("CLUSTERDOWN") } else { false } }
+    var lacksClusterPort: Bool { if case .refused(let error) = self { ErrorCode(ofText: error) == .clusterDown } else { false } }
 }
 
 /// Finds the destination of each command (docs/guides/sharding.md). It changes nothing.
 final class Destinations {
-    static let shardChannelsError: String = ErrorText.channelsOfSeveralShards
-    static let wrappedError: String = ErrorText.wrappedSetting
-
     private let context: NodeContext
     private let replica: Replica
     private let clients: ClientTable
     private let links: ShardLinks
-    private let own: ShardID
+    let own: ShardID
     private let inner: Arguments = Arguments()
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ links: ShardLinks) {
-        (self.context, self.replica, self.clients, self.links) = (context, replica, clients, links)
+        self.context = context
+        self.replica = replica
+        self.clients = clients
+        self.links = links
         own = context.id.shard
     }
 
@@ -38,16 +42,11 @@ final class Destinations {
     /// The shards that have slots.
     var owners: [ShardID] { slots.owners }
     var mapChanges: UInt64 { context.topology.changes }
+    /// The shards have removed the waiters and subscribers of a node that is stopping, and would keep a later one.
+    var isStopping: Bool { context.lifecycle.hasEndedIncarnation }
     var table: CommandTable { replica.table }
 
     func exists(_ shard: ShardID) -> Bool { shard.rawValue < slots.shardCount }
-
-    /// The hash in an EVALSHA.
-    func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
-        unwrapped(command, arguments).flatMap {
-            $0.command.kind == .evalSHA && $0.arguments[1].count == 40 ? $0.arguments[1].array : nil
-        }
-    }
 
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
         let isClusterPort: Bool = connection.listener == .cluster
@@ -56,7 +55,7 @@ final class Destinations {
         case .keys, .watch: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
         case .shardChannels:
             let destination: Destination = ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
-            if isClusterPort, case .acrossShards = destination { return .refused(Destinations.shardChannelsError) }
+            if isClusterPort, case .acrossShards = destination { return .refused(ErrorText.channelsOfSeveralShards) }
             return destination
         case .anyShard: return command.scope == .local ? ofLocal(command, arguments, connection) : .anyShard
         case .slot:
@@ -74,11 +73,11 @@ final class Destinations {
             return .refused("ERR a sharded cluster sends keyspace events only on the ordinary port, for all shards together")
         case .blockedClient:
             let target: ClientConnection? = parseInteger(arguments[2]).flatMap { clients[UInt64(bitPattern: $0)] }
-            return target?.isForwarding == true ? .shard(target?.routing?.session?.shard ?? own) : .anyShard
-        case .setting: return .cluster
+            return target?.requests.currentShard.flatMap { $0 == own ? nil : .shard($0) } ?? .anyShard
+        case .setting: return .setting
         case .allShards where isClusterPort:
             return command.name == "swapdb" ? .refused("ERR SWAPDB is not allowed in cluster mode") : ofOwnKeyspace(connection)
-        case .allShards: return command.scope == .write ? .acrossShards(owners) : .cluster
+        case .allShards: return command.scope == .write ? .acrossShards(owners) : .allShards
         case .unsupported: return unsupported(command.fullName.split(separator: "|").joined(separator: " ").uppercased())
         }
     }
@@ -95,12 +94,13 @@ final class Destinations {
         inner.take(arguments.views, from: 2, count: arguments.count - 2)
         guard let command = replica.table.command(for: inner.views)?.takeUnretainedValue() else { return .anyShard }
         switch command.placement {
-        case .setting: return .refused(Destinations.wrappedError)
+        case .setting: return .refused(ErrorText.wrappedSetting)
         // KV.ONCE refuses these.
         case .wrapped, .watch, .unwatch, .shardChannels: return .anyShard
         default:
             let destination: Destination = of(command, inner, from: connection)
-            return destination == .anyShard ? .shard(.first) : destination == .cluster ? .acrossShards(owners) : destination
+            return destination == .anyShard
+                ? .shard(.first) : destination == .allShards || destination == .setting ? .acrossShards(owners) : destination
         }
     }
 
@@ -148,7 +148,7 @@ final class Destinations {
             }
             return followsGroups && connection.listener != .cluster ? unsupported("CLIENT TRACKING with GROUPS") : .anyShard
         case .configSet where connection.transaction != nil && context.configuration.hasClusterParameter(matching: arguments):
-            return .cluster
+            return .setting
         default: return .anyShard
         }
     }

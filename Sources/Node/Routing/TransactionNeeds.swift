@@ -18,7 +18,7 @@ struct TransactionNeeds {
     fileprivate(set) var localCommand: String?
     /// A command that the cluster port confines to this shard, such as FLUSHALL.
     fileprivate var commandForOwnKeyspace: String?
-    /// The hashes in its EVALSHA commands.
+    /// The hashes of the cached scripts that it names.
     fileprivate var scripts: Set<[UInt8]> = []
 
     var isAcrossShards: Bool { shards.count > 1 || usesAllKeys }
@@ -37,7 +37,7 @@ struct TransactionNeeds {
 
     /// The error for EXEC. As in Redis Cluster, a redirection is not wrapped, so that the client can follow it.
     static func abortError(_ reason: String) -> String {
-        reason.hasPrefix("MOVED ") ? reason : TransactionItem.abortPrefix + reason
+        ErrorCode(ofText: reason) == .moved ? reason : TransactionItem.abortPrefix + reason
     }
 
     mutating func add(_ needed: [ShardID]) { for shard in needed where !shards.contains(shard) { shards.append(shard) } }
@@ -51,9 +51,8 @@ extension Destinations {
     {
         var destination: Destination = of(command, arguments, from: connection)
         let inner: Command? = unwrapped(command, arguments)?.command
-        if destination == .cluster {
-            destination = command.placement == .allShards ? .acrossShards(owners) : .refused(Destinations.wrappedError)
-        }
+        if destination == .allShards { destination = .acrossShards(owners) }
+        if destination == .setting { destination = .refused(ErrorText.wrappedSetting) }
         switch destination {
         case .refused(let error): needs.error = needs.error ?? error
         case .acrossShards(let shards):
@@ -64,14 +63,14 @@ extension Destinations {
         case .shard(let shard):
             needs.add([shard])
             if inner?.placement == .allShards { needs.commandForOwnKeyspace = inner?.fullName }
-        case .anyShard, .cluster:
+        case .anyShard, .allShards, .setting, .subscriptions, .scriptKill:
             if command.scope == .local, ![.select, .ping, .echo].contains(command.kind) { needs.localCommand = command.fullName }
         }
         if command.placement == .shardChannels {
             needs.error = needs.error ?? "ERR a sharded cluster does not support SSUBSCRIBE and SUNSUBSCRIBE in a transaction"
         }
         if command.changesSubscriptions { needs.subscribes = true }
-        if connection.listener != .cluster, let hash = scriptHash(command, arguments) { needs.scripts.insert(hash) }
+        needs.scripts.formUnion(scripts(of: command, arguments, from: connection).hashes)
         return destination
     }
 

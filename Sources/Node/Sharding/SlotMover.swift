@@ -7,16 +7,18 @@ final class SlotMover: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let directory: ShardDirectory
-    private let forwarder: Forwarder
+    private let endpoints: ShardEndpoints
     private var pacer: MovePacer
     private var lastProposal: UInt64 = 0
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ directory: ShardDirectory,
-        _ forwarder: Forwarder
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ directory: ShardDirectory, _ endpoints: ShardEndpoints
     ) {
-        (self.context, self.replica, self.proposer) = (context, replica, proposer)
-        (self.directory, self.forwarder) = (directory, forwarder)
+        self.context = context
+        self.replica = replica
+        self.proposer = proposer
+        self.directory = directory
+        self.endpoints = endpoints
         pacer = MovePacer(limit: context.options.moveStep)
     }
 
@@ -37,24 +39,25 @@ final class SlotMover: NodeComponent {
 
     var activeDeadline: Instant {
         guard directory.role.leads, let shard = replica.machine.shard, !shard.moves.isIdle, replica.resync == nil,
-            shard.moves.wantsStep, proposer.queue.appliedThrough >= lastProposal
+            replica.machine.wantsMoveStep, proposer.queue.appliedThrough >= lastProposal
         else { return .never }
         let move: SlotMove = shard.moves.move
         if obstacle(to: move) != nil { return context.now.instant }
         // A step that doesn't know the target's version would send a large key in one piece.
         if move.isOutgoing && commonVersion(with: move.peer) == nil { return .never }
-        let applied: UInt64 = max(shard.outboxes[move.peer].acknowledged, forwarder[move.peer]?.appliedMessages ?? 0)
+        let applied: UInt64 = max(shard.outboxes[move.peer].acknowledged, endpoints.session(of: move.peer)?.appliedMessages ?? 0)
         return pacer.nextStep(of: move, applied: applied, now: context.now.instant)
     }
 
     /// The cluster version that both shards have; nil while the other has no known leader.
     private func commonVersion(with shard: ShardID) -> ClusterVersion? {
-        forwarder[shard]?.leaderStatus.map { min($0.role.clusterVersion, replica.machine.clusterVersion) }
+        endpoints.session(of: shard)?.leaderStatus.map { min($0.role.clusterVersion, replica.clusterVersion) }
     }
 
     /// A shard never refuses a message, so the source must stop when the target's disk is full.
     private func obstacle(to move: SlotMove) -> String? {
-        guard move.isOutgoing, let status = forwarder[move.peer]?.leaderStatus, status.role.refusedWrites != .nothing else {
+        guard move.isOutgoing, let status = endpoints.session(of: move.peer)?.leaderStatus, status.role.refusedWrites != .nothing
+        else {
             return nil
         }
         return "shard \(move.peer) refuses writes: \(status.diskError)"

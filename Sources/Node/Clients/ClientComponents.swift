@@ -1,0 +1,63 @@
+/// The connections and their requests: replies, access control, waits, subscriptions, and the endpoint of each shard.
+///
+/// These components parse no input and know no route. `CommandComponents` and `ShardComponents` build on them.
+struct ClientComponents {
+    let table: ClientTable
+    let gate: ReplyGate
+    let monitors: MonitorFeed
+    let recorder: CommandRecorder
+    let responder: Responder
+    let pause: ClientPause
+    let pauseBarrier: PauseBarrier
+    let replicaWaits: ReplicaWaits
+    let subscribers: Subscribers
+    let describer: ClientDescriber
+    let tracker: KeyTracker
+    let users: UserDirectory
+    let denials: DenialRecorder
+    let authenticator: Authenticator
+    let large: LargeCommands
+    let callbacks: CallbackWrites
+    let guestReads: GuestReads
+    let own: OwnShard
+    let endpoints: ShardEndpoints
+    let blocked: BlockedClients
+    let bounced: BouncedCommands
+    let channelEvents: SubscriptionEvents
+    let deliveries: DeliveryRouter
+    let volatileChannels: VolatileChannels
+    let announcer: LeaderAnnouncer
+    let outage: OutageDisconnects
+
+    init(_ context: NodeContext, _ replication: ReplicaComponents) {
+        table = ClientTable(context)
+        gate = ReplyGate(context, table)
+        monitors = MonitorFeed(context, replication.replica, table, gate)
+        recorder = CommandRecorder(context, replication.replica, monitors)
+        responder = Responder(context, table, recorder)
+        pause = ClientPause(context, replication.replica, table, responder)
+        pauseBarrier = PauseBarrier(context, replication, table, pause, responder)
+        replicaWaits = ReplicaWaits(context, replication.transport, replication.replica, table, responder)
+        subscribers = Subscribers(context, replication.replica, replication.proposer, table, gate)
+        describer = ClientDescriber(context, replication.replica, subscribers)
+        tracker = KeyTracker(context, replication.replica, replication.proposer, table, subscribers)
+        users = UserDirectory(context, replication.replica, replication.proposer)
+        denials = DenialRecorder(context, replication.replica, table, describer)
+        authenticator = Authenticator(
+            context, replication, clients: table, subscribers: subscribers, users: users, denials: denials)
+        large = LargeCommands(context, replication.replica, replication.proposer, table, subscribers)
+        callbacks = CallbackWrites(context, replication.replica)
+        guestReads = GuestReads(context, replication.replica, replication.readIndex, replication.misses)
+        own = OwnShard(context, replication, subscribers: subscribers, large: large, callbacks: callbacks, guestReads: guestReads)
+        endpoints = ShardEndpoints(context, own, replication.replica, replication.shardLinks, replication.space)
+        blocked = BlockedClients(context, replication.replica, table, responder, endpoints)
+        bounced = BouncedCommands(context, table, endpoints, callbacks)
+        channelEvents = SubscriptionEvents(context, table, subscribers)
+        deliveries = DeliveryRouter(
+            context, replication, clients: table, recorder: recorder, subscribers: subscribers, blocked: blocked,
+            tracker: tracker, denials: denials, authenticator: authenticator, bounced: bounced, channels: channelEvents)
+        volatileChannels = VolatileChannels(context, replication, recorder, deliveries, responder)
+        announcer = LeaderAnnouncer(context, replication, table, subscribers, deliveries)
+        outage = OutageDisconnects(context, replication.replica, table, subscribers)
+    }
+}

@@ -1,0 +1,79 @@
+import Base
+import Database
+import RESP
+
+/// A command or a MULTI block on its way to the shards. Its arguments are valid only during one call of `Router.submit`.
+struct Request {
+    enum Origin {
+        case command
+        /// The client has just sent EXEC, with these arguments.
+        case block(QueuedTransaction, exec: Arguments)
+        case bounce(StoredRequest)
+    }
+
+    /// For a MULTI block, the command that ends it.
+    let command: Command
+    /// The arguments and the header of its log item.
+    let arguments: Arguments
+    var item: CommandBatch.Item
+    var origin: Origin = .command
+    /// It must not bypass the log even if it only reads.
+    var needsLog: Bool = false
+
+    /// Its stage in the connection's queue; nil if it is not there yet.
+    var stage: RequestQueue.Stage? { if case .bounce = origin { .unrouted } else { nil } }
+    var isNew: Bool { stage == nil }
+    var isBlock: Bool { item.kind == .transaction }
+    /// Nil unless it is a new block.
+    var block: QueuedTransaction? { if case .block(let block, _) = origin { block } else { nil } }
+    var bounced: StoredRequest? { if case .bounce(let stored) = origin { stored } else { nil } }
+
+    /// The arguments that MONITOR and the slow log show.
+    var clientArguments: Arguments { if case .block(_, let exec) = origin { exec } else { arguments } }
+    /// The shards in which a block watches keys.
+    var watched: [ShardID] { block?.watched ?? bounced?.watched ?? [] }
+    var byteCount: Int { block?.byteCount ?? arguments.byteCount }
+
+    /// Nothing is known about a bounced block, so it counts as a write.
+    var isWrite: Bool { block?.hasWrites ?? (isBlock || command.scope(of: arguments) == .write) }
+    /// Whether it is a single command that can be served without the log. A script may turn out to write.
+    var isPlainRead: Bool { !isBlock && !command.runsScript && command.scope(of: arguments) == .read }
+    var repliesWithStoredData: Bool { block.map { $0.expectedBytes != nil } ?? command.repliesWithStoredData(arguments) }
+
+    func mayGrow(_ space: DiskSpace) -> Bool { block?.mayGrow ?? space.mayGrow(command, arguments) }
+}
+
+/// A request that owns its arguments, so that it can be routed again.
+final class StoredRequest {
+    let item: CommandBatch.Item
+    let words: [[UInt8]]
+    var watched: [ShardID]
+    /// The shard that has sent it back. A request that needs no particular shard returns there.
+    let shard: ShardID
+    /// If it is not empty, the shard has refused the request with this error, and only its place among the replies matters.
+    let error: String
+
+    init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String = "") {
+        self.item = item
+        self.words = words
+        self.watched = watched
+        self.shard = shard
+        self.error = error
+    }
+
+    convenience init(_ request: Request, from shard: ShardID) {
+        self.init(request.item, request.arguments.copies, watched: request.watched, from: shard)
+    }
+}
+
+/// Why a request is not executed. Nothing has been sent for it.
+struct Refusal: Error {
+    let text: String
+    /// The command itself is at fault, and not the state of a shard.
+    let isRejection: Bool
+
+    init(_ text: String, isRejection: Bool = false) {
+        self.text = text
+        self.isRejection = isRejection
+    }
+}

@@ -1,0 +1,148 @@
+import Base
+import Database
+import RESP
+
+/// Decides when bounced requests take the route again: in their order, and once none of their connection's requests is in a shard.
+///
+/// While a slot is frozen, its commands keep coming back. They are then sent one at a time with short pauses, and at once when the
+/// slot map changes.
+final class Resender: NodeComponent {
+    private let context: NodeContext
+    private let replica: Replica
+    private let clients: ClientTable
+    private let responder: Responder
+    private let bounced: BouncedCommands
+    private let watches: ShardWatches
+    private let router: Router
+    private let arguments: Arguments = Arguments()
+
+    init(
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ watches: ShardWatches,
+        _ router: Router
+    ) {
+        self.context = context
+        replica = replication.replica
+        self.clients = clients.table
+        responder = clients.responder
+        bounced = clients.bounced
+        self.watches = watches
+        self.router = router
+    }
+
+    func beforeProposing() {
+        if bounced.connections.isEmpty { return }
+        for (id, attempts) in exchange(&bounced.connections, with: []) {
+            attempts.isListed = false
+            guard let connection = clients.open(id.rawValue) else {
+                attempts.bouncingShard?.propose(.clientResumed, [id.rawValue])
+                continue
+            }
+            if due(attempts, of: connection) <= context.now.instant { attempt(attempts, of: connection) }
+            if connection.requests.firstUnrouted != nil { bounced.list(attempts, of: id) }
+        }
+    }
+
+    var activeDeadline: Instant {
+        bounced.connections.reduce(.never) { deadline, one in
+            min(deadline, clients.open(one.id.rawValue).map { due(one.attempts, of: $0) } ?? context.now.instant)
+        }
+    }
+
+    var leak: String? { bounced.connections.isEmpty ? nil : "bounced commands" }
+
+    // MARK: pacing
+
+    private func due(_ attempts: Attempts, of connection: ClientConnection) -> Instant {
+        if connection.requests.currentShard != nil || connection.requests.wait != nil { return .never }
+        return !attempts.hasFailed && attempts.mapChanges == context.topology.changes ? attempts.notBefore : context.now.instant
+    }
+
+    private func attempt(_ attempts: Attempts, of connection: ClientConnection) {
+        attempts.bouncingShard.take()?.propose(.clientResumed, [connection.id.rawValue])
+        if attempts.position != connection.requests.answeredCount {
+            attempts.position = connection.requests.answeredCount
+            attempts.count = 0
+            attempts.since = context.now.instant
+        }
+        let hasNewMap: Bool = attempts.mapChanges != context.topology.changes
+        if exchange(&attempts.hasFailed, with: false) {
+            if attempts.count > 0 && hasTimedOut(attempts) {
+                failFirst(of: connection, timeoutError)
+                // A command that has waited behind it gets one attempt, and not another period.
+                attempts.position = connection.requests.firstUnrouted == nil ? nil : connection.requests.answeredCount
+            } else if !hasNewMap {
+                return pause(attempts, of: connection)
+            }
+        }
+        let mayPipeline: Bool = attempts.count <= 1 || hasNewMap
+        // The new owner may bounce it once more, just before it takes the slot over.
+        if hasNewMap { attempts.count = min(attempts.count, 2) }
+        attempts.mapChanges = context.topology.changes
+        attempts.notBefore = context.now.instant
+        resend(of: connection, attempts, mayPipeline: mayPipeline)
+    }
+
+    private var timeoutMilliseconds: Int { replica.crossShard.timeoutMilliseconds }
+    private var timeoutError: String { ErrorText.slotMoveTimeout(milliseconds: timeoutMilliseconds) }
+
+    private func hasTimedOut(_ attempts: Attempts) -> Bool {
+        context.now.instant - attempts.since >= .milliseconds(UInt64(timeoutMilliseconds))
+    }
+
+    /// 1 ms at first, and 32 ms at most.
+    static func pause(afterAttempts attempts: Int) -> Nanoseconds { .milliseconds(1 << min(attempts / 3, 5)) }
+
+    /// Each attempt goes through a log, so a large command adds 1 ms per 16 KiB.
+    private func pause(_ attempts: Attempts, of connection: ClientConnection) {
+        let bytes: Int = connection.requests.firstUnrouted?.words.reduce(0) { $0 + $1.count } ?? 0
+        attempts.notBefore =
+            context.now.instant + Resender.pause(afterAttempts: attempts.count) + .milliseconds(UInt64(min(bytes >> 14, 1000)))
+        attempts.count += 1
+    }
+
+    // MARK: resending
+
+    /// Submits the first request, and those after it that can follow it into the same shard.
+    private func resend(of connection: ClientConnection, _ attempts: Attempts, mayPipeline: Bool) {
+        while let stored = connection.requests.firstUnrouted, !connection.isClosing, connection.requests.wait == nil {
+            let isFirst: Bool = connection.requests.firstStage == .unrouted
+            if !isFirst && !mayPipeline { return }
+            do throws(Refusal) {
+                let outcome: Dispatch = try router.submit(request(stored, of: connection), of: connection)
+                guard outcome == .taken || outcome == .inFragments else {
+                    if !isFirst { return }
+                    if hasTimedOut(attempts) { throw Refusal(timeoutError) }
+                    return pause(attempts, of: connection)
+                }
+                context.statistics.commandsResent += 1
+                // A request for several shards may have come back already, and the fragments must precede the next command.
+                if attempts.isListed || outcome == .inFragments { return }
+            } catch {
+                if !isFirst { return }
+                failFirst(of: connection, error.text)
+            }
+        }
+    }
+
+    private func request(_ stored: StoredRequest, of connection: ClientConnection) throws(Refusal) -> Request {
+        if !stored.error.isEmpty { throw Refusal(stored.error) }
+        arguments.replace(with: stored.words)
+        let command: Command? =
+            switch stored.item.kind {
+            case .command: replica.table.command(for: arguments.views)?.takeUnretainedValue()
+            case .transaction: replica.table.find(ByteView("exec"))
+            default: nil
+            }
+        guard let command else { throw Refusal(ErrorText.justSharded) }
+        stored.watched = watches.replacingRemoved(stored.watched, of: connection)
+        return Request(command: command, arguments: arguments, item: stored.item, origin: .bounce(stored))
+    }
+
+    private func failFirst(of connection: ClientConnection, _ error: String) {
+        guard let stored = connection.requests.firstUnrouted else { return }
+        watches.release(stored.watched, of: connection.id)
+        // The key is not watched, so the transaction that depends on it must abort.
+        if stored.words[0].withView({ $0.equalsIgnoringCase("watch") }) { watches.breakWatch(in: stored.shard, of: connection) }
+        responder.fail(.unrouted, of: connection, stored.item.kind == .transaction ? TransactionNeeds.abortError(error) : error)
+    }
+}

@@ -1,0 +1,86 @@
+import Base
+import Database
+import RESP
+
+/// How clients' requests enter a session. `ForwardedReplies` completes them.
+extension ShardSession: ShardEndpoint {
+    var lastNumber: UInt64 { queue.nextNumber - 1 }
+    var appliedThrough: UInt64 { queue.appliedThrough }
+    var outage: String? { isRefusingCommands ? noLeaderError : nil }
+
+    func noteState(of connection: ClientConnection) { connection.shardRouting.noteState(in: self) }
+
+    func noteSubscriber(_ connection: ClientConnection) {
+        let routing: ConnectionRouting = connection.shardRouting
+        let rules: [UInt8] = replica.users[id: connection.login.user]?.line ?? []
+        routing.subscriberRules = connection.maySubscribeInOtherShards && routing.subscriberRules != rules ? [] : rules
+        routing.subscribesThrough = connection.requests.nextPosition + 1
+        connection.maySubscribe = true
+        routing.noteState(in: self)
+    }
+
+    // MARK: admission
+
+    var isFull: Bool { bytes > context.options.limits.proposalBytesMax }
+
+    func isCongested(forBytes bytes: Int) -> Bool { unavailableSince != nil || isFull }
+
+    func refusal(bytes commandBytes: Int, isWrite: Bool, mayGrow: @autoclosure () -> Bool) -> String? {
+        let limits: NodeLimits = context.options.limits
+        if unavailableSince != nil {
+            if let outage { return outage }
+            if isFull { return ErrorText.forwardingQueueFull(for: shard, bytes: bytes, limit: limits.proposalBytesMax) }
+        }
+        if isBusy { return ErrorText.busy(in: shard) }
+        if !isWrite && commandBytes <= limits.unfragmentedBytesMax { return nil }
+        guard let status = leaderStatus else { return nil }
+        if isWrite, status.role.refusedWrites == .all || status.role.refusedWrites == .growing && mayGrow() {
+            return status.diskError
+        }
+        let spare: Int = min(MemoryBudget.commandBytesMax(workBytes: status.workBytes), context.account.shareBytes)
+        if commandBytes <= max(limits.unfragmentedBytesMax, spare) { return nil }
+        return ErrorText.commandTooLarge(bytes: commandBytes, limit: spare, forwardedTo: shard)
+    }
+
+    func admit(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Admission {
+        // As in this node's shard, a read follows its connection's writes through the log, and PUBSUB follows everyone's.
+        let isRead: Bool =
+            request.isPlainRead && connection.requests.hasOnly(.forwardedRead)
+            && !(request.command.flags.contains(.pubsub) && !queue.isEmpty)
+        if !isRead && !connection.requests.hasOnly(.logged) { return .wait(.mustWait) }
+        if let wait = backpressure(on: connection, mayReplyLarge: request.repliesWithStoredData) { return .wait(wait) }
+        let size: Int = request.block?.byteCount ?? request.arguments.byteCountBound
+        if let error = refusal(bytes: size, isWrite: request.isWrite, mayGrow: request.mayGrow(space)) { throw Refusal(error) }
+        return isRead ? .read : .write
+    }
+
+    /// Nil if the connection's next command may go to the shard now. It is queued while the shard has no leader.
+    func backpressure(on connection: ClientConnection, mayReplyLarge: Bool) -> Dispatch? {
+        let (ahead, routing): (Int, ConnectionRouting) = (connection.requests.count, connection.shardRouting)
+        if ahead == 0 { routing.window.beginRound() }
+        if ahead >= context.options.limits.clientProposalsMax { return .mustWait }
+        if ahead > 0 && mayReplyLarge {
+            if ahead * connection.recentReply.bytes > context.aheadBytesMax || !routing.window.admits(ahead) { return .mustWait }
+        }
+        if unavailableSince != nil { return nil }
+        if mayReplyLarge && expectsTooMuch {
+            holdsCommands = true
+            return .noCapacity
+        }
+        return isFull ? .noCapacity : nil
+    }
+
+    // MARK: sending
+
+    @discardableResult func write(_ request: Request, of connection: ClientConnection, then completion: Completion?) -> Dispatch {
+        if completion == nil { connection.requests.advance(from: request.stage, to: .logged, in: shard) }
+        connection.shardRouting.noteWrite(in: self)
+        addWrite(request.item, request.arguments, Pending(request.command, of: connection.id, context.now.instant, completion))
+        return .taken
+    }
+
+    func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?) {
+        if completion == nil { connection.requests.append(.forwardedRead, in: shard) }
+        addRead(request, options: options, Pending(request.command, of: connection.id, context.now.instant, completion))
+    }
+}
