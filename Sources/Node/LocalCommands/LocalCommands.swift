@@ -121,6 +121,7 @@ final class LocalCommands: ScriptNode {
 
     /// The driver has finished the file access of ACL LOAD or ACL SAVE.
     func usersFileDone(_ id: ConnectionID, _ outcome: UsersFileJob.Outcome) {
+        if clients.table.open(id.rawValue) == nil { return }
         clients.responder.endWait(of: id) {
             accessCommands(LocalCall(arguments: scratch, connection: $0, node: view)).fileDone(outcome)
         }

@@ -41,8 +41,9 @@ final class BouncedCommands {
         switch ItemClient(rawValue: bounce.item.connection) {
         case .connection(let id): take(bounce, of: id, from: shards.own)
         case .callback:
+            // It is a setting that this node has sent as if the cluster were not sharded.
             shards.own.propose(.clientResumed, [bounce.item.connection])
-            callbacks.complete(number, with: .unknown)
+            encodedError(ErrorText.justSharded).withView { callbacks.complete(number, with: .reply($0)) }
         }
     }
 

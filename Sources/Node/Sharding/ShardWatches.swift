@@ -47,15 +47,17 @@ final class ShardWatches {
         let own: ShardRounds.Part? = all.firstIndex(of: shards.own.shard).map { parts.remove(at: $0) }
         rounds.ask(parts, .write, of: request.command, item: request.item, for: connection) {
             [unowned self] answers, connection in
-            responder.endWait(of: connection.id) { finishWatch(of: $0, answers, own: own) }
+            finishWatch(of: connection, answers, own: own)
         }
         return .taken
     }
 
     private func finishWatch(of connection: ClientConnection, _ answers: [ShardRounds.Answer], own: ShardRounds.Part?) {
-        if let failed = answers.first(where: \.isError) { return failed.reply.withView { connection.writer.preformatted($0) } }
-        guard let own else { return connection.writer.ok() }
-        if let error = shards.own.outage { return connection.writer.error(text: error) }
+        if let failed = answers.first(where: \.isError) {
+            return responder.endShardWait(of: connection.id) { writer in failed.reply.withView { writer.preformatted($0) } }
+        }
+        guard let own else { return responder.endShardWait(of: connection.id) { $0.ok() } }
+        if let error = shards.own.outage { return responder.endShardWait(of: connection.id) { $0.error(text: error) } }
         shards.own.write(.command, words: own.words, for: connection)
     }
 

@@ -59,23 +59,22 @@ final class Responder {
 
     /// Completes a waiting request with the reply that `write` writes, unless `write` passes the request on instead.
     func endWait(of id: ConnectionID, _ write: (ClientConnection) -> Void) {
-        guard let connection = clients.open(id.rawValue) else { return }
+        guard let connection = clients[id] else { return }
         guard let wait = connection.requests.wait else { unreachable("a request is answered once") }
-        let start: Int = connection.output.count
+        let (start, call): (Int, RequestQueue.Call?) = (connection.output.count, connection.requests.call)
         write(connection)
-        if connection.requests.wait != wait { return }
-        let call: RequestQueue.Call? = connection.requests.call
-        if let call {
-            recorder.noteAnswered(
-                call.commandIndex, words: call.words, connection, taken: wait.isBlocking ? context.now.instant : call.takenAt)
+        if let call, connection.requests.wait == wait || connection.requests.wait == nil {
+            let takenAt: Instant = wait.isBlocking ? context.now.instant : call.takenAt
+            recorder.noteAnswered(call.commandIndex, words: call.words, connection, taken: takenAt)
         }
-        complete(.waiting, of: connection, from: start, commandIndex: call?.commandIndex)
+        if connection.requests.wait == wait { complete(.waiting, of: connection, from: start, commandIndex: call?.commandIndex) }
     }
 
     /// `endWait` for a reply from several shards, which may be too large for the free memory.
     ///
     /// - Parameter isRead: the command has changed nothing, so the client can repeat it.
     func endShardWait(of id: ConnectionID, isRead: Bool = false, _ write: (ReplyWriter) -> Void) {
+        if clients.open(id.rawValue) == nil { return }
         endWait(of: id) { connection in
             let start: Int = connection.output.count
             clients.limitReply(connection, wasExecuted: !isRead)
