@@ -155,6 +155,14 @@ import Testing
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
     }
 
+    /// A request that left its queue elsewhere would be missing from the statistics, and could leave its client stalled.
+    @Test func onlyTheResponderCompletesRequests() throws {
+        let files = try Tree.files(["Sources"]).filter {
+            !LintTests.violations($0, [(#"\brequests\.removeFirst\b"#, "")]).isEmpty
+        }
+        expectEqual(files.map(\.path), ["Sources/Node/Clients/Requests/Responder.swift"])
+    }
+
     @Test func uncheckedSendableTypesAreListed() throws {
         for file in try Tree.files(["Sources", "Simulations"]) where !LintTests.uncheckedSendable.contains(file.path) {
             let found = LintTests.violations(

@@ -21,13 +21,17 @@ import Testing
 
     @Test(arguments: [false, true]) func everyComponentRunsOncePerPhase(isSharded: Bool) throws {
         let bench = try Bench { if isSharded { $0.slots = SlotMap(shardCount: 2) } }
-        func owned(by owner: Any) -> [String] {
-            Mirror(reflecting: owner).children.filter { $0.value is any NodeComponent }.map { "\(type(of: $0.value))" }
+        func owned(by owner: Any) -> Set<String> {
+            Mirror(reflecting: owner).children.reduce(into: []) { names, child in
+                let name: String = "\(type(of: child.value))"
+                if child.value is any NodeComponent { names.insert(name) }
+                if name.hasSuffix("Components") { names.formUnion(owned(by: child.value)) }
+            }
         }
         var visited = Names()
         bench.components.forEach(&visited)
-        let all: [String] = owned(by: bench.components) + (isSharded ? owned(by: bench.components.sharding) : [])
-        expectEqual(visited.names.sorted(), all.sorted())
+        let idle: Set<String> = isSharded ? [] : owned(by: bench.components.sharding)
+        expectEqual(visited.names.sorted(), owned(by: bench.components).subtracting(idle).sorted())
         let order: [String] = [
             "Applier", "ReadServer", "BackgroundScheduler", "StateFileSaver", "Disk", "LogWriter", "ReplyGate",
         ]
@@ -118,7 +122,7 @@ import Testing
         handle(.turnEnded, console)
         expectEqual(console.node.output(of: ConnectionID(1))?.isEmpty, hasMore)
         expectEqual([console.node.hasEntriesToApply, console.node.context.isTurnWanted], [hasMore, hasMore])
-        console.node.components.replica.beginResync()
+        console.node.components.replication.replica.beginResync()
         expectEqual(console.node.hasEntriesToApply, false)
     }
 
@@ -127,7 +131,7 @@ import Testing
         do {
             let console = try Console { $0.scriptSlice = 100 }
             console.expect("MULTI => +OK\nEVAL 'while true do end' 0 => +QUEUED\nCLIENT INFO => +QUEUED\nEXEC =>")
-            replica = console.node.components.replica
+            replica = console.node.components.replication.replica
             expectEqual(replica?.machine.isSuspended, true)
         }
         expectEqual(replica == nil, true)

@@ -70,7 +70,7 @@ import Testing
     private func snapshot() throws -> [UInt8] {
         try write("KV.SNAPSHOT TAKE")
         cluster.run(milliseconds: 120)
-        let id = try #require(leader.node?.components.archive.items.last?.id)
+        let id = try #require(leader.node?.components.replication.archive.items.last?.id)
         return try #require(leader.disk.files[SnapshotFile.part(id).name])
     }
 
@@ -107,7 +107,7 @@ import Testing
         cluster.paused = Set((0..<3).filter { $0 != place })
         cluster.send("SET lost 1\r\n", cluster.connect(leader), leader)
         cluster.run(milliseconds: 20)
-        try #require(try #require(leader.node).components.replica.raft.lastIndex > last)
+        try #require(try #require(leader.node).components.replication.replica.raft.lastIndex > last)
         try expectEqual(log().last?.index, last)
         try expectEqual(page(from: last).entries.count, 1)
     }

@@ -38,7 +38,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("KV.SNAPSHOT TAKE \(options)\r\n", client, machine)
         cluster.run(milliseconds: 120)
-        let item = try #require(machine.node?.components.archive.items.last)
+        let item = try #require(machine.node?.components.replication.archive.items.last)
         return (try #require(item.manifest), try cluster.parts(of: item.id))
     }
 

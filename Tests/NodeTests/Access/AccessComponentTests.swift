@@ -12,7 +12,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        authenticator = bench.components.authenticator
+        authenticator = bench.components.clients.authenticator
     }
 
     /// Another command of ten bytes arrives.
@@ -35,7 +35,7 @@ import Testing
         let connection = bench.connect()
         receiveCommand(on: connection)
         #expect(authenticator.awaitConfirmation(connection) == .mustWait && !authenticator.isConfirmed(connection))
-        expectEqual(bench.components.readIndex.openBatch?.logins, [connection.id])
+        expectEqual(bench.components.replication.readIndex.openBatch?.logins, [connection.id])
         connection.bytesIn += 10
         authenticator.readIndexResolved(for: [connection.id], isConfirmed: true)
         #expect(authenticator.isConfirmed(connection) && connection.login.isAccepted)
@@ -60,7 +60,7 @@ import Testing
         receiveCommand(on: connection)
         _ = authenticator.awaitConfirmation(connection)
         authenticator.beforeProposing()
-        #expect(!bench.components.readIndex.hasOpenBatch && !bench.clients.hasResumable)
+        #expect(!bench.components.replication.readIndex.hasOpenBatch && !bench.clients.hasResumable)
         bench.follow()
         authenticator.beforeProposing()
         #expect(bench.clients.takeResumable() == [connection.id] && authenticator.activeDeadline == .never)
@@ -119,12 +119,12 @@ import Testing
     /// Offers a command as the connection's first. Nil if it may proceed.
     private func admit(_ line: String) -> Dispatch? {
         let (command, arguments) = bench.command(line)
-        return bench.components.admission.admit(command, arguments, from: connection, rest: 100)
+        return bench.components.commands.admission.admit(command, arguments, from: connection, rest: 100)
     }
 
     private func confirmUsers() {
         connection.login.requestedThrough = connection.bytesIn
-        bench.components.authenticator.readIndexResolved(for: [connection.id], isConfirmed: true)
+        bench.components.clients.authenticator.readIndexResolved(for: [connection.id], isConfirmed: true)
     }
 
     private var reply: String { connection.output.view.text }
@@ -157,9 +157,9 @@ import Testing
         bench.joinCluster()
         try bench.execute("ACL SETUSER default -set")
         confirmUsers()
-        connection.proposalsInFlight = 1
+        connection.addRequests(.logged)
         #expect(admit("GET k") == nil && admit("SET k v") == .mustWait && reply.isEmpty)
-        connection.proposalsInFlight = 0
+        bench.components.clients.responder.completeFirst(of: connection)
         #expect(admit("SET k v") == .taken && reply.hasPrefix("-NOPERM"))
     }
 
@@ -167,7 +167,7 @@ import Testing
         bench.joinCluster()
         confirmUsers()
         let (command, arguments) = bench.command("ACL SETUSER alice >secret")
-        #expect(bench.components.admission.admit(command, arguments, from: connection, rest: 100) == nil)
+        #expect(bench.components.commands.admission.admit(command, arguments, from: connection, rest: 100) == nil)
         let words: [String] = arguments.copies.map { String(decoding: $0, as: UTF8.self) }
         #expect(words.count == 4 && words[3].hasPrefix("#") && !words.contains(">secret"))
     }
@@ -177,7 +177,7 @@ import Testing
         bench.joinCluster()
         let (remote, (command, arguments)) = (bench.connect(), bench.command("GET k"))
         (remote.bytesIn, remote.login.confirmed) = (100, 100)
-        expectEqual(bench.components.admission.admit(command, arguments, from: remote, rest: 100), .taken)
+        expectEqual(bench.components.commands.admission.admit(command, arguments, from: remote, rest: 100), .taken)
         #expect(remote.output.view.text.hasPrefix("-DENIED") && remote.isClosing)
     }
 }

@@ -168,12 +168,12 @@ import Testing
         try bench.execute("ACL SETUSER alice")
         let client = bench.connect()
         #expect(bench.ask("ACL SAVE") == "" && !client.isIdle)
-        bench.components.local.usersFileDone(client.id, .written)
+        bench.components.commands.local.usersFileDone(client.id, .written)
         #expect(bench.takeOutput(of: client) == "+OK" && client.isIdle)
         bench.loseLeader()
         expectEqual(bench.ask("ACL LOAD"), "")
         bench.pass(milliseconds: 5001)
-        bench.components.local.usersFileDone(client.id, .read([]))
+        bench.components.commands.local.usersFileDone(client.id, .read([]))
         #expect(bench.takeOutput(of: client).fits("-CLUSTERDOWN … connected"))
         let jobs: [String] = bench.context.effects.usersFiles.map {
             "\($0.path) \(String(decoding: $0.text ?? [], as: UTF8.self))"
@@ -212,7 +212,8 @@ import Testing
             for (index, connection) in connections.enumerated() where outcomes[index] == "never" {
                 let (command, arguments) = bench.command(rows[index].command)
                 connection.bytesIn = 100
-                guard let outcome = bench.components.admission.admit(command, arguments, from: connection, rest: 100) else {
+                guard let outcome = bench.components.commands.admission.admit(command, arguments, from: connection, rest: 100)
+                else {
                     outcomes[index] = "\(time)"
                     continue
                 }
@@ -302,7 +303,7 @@ import Testing
 
     @Test func aWaitingCommandIsRetriedEvery50Milliseconds() throws {
         let bench = try Bench()
-        let (authenticator, connection) = (bench.components.authenticator, bench.connect())
+        let (authenticator, connection) = (bench.components.clients.authenticator, bench.connect())
         _ = authenticator.awaitConfirmation(connection)
         let resumed: [Int] = [49, 1, 50].map { (milliseconds: UInt64) in
             bench.pass(milliseconds: milliseconds)
@@ -321,7 +322,7 @@ import Testing
         try bench.execute("ACL SETUSER alice")
         func warnings() -> [String] { bench.takeLog().filter { $0.contains("password") } }
         expectLines(warnings())
-        for _ in 0..<2 { bench.components.users.beforeProposing() }
+        for _ in 0..<2 { bench.components.clients.users.beforeProposing() }
         let open: String = "warning: any client that reaches this node can connect without a password: …"
         expectLines(warnings(), "notice: this node was started with users or passwords that differ from the cluster's; …", open)
         for rule in ["+get", ">a"] { try bench.execute("ACL SETUSER default \(rule)") }

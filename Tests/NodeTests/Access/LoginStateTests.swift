@@ -11,7 +11,7 @@ import Testing
     let bench: Bench
 
     @Test func aLoginRequestsOneReadIndexAndIsRetriedEvery50Milliseconds() {
-        let (authenticator, connection) = (parts.authenticator, bench.connect())
+        let (authenticator, connection) = (parts.clients.authenticator, bench.connect())
         send("GET k", connection)
         for _ in 0..<2 {
             _ = authenticator.retry(connection, at: after(60))
@@ -28,7 +28,7 @@ import Testing
             expectEqual(takeResumed(), [1])
             _ = authenticator.awaitConfirmation(connection)
         }
-        expectEqual(parts.readIndex.openBatch?.logins, [connection.id])
+        expectEqual(parts.replication.readIndex.openBatch?.logins, [connection.id])
         authenticator.readIndexResolved(for: [connection.id], isConfirmed: true)
         bench.pass(milliseconds: 50)
         authenticator.beforeProposing()
@@ -36,7 +36,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aReadIndexDoesNotConfirmALaterLoginOrReset(isReset: Bool) throws {
-        let (authenticator, connection) = (parts.authenticator, bench.connect())
+        let (authenticator, connection) = (parts.clients.authenticator, bench.connect())
         (connection.bytesIn, connection.login.requestedThrough, connection.parser.isAuthenticated) = (20, 10, false)
         authenticator.noteCommand(of: connection, rest: 10)
         let credentials: Credentials = try #require(Credentials(in: bench.command("AUTH default x").1, of: .auth))
@@ -64,7 +64,7 @@ import Testing
             bench.loseLeader()
             for (pause, outcome): (UInt64, Dispatch?) in [(0, .mustWait), (wait - 1, .mustWait), (1, nil)] {
                 bench.pass(milliseconds: pause)
-                expectEqual(parts.admission.admit(command, arguments, from: connection, rest: 0), outcome, "\(line)")
+                expectEqual(parts.commands.admission.admit(command, arguments, from: connection, rest: 0), outcome, "\(line)")
             }
         }
     }
@@ -75,9 +75,9 @@ import Testing
         node.send("GET k", connection)
         for (pause, reply): (UInt64, String) in [(5_000, ""), (1, "-LOADING…users yet, the command was not executed")] {
             node.bench.pass(milliseconds: pause)
-            node.parts.users.beforeProposing()
+            node.parts.clients.users.beforeProposing()
             node.clients.resume(connection.id)
-            node.parts.dispatcher.resumeClients()
+            node.parts.commands.dispatcher.resumeClients()
             expectLines([node.bench.takeOutput(of: connection)], reply)
         }
         expectEqual(node.proposedArguments(.firstUsers).count, 1)
@@ -85,12 +85,16 @@ import Testing
 
     @Test func aDeletedUsersClientAwaitsOtherShardsOnlyIfItGetsNoMessages() throws {
         let setups: [Setup] = [
-            { _ in }, { $0.maySubscribe = true }, { $0.isMonitor = true }, { $0.waiting = .file }, { $0.isClosing = true },
+            { _ in }, { $0.maySubscribe = true }, { $0.isMonitor = true }, { $0.requests.beginWait(for: .node) }, markClosing,
         ]
-        for setup in setups { setup(client { ($0.login.user, $0.waiting) = (99, .shards) }) }
-        parts.authenticator.applyUserChanges()
+        for setup in setups {
+            let connection: ClientConnection = client { $0.login.user = 99 }
+            connection.requests.beginWait(for: .shards)
+            setup(connection)
+        }
+        parts.clients.authenticator.applyUserChanges()
         expectEqual(takeCloses(), "2 3 4")
-        expectEqual(clients[1]?.routing?.closesAfterReply, true)
+        expectEqual(clients[1]?.login.isRevoked, true)
     }
 
     @Test func aRuleChangeClosesOnlyClientsThatMayLoseAccess() throws {

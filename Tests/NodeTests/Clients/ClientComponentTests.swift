@@ -9,28 +9,27 @@ import Testing
     @Test func aQueuedReplyWaitsForTheProposalBeforeIt() throws {
         let bench = try Bench()
         let connection = bench.connect()
-        connection.proposalsInFlight = 1
-        connection.readsInFlight = 1
-        bench.clients.replyInOrder(connection) { $0.ok() }
-        connection.proposalsInFlight = 0
-        bench.clients.didAnswer(connection)
-        #expect(connection.output.isEmpty && connection.hasQueuedReplies)
-        connection.readsInFlight = 0
-        bench.clients.didAnswer(connection)
-        #expect(connection.output.view.text == "+OK\r\n" && !connection.hasQueuedReplies)
+        let responder: Responder = bench.components.clients.responder
+        connection.addRequests(.read, count: 2)
+        connection.requests.advance(from: .read, to: .logged, in: .first)
+        _ = responder.reply(to: connection) { $0.ok() }
+        responder.completeFirst(of: connection)
+        expectEqual([connection.output.count, connection.requests.replyBytes], [0, 5])
+        responder.completeFirst(of: connection)
+        #expect(connection.output.view.text == "+OK\r\n" && connection.requests.replyBytes == 0)
     }
 
     @Test func readingPausesOnlyForAWaitThatEndsByItself() throws {
         let bench = try Bench { ($0.limits.clientWaitingBytesMax, $0.limits.clientAheadBytesMax) = (4, 4) }
         let connection = bench.connect()
         connection.input.append(text: "GET key\r\n")
-        connection.isStalled = true
+        bench.clients.stall(connection, .mustWait)
         bench.clients.regulateReading(connection)
-        #expect(connection.isReadingPaused)
+        #expect(connection.flow.isReadingPaused)
         // A slow reader must be able to finish sending its pipeline.
         connection.writer.simple("LONG")
         bench.clients.didReply(connection)
-        #expect(connection.isSlowReader && bench.context.effects.reading.map(\.enabled) == [false, true])
+        #expect(connection.flow.isSlowReader && bench.context.effects.reading.map(\.enabled) == [false, true])
     }
 
     @Test func inputOverTheLimitClosesTheConnection() throws {
@@ -69,8 +68,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        let monitors = MonitorFeed(bench.context, bench.replica, bench.clients, ReplyGate(bench.context, bench.clients))
-        pause = ClientPause(bench.context, bench.replica, bench.clients, CommandRecorder(bench.context, bench.replica, monitors))
+        pause = bench.components.clients.pause
     }
 
     private func held() -> [String] {

@@ -65,7 +65,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("BLPOP queue 0\r\nSET key \(String(repeating: "v", count: 100))\r\n", client, machine)
         cluster.run(milliseconds: 5)
-        #expect(machine.node?.components.blocked.count == 1 && cluster.unread.isEmpty)
+        #expect(machine.node?.components.clients.table[client]?.isBlocked == true && cluster.unread.isEmpty)
     }
 
     /// The reason why the connection's first command waits.

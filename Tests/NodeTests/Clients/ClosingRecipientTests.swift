@@ -17,9 +17,9 @@ import Testing
         send("KV.SUBSCRIBE c", connection)
         clients.close(connection, .afterOutput)
         switch missed {
-        case "message": parts.subscribers.push(ByteView("*0\r\n"), to: connection.id.rawValue)
-        case "invalidation": parts.subscribers.pushInvalidation(ByteView("*0\r\n"), to: connection)
-        case "state file": parts.replies.stateMachineReplaced(parts.replica.machine)
+        case "message": parts.clients.subscribers.push(ByteView("*0\r\n"), to: connection.id.rawValue)
+        case "invalidation": parts.clients.subscribers.pushInvalidation(ByteView("*0\r\n"), to: connection)
+        case "state file": parts.commands.replies.stateMachineReplaced(parts.replication.replica.machine)
         default: break
         }
         applyProposals()
@@ -40,7 +40,7 @@ import Testing
         let connection = guest.client("HELLO 3", "SSUBSCRIBE a")
         guest.resume()
         guest.cluster.run(milliseconds: 5)
-        if wasClosing { guest.components.clients.close(connection, .afterOutput) }
+        if wasClosing { guest.components.clients.table.close(connection, .afterOutput) }
         guest.feed(applied: guest.last, gap: true)
         expectEqual([connection.isClosing, connection.writer.discards], [true, true])
     }
@@ -53,7 +53,7 @@ import Testing
         clients.closeForUnknownOutcome(connection)
         applyProposals()
         expectEqual(bench.takeOutput(of: connection), "")
-        parts.connections.closed(connection.id)
+        parts.commands.connections.closed(connection.id)
         send("LPOP jobs", other)
         applyProposals()
         expectEqual(bench.takeOutput(of: other), "job")

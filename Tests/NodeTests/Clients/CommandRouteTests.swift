@@ -12,7 +12,7 @@ import Testing
 
     /// Serves the reads that have been dispatched.
     private func serveReads() throws {
-        parts.readServer.serve(try #require(parts.readIndex.openBatch))
+        parts.commands.readServer.serve(try #require(parts.replication.readIndex.openBatch))
     }
 
     @Test func commandsOutsideTheLogAreCountedTimedAndSkippable() throws {
@@ -20,22 +20,23 @@ import Testing
         try node.bench.execute("KV.SET-PARAMETER volatile-channels c")
         for line in ["PUBSUB NUMPAT", "PUBLISH c m", "ECHO e"] {
             node.bench.pass(milliseconds: 1)
-            let connection: ClientConnection = node.client { ($0.listener, $0.skipsNextReply) = (.cluster, true) }
+            let connection: ClientConnection = node.client { $0.listener = .cluster }
+            connection.skipNextReply()
             expectEqual(node.send(line, connection), "")
-            expectEqual(node.parts.recorder.bypassedLogAt, node.after(0))
+            expectEqual(node.parts.clients.recorder.bypassedLogAt, node.after(0))
             expectEqual(node.counts(line), [1, 0, 0])
-            expectEqual(connection.isListedForOutput, true)
+            expectEqual(connection.flow.isListedForOutput, true)
             expectLines([node.send("LATENCY HISTOGRAM \(bench.command(line).0.fullName)", connection)], "…calls :1 …")
         }
         // PUBSUB waits only for the proposals that preceded it.
         let connection: ClientConnection = node.client { $0.listener = .cluster }
         node.send("PSUBSCRIBE a", node.client())
         expectEqual(node.send("PUBSUB NUMPAT", connection), "")
-        expectEqual(node.parts.authenticator.activeDeadline, node.after(2))
+        expectEqual(node.parts.clients.authenticator.activeDeadline, node.after(2))
         node.applyProposals()
         node.send("PSUBSCRIBE b", node.client())
         node.clients.resume(connection.id)
-        node.parts.dispatcher.resumeClients()
+        node.parts.commands.dispatcher.resumeClients()
         expectEqual(node.send("PUBSUB NUMPAT", connection), ":1")
     }
 
@@ -43,7 +44,7 @@ import Testing
         for commands in ["GET k", "MULTI;GET k;EXEC"] {
             bench.pass(milliseconds: 1)
             send(commands, client())
-            expectEqual(parts.recorder.bypassedLogAt, after(0))
+            expectEqual(parts.clients.recorder.bypassedLogAt, after(0))
         }
         let connection: ClientConnection = client()
         try bench.execute("ACL SETUSER default -get")
@@ -51,7 +52,7 @@ import Testing
         send("CLIENT TRACKING ON OPTOUT;CLIENT CACHING NO", connection)
         bench.pass(milliseconds: 1)
         expectLines([send("GET k", connection)], "-NOPERM…")
-        expectEqual(connection.lastCommandAt, after(0))
+        expectEqual(connection.activity.lastCommandAt, after(0))
         expectEqual(connection.tracking?.notesKeys(at: 0), true)
     }
 
@@ -79,8 +80,8 @@ import Testing
             let node: Self = try Self { $0.limits.proposalBytesMax = row.limit }
             node.send("INCR n", node.client())
             node.clients.waitForCapacity(ConnectionID(1))
-            node.parts.replies.proposalQueueShrank()
-            expectEqual([node.parts.writes.isQueueFull, node.clients.hasResumable], [row.isFull, row.isFree])
+            node.parts.commands.replies.proposalQueueShrank()
+            expectEqual([node.parts.clients.own.isCongested(forBytes: 0), node.clients.hasResumable], [row.isFull, row.isFree])
         }
     }
 
@@ -91,12 +92,12 @@ import Testing
             ({ $0.bytes.append(text: filler(1_048_577 - $0.bytes.count)) }, 0, true),
         ]
         for row in rows {
-            _ = parts.readIndex.open().bytes.reserve(2 << 20)
+            _ = parts.replication.readIndex.open().bytes.reserve(2 << 20)
             let connection: ClientConnection = client { send("GET k", $0) }
-            row.change(parts.readIndex.open())
+            row.change(parts.replication.readIndex.open())
             send("INCR n", connection)
-            expectEqual(connection.proposalsInFlight, row.proposals)
-            expectEqual(parts.readIndex.hasOpenBatch, row.isKept)
+            expectEqual(connection.requests.count(.logged), row.proposals)
+            expectEqual(parts.replication.readIndex.hasOpenBatch, row.isKept)
         }
     }
 
@@ -121,51 +122,52 @@ import Testing
     @Test func aPostponedReadKeepsItsTimesAndItsPlaceBeforeARefusal() throws {
         try bench.execute("SET k v PX 9000")
         let connection: ClientConnection = client { send("PTTL k", $0) }
-        let batch: ReadQueue.Batch = parts.readIndex.open()
-        (batch.wall.microseconds, connection.isSlowReader) = (context.now.wall.microseconds + 2_000_000, true)
+        let batch: ReadQueue.Batch = parts.replication.readIndex.open()
+        batch.wall.microseconds = context.now.wall.microseconds + 2_000_000
+        clients.markSlow(connection)
         try serveReads()
-        connection.isSlowReader = false
+        clients.markCaughtUp(connection)
         send("GET k", connection)
-        parts.readServer.refuse(batch, "ERR refused")
-        expectEqual(parts.readServer.leak, "clients that wait for a script")
+        parts.commands.readServer.refuse(batch, "ERR refused")
+        expectEqual(parts.commands.readServer.leak, "clients that wait for a script")
         bench.pass(milliseconds: 30)
-        parts.readServer.prepareTurn()
+        parts.commands.readServer.prepareTurn()
         expectLines([send("SLOWLOG GET", connection)], ":7000 -ERR refused [[… :30000 [PTTL k]…")
-        expectEqual(parts.readServer.leak, nil)
+        expectEqual(parts.commands.readServer.leak, nil)
     }
 
     @Test func aSuspendedReadWakesTheNodeAndRestartsBeforeLaterReads() throws {
         let node: Self = try Self { $0.scriptSlice = 100 }
         let (reader, other) = (node.client(), node.client())
         node.send("EVAL_RO 'while true do end' 0", reader)
-        reader.hasOfferedScript = true
+        reader.reads.scriptProposal = 0
         node.bench.takeTurnRequest()
         try node.serveReads()
-        expectEqual([node.bench.takeTurnRequest(), node.parts.replies.resumeRead()], [true, true])
-        node.parts.replies.killRead()
+        expectEqual([node.bench.takeTurnRequest(), node.parts.commands.replies.resumeRead()], [true, true])
+        node.parts.commands.replies.killRead()
         expectLines([node.bench.takeOutput(of: reader)], "-ERR Script killed…")
         node.send("EVAL_RO 'while true do end' 0;GET k", other)
-        other.hasOfferedScript = true
+        other.reads.scriptProposal = 0
         try node.serveReads()
-        node.parts.readServer.refuse(node.parts.readIndex.open(), "ERR refused")
+        node.parts.commands.readServer.refuse(node.parts.replication.readIndex.open(), "ERR refused")
         node.bench.takeTurnRequest()
-        node.parts.replies.scriptWasDropped()
+        node.parts.commands.replies.scriptWasDropped()
         expectEqual(node.bench.takeTurnRequest(), true)
-        expectEqual(other.postponed?.reads.map(\.isRefused), [false, true])
+        expectEqual(other.reads.postponed?.reads.map(\.isRefused), [false, true])
     }
 
     @Test func busyRepliesKeepTheirOrderAndAreCounted() throws {
         let node: Self = try Self { $0.scriptSlice = 100 }
-        node.client { node.send("EVAL_RO 'while true do end' 0", $0) }.hasOfferedScript = true
+        node.client { node.send("EVAL_RO 'while true do end' 0", $0) }.reads.scriptProposal = 0
         try node.serveReads()
-        node.parts.scripts.prepareTurn()
+        node.parts.replication.scripts.prepareTurn()
         let connection: ClientConnection = node.client()
         expectEqual(node.send("MULTI;SCRIPT KILL;DISCARD", connection), "+OK +QUEUED +OK")
         node.bench.pass(milliseconds: 6_000)
-        for line in ["FUNCTION STATS", "GET k"] { expectEqual(node.send(line, node.client { $0.readsInFlight = 1 }), "") }
+        for line in ["FUNCTION STATS", "GET k"] { expectEqual(node.send(line, node.client { $0.addRequests(.read) }), "") }
         expectLines([node.send("GET k", connection)], "-BUSY…script-max-instructions.")
-        expectEqual(connection.lastCommandAt, node.after(0))
-        connection.skipsNextReply = true
+        expectEqual(connection.activity.lastCommandAt, node.after(0))
+        connection.skipNextReply()
         expectLines(
             [node.send("FUNCTION KILL;FUNCTION STATS", connection)],
             "[running_script [name … command [EVAL_RO while true do end 0] duration_ms :6000] engines [LUA [libraries_count :0 functions_count :0]]]"
@@ -177,24 +179,24 @@ import Testing
         let node: Self = try Self { ($0.limits.unfragmentedBytesMax, $0.limits.fragmentWindowBytes) = (100, 0) }
         node.send("*3;$3;SET;$1;k;$500;\(filler(500))", node.client())
         for fragments: UInt64 in 1...2 {
-            expectEqual(node.parts.writes.hasUnstartedLargeCommand, fragments == 1)
-            for _ in 0..<2 { node.parts.writes.continueLargeCommand() }
+            expectEqual(node.parts.clients.large.hasUnstartedCommand, fragments == 1)
+            for _ in 0..<2 { node.parts.clients.large.proposeFragments() }
             expectEqual(node.bench.proposer.lastNumber, fragments)
             node.applyProposals()
         }
     }
 
     @Test func aTransactionIsAbandonedOnceAndSkipsOnlyItsOwnReplies() {
-        let (host, connection) = (
-            RunningTransaction(context, bench.replica, clients, parts.recorder, parts.tracker, parts.local), client()
-        )
-        host.begin(connection, database: 0, taken: nil, discards: true)
-        connection.writer.ok()
-        host.end()
-        host.begin(client(), database: 0, taken: nil, discards: false)
-        expectEqual(
-            [host.abandon(), host.abandon(), connection.skipsReply, connection.output.isEmpty], [true, false, false, true])
-        host.begin(connection, database: 0, taken: nil, discards: false)
+        let (host, connection) = (parts.commands.runningTransaction, client())
+        send("MULTI;INCR n;ECHO skipped", connection)
+        connection.skipNextReply()
+        send("EXEC;ECHO next", connection)
+        applyProposals()
+        parts.commands.dispatcher.resumeClients()
+        expectEqual(bench.takeOutput(of: connection), "next")
+        host.begin(client(), database: 0, taken: nil)
+        expectEqual([host.abandon(), host.abandon()], [true, false])
+        host.begin(connection, database: 0, taken: nil)
         connection.writer.ok()
         host.moveReply(by: 5)
         for reply in ["-ERR x\r\n", "+OK\r\n"] {
@@ -212,7 +214,7 @@ import Testing
     @Test func onlyTheClientsNodeLogsAndCountsAScriptsCalls() throws {
         let script: String = "for i=0,3 do redis.log(i,i) end redis.pcall('incr','n','x') redis.call('incr','n')"
         try bench.execute("EVAL redis.pcall('incr','n','x');redis.call('incr','n') 0")
-        send("EVAL \"\(script)\" 0", client { $0.skipsNextReply = true })
+        send("EVAL \"\(script)\" 0", client { $0.skipNextReply() })
         applyProposals()
         expectLines(
             bench.takeLog(), "debug: script log: 0", "debug: script log: 1", "notice: script log: 2", "warning: script log: 3")
@@ -223,12 +225,12 @@ import Testing
     @Test func withoutHistoryAStateFileClosesSubscribers() throws {
         try bench.execute("KV.SET-PARAMETER pubsub-history-messages 0")
         bench.takeLog()
-        parts.replies.stateMachineReplaced(bench.replica.machine)
+        parts.commands.replies.stateMachineReplaced(bench.replica.machine)
         for commands in ["PING", "CLIENT SETNAME n;SUBSCRIBE c"] { send(commands, client()) }
         expectEqual(proposedArguments(.subscriberNamed), [])
         applyProposals()
         client { $0.login.user = 99 }
-        parts.replies.stateMachineReplaced(bench.replica.machine)
+        parts.commands.replies.stateMachineReplaced(bench.replica.machine)
         expectEqual(takeCloses(), "3 2")
         expectLines(bench.takeLog(), "warning: closed 1 subscribers: they missed messages…")
     }

@@ -12,12 +12,15 @@ import Testing
 
     @Test func onlyAStalledClientWithoutAnotherReasonToWaitIsResumed() {
         let setups: [Setup] = [
-            { _ in }, { $0.isStalled = false }, { $0.awaitsReader = true }, { $0.readsInFlight = 1 }, { $0.isPaused = true },
+            { _ in }, clients.endStall, { clients.stall($0, .mustWaitForClientRead) }, { $0.addRequests(.read) },
+            { clients.setPaused($0, true) },
         ]
         for setup in setups {
-            let connection: ClientConnection = client { ($0.isStalled, $0.waiting) = (true, .file) }
+            let connection: ClientConnection = client { $0.addRequests(.read) }
+            clients.stall(connection, .mustWait)
             setup(connection)
-            clients.endWait(connection)
+            connection.requests.beginWait(for: .node, after: .read)
+            parts.clients.responder.endWait(of: connection.id) { _ in }
         }
         expectEqual(clients.activeDeadline, after(0))
         context.lifecycle.isStopping = true
@@ -32,25 +35,25 @@ import Testing
 
     @Test func aDrainedSlowReaderWakesTheNodeAndKeepsAtMost16MiB() {
         for (capacity, kept): (Int, Int) in [(16 << 20, 16 << 20), (32 << 20, 64 << 10)] {
-            let connection: ClientConnection = client { $0.isSlowReader = true }
+            let connection: ClientConnection = client(clients.markSlow)
             _ = connection.output.reserve(capacity)
             send("ECHO \(filler(2_000))", connection)
             bench.takeTurnRequest()
-            parts.connections.outputSent(connection.id)
+            parts.commands.connections.outputSent(connection.id)
             expectEqual(connection.output.capacity, kept)
             expectEqual(bench.takeTurnRequest(), true)
-            parts.dispatcher.resumeClients()
+            parts.commands.dispatcher.resumeClients()
             expectEqual(connection.input.capacity, 1_024)
-            expectEqual(connection.awaitsReader, false)
+            expectEqual(connection.flow.awaitsReader, false)
         }
     }
 
     @Test func aClosingConnectionReleasesItsInput() throws {
-        let quitting: ClientConnection = client { parts.dispatcher.bytesArrived($0.id, ByteView("QU")) }
+        let quitting: ClientConnection = client { parts.commands.dispatcher.bytesArrived($0.id, ByteView("QU")) }
         expectEqual(send("IT;\(filler(5_000))", quitting), "+OK")
         expectEqual(quitting.input.capacity, 16)
         bench.context.account.limitBytes = 2 << 20
-        let setups: [Setup] = [{ _ in }, { $0.readsInFlight = 1 }, { $0.isSlowReader = true }, { $0.isClosing = true }]
+        let setups: [Setup] = [{ _ in }, { $0.addRequests(.read) }, clients.markSlow, markClosing]
         for connection in setups.map({ client($0) }) {
             connection.input.append([UInt8](repeating: 0, count: 2 << 20))
             clients.regulateReading(connection)
@@ -68,15 +71,15 @@ import Testing
         connection.expectInput(2)
         expectEqual(split(5_000), nil)
         connection.expectInput(100)
-        connection.isStalled = true
+        clients.stall(connection, .mustWait)
         expectEqual(split(5_000), nil)
     }
 
     @Test func theRecentReplySizeDecaysByAnEighthDownTo16KiB() {
         let connection: ClientConnection = client()
         for (bytes, recent): (Int, Int) in [(16_383, 0), (16_384, 16_384), (24_000, 24_000), (1, 21_000), (1, 18_375), (1, 0)] {
-            connection.noteReply(bytes: bytes)
-            expectEqual(connection.recentReplyBytesMax, recent)
+            connection.recentReply.note(bytes)
+            expectEqual(connection.recentReply.bytes, recent)
         }
     }
 
@@ -84,7 +87,7 @@ import Testing
         let connection: ClientConnection = client()
         send("INCR n;PING", connection)
         for _ in 0..<2 { clients.closeForUnknownOutcome(connection) }
-        expectEqual(connection.hasQueuedReplies, false)
+        expectEqual(connection.requests.replyBytes, 0)
         applyProposals()
         expectEqual([bench.takeOutput(of: connection), takeCloses()], ["", "1"])
         expectEqual(context.statistics.clientsClosedForUnknownOutcome, 1)
@@ -92,13 +95,14 @@ import Testing
 
     @Test func anOutageClosesAndRetriesClientsOnce() {
         let setups: [Setup] = [
-            { $0.waiting = .scriptEnd }, { $0.proposalsInFlight = 1 }, { ($0.proposalsInFlight, $0.isClosing) = (1, true) },
+            { $0.requests.beginWait(for: .scriptKill) }, { $0.addRequests(.logged) },
         ]
         beginOutage()
         for _ in 0..<2 {
             for setup in setups { client(setup) }
-            clients.waitForCapacity(client { $0.waiting = .file }.id)
-            parts.outage.afterProposing()
+            markClosing(client { $0.addRequests(.logged) })
+            clients.waitForCapacity(client { $0.requests.beginWait(for: .node) }.id)
+            parts.clients.outage.afterProposing()
         }
         expectEqual(takeCloses(), "1 2")
         expectEqual(takeResumed(), [4])
@@ -107,15 +111,17 @@ import Testing
 
     @Test func theIdleTimeRestartsAfterInputAndAfterAWait() throws {
         try set("timeout", "2")
-        expectEqual(parts.connections.activeDeadline, .never)
+        expectEqual(parts.commands.connections.activeDeadline, .never)
         let (typing, waiting) = (client(), client())
-        client { ($0.isStalled, $0.isSlowReader) = (true, true) }
-        client { $0.isStalled = true }
+        clients.stall(client(clients.markSlow), .mustWait)
+        clients.stall(client(), .mustWait)
         for (second, closes) in ["", "", "3", "1", "2"].enumerated() {
-            (typing.bytesIn, waiting.readsInFlight) = (second == 0 ? 0 : 1, second == 1 ? 1 : 0)
-            parts.connections.afterProposing()
+            typing.bytesIn = second == 0 ? 0 : 1
+            if second == 1 { waiting.addRequests(.read) }
+            if second == 2 { parts.clients.responder.completeFirst(of: waiting) }
+            parts.commands.connections.afterProposing()
             expectEqual(takeCloses(), closes)
-            expectEqual(parts.connections.activeDeadline, after(1_000))
+            expectEqual(parts.commands.connections.activeDeadline, after(1_000))
             bench.pass(milliseconds: 1_000)
         }
     }
@@ -125,19 +131,19 @@ import Testing
         clients.close(all[0], .afterOutput)
         clients.finishTurn()
         _ = takeCloses()
-        parts.gate.hold()
-        expectEqual(parts.gate.leak, "held replies")
-        for _ in 0..<2 { expectEqual(all.map { parts.gate.output(of: $0.id)?.count }, [5, 0, 0, 0]) }
+        parts.clients.gate.hold()
+        expectEqual(parts.clients.gate.leak, "held replies")
+        for _ in 0..<2 { expectEqual(all.map { parts.clients.gate.output(of: $0.id)?.count }, [5, 0, 0, 0]) }
         for connection in all[1...2] { clients.close(connection, .afterOutput) }
-        parts.gate.finishTurn()
-        parts.connections.closed(all[2].id)
-        parts.gate.release()
+        parts.clients.gate.finishTurn()
+        parts.commands.connections.closed(all[2].id)
+        parts.clients.gate.release()
         expectEqual(context.effects.clientOutput, [all[1].id])
         expectEqual(takeCloses(), "2")
     }
 
     @Test func pausesAndSleepsResumeEachClientOnce() {
-        let (pause, connection) = (parts.pause, client())
+        let (pause, connection) = (parts.clients.pause, client())
         for _ in 0..<2 {
             pause.begin(until: after(0), holdsReads: true)
             pause.begin(until: after(10), holdsReads: false)
@@ -152,14 +158,14 @@ import Testing
         }
         send("MULTI;DEBUG SLEEP 3600;DEBUG SLEEP 1;EXEC", connection)
         for commands in ["DEBUG SLEEP 1", "MULTI;DEBUG SLEEP 1;EXEC"] { send(commands, client()) }
-        for other in clients.ordered.dropFirst() { parts.connections.closed(other.id) }
+        for other in clients.ordered.dropFirst() { parts.commands.connections.closed(other.id) }
         pause.prepareTurn()
         expectEqual(pause.deadline, after(3_600_000))
-        send("DEBUG SLEEP 3600", client())
+        send("DEBUG SLEEP 3600;PING", client())
         bench.pass(milliseconds: 3_600_000)
         pause.prepareTurn()
         expectEqual(takeResumed(), [1, 2])
-        expectEqual(pause.sleeping, [])
+        expectEqual(pause.sleeping.count, 0)
         expectEqual(pause.deadline, .never)
     }
 

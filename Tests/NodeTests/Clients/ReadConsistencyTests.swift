@@ -208,7 +208,7 @@ import Testing
         cluster.paused = [leader]
         expectEqual(client.ask("GET k"), "")
         // The state is now within the bound, as it would be after a refresh.
-        client.machine.node?.components.clients[client.id]?.readMode.stalenessMilliseconds = 1000
+        client.machine.node?.components.clients.table[client.id]?.readMode.stalenessMilliseconds = 1000
         expectEqual(client.ask("STRLEN k"), "")
         cluster.paused = []
         cluster.run(milliseconds: 5)

@@ -27,7 +27,7 @@ import Testing
     }
 
     private func reports() -> [UInt64] {
-        parts.subscribers.beforeProposing()
+        parts.clients.subscribers.beforeProposing()
         return proposed(.subscribersCaughtUp).map { $0[0] }
     }
 
@@ -41,7 +41,7 @@ import Testing
         clients.close(closing, .atOnce)
         let last: UInt64 = try publish(readBy: open)
         expectEqual(reports(), [received])
-        parts.connections.closed(closing.id)
+        parts.commands.connections.closed(closing.id)
         expectEqual(proposed(.clientDisconnected), [[1, received]])
         bench.pass(milliseconds: 250)
         expectEqual(reports(), [received, last])
@@ -49,29 +49,29 @@ import Testing
 
     @Test func aNodeStartsAtThePositionOfItsRecoveredState() throws {
         let (recovered, table) = (try publish(), ClientTable(context))
-        _ = Subscribers(context, bench.replica, bench.proposer, table, parts.gate)
+        _ = Subscribers(context, bench.replica, bench.proposer, table, parts.clients.gate)
         expectEqual(table.messagesWrittenThrough, recovered)
     }
 
     @Test func progressIsReportedEvery250MillisecondsForSentMessagesOfAge50() throws {
         _ = subscriber("")
         try publish()
-        expectEqual(parts.subscribers.activeDeadline, .never)
+        expectEqual(parts.clients.subscribers.activeDeadline, .never)
         let named: ClientConnection = subscriber("a")
         bench.pass(milliseconds: 50)
         let (first, second) = (try publish(readBy: named), try publish(readBy: named, age: 49))
         expectEqual(reports(), [first])
-        expectEqual(parts.subscribers.activeDeadline, after(250))
+        expectEqual(parts.clients.subscribers.activeDeadline, after(250))
         bench.pass(milliseconds: 1)
         expectEqual(reports(), [first])
-        parts.subscribers.reportProgress(atOnce: true)
+        parts.clients.subscribers.reportProgress(atOnce: true)
         expectEqual(reports(), [first, second])
-        expectEqual(parts.subscribers.activeDeadline, .never)
+        expectEqual(parts.clients.subscribers.activeDeadline, .never)
         let third: UInt64 = try publish(readBy: named)
         for _ in 0..<2 { try publish() }
         expectEqual(reports(), [first, second, third])
         context.lifecycle.hasEndedIncarnation = true
-        expectEqual(parts.subscribers.activeDeadline, .never)
+        expectEqual(parts.clients.subscribers.activeDeadline, .never)
     }
 
     /// A message has 31 bytes. `last` is the last message that counts as received.
@@ -83,15 +83,14 @@ import Testing
             let named: ClientConnection = subscriber("n\(number)")
             let sequences: [UInt64] = [try publish(readBy: named), try publish(), try publish(age: row.age)]
             named.output.consume(row.sent)
-            if row.isDropped { named.output.removeAll() }
-            named.hasLostOutput = row.isDropped
-            parts.connections.closed(named.id)
+            if row.isDropped { clients.closeForOutputLimit(named) }
+            parts.commands.connections.closed(named.id)
             expectEqual(proposed(.clientDisconnected), [[1, sequences[row.last]]], "\(row)")
         }
     }
 
     @Test func aLostPeersSubscribersResume250MillisecondsBeforeItsLastFrame() throws {
-        func loseLink(heardAt: Instant) { parts.subscribers.noteLinkLost(to: NodeID(1), heardAt: heardAt) }
+        func loseLink(heardAt: Instant) { parts.clients.subscribers.noteLinkLost(to: NodeID(1), heardAt: heardAt) }
         loseLink(heardAt: after(0))
         try bench.execute("SUBSCRIBE c")
         bench.pass(milliseconds: 50)
@@ -106,13 +105,13 @@ import Testing
         let named: ClientConnection = client { $0.name = [97] }
         let sentinel: ClientConnection = client { ($0.name, $0.listener) = ([98], .sentinel) }
         let library: ClientConnection = client { $0.name = Array("ioredis-cluster(ssubscriber)".utf8) }
-        parts.subscribers.registerName(of: client { $0.name = [99] })
+        parts.clients.subscribers.registerName(of: client { $0.name = [99] })
         for _ in 0..<2 {
-            for connection in [named, named, sentinel, library] { parts.subscribers.noteSubscriber(connection) }
-            for _ in 0..<2 { parts.subscribers.reset(named) }
+            for connection in [named, named, sentinel, library] { parts.clients.subscribers.noteSubscriber(connection) }
+            for _ in 0..<2 { parts.clients.subscribers.reset(named) }
         }
         expectEqual(proposedArguments(.subscriberNamed).map { $0[1] }, [[97], [97]])
-        parts.connections.closed(named.id)
+        parts.commands.connections.closed(named.id)
         expectEqual(proposed(.clientDisconnected), [[1], [1]])
     }
 
@@ -124,7 +123,7 @@ import Testing
         for age: UInt64 in [2_000, 1_000, 1] { try publish(age: age) }
         expectEqual(takeCloses(), "")
         try publish()
-        expectEqual(slow.hasLostOutput, true)
+        expectEqual(slow.flow.hasLostOutput, true)
         expectLines(bench.takeLog(), "warning: …124 bytes…soft limit of 31 for longer than 1 s…")
     }
 

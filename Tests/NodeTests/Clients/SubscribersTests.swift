@@ -14,7 +14,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        subscribers = bench.components.subscribers
+        subscribers = bench.components.clients.subscribers
     }
 
     private func push(to connection: ClientConnection) {
@@ -38,9 +38,9 @@ import Testing
         let connection: ClientConnection = bench.connect()
         (connection.version, connection.hasReplicatedState) = (.three, true)
         subscribers.reset(connection)
-        bench.components.tracker.start(connection, options: [], redirection: 0, prefixes: [])
+        bench.components.clients.tracker.start(connection, options: [], redirection: 0, prefixes: [])
         push(to: connection)
-        bench.components.tracker.invalidateAll()
+        bench.components.clients.tracker.invalidateAll()
         expectEqual(connection.output.view.text, ">2\r\n$10\r\ninvalidate\r\n_\r\n")
     }
 
@@ -49,7 +49,7 @@ import Testing
         slow.output.append(zeros: 1 << 20)
         bench.context.account.limitBytes = 1 << 20
         for connection in [reading, slow] { push(to: connection) }
-        #expect(!reading.isClosing && slow.isClosing && slow.hasLostOutput && slow.output.isEmpty)
+        #expect(!reading.isClosing && slow.isClosing && slow.flow.hasLostOutput && slow.output.isEmpty)
         expectEqual(reading.output.view.text, Self.message)
     }
 
@@ -57,7 +57,9 @@ import Testing
     @Test(arguments: [true, false]) func aTrackingClientIsClosedIfItsInvalidationDoesNotFitIntoMemory(fits: Bool) throws {
         let invalidation: String = ">2\r\n$10\r\ninvalidate\r\n*1\r\n$1\r\nk\r\n"
         bench.joinCluster()
-        let (connection, tracker, (command, arguments)) = (bench.connect(), bench.components.tracker, bench.command("GET k"))
+        let (connection, tracker, (command, arguments)) = (
+            bench.connect(), bench.components.clients.tracker, bench.command("GET k")
+        )
         connection.version = .three
         tracker.start(connection, options: [], redirection: 0, prefixes: [])
         tracker.noteRead(command, arguments, by: connection)
@@ -71,10 +73,10 @@ import Testing
     @Test func theHardLimitClosesASubscriberUnlessTheNodeHoldsItsOutput() throws {
         try setOutputLimits("\(Self.message.utf8.count) 0 0")
         let connection = bench.connect()
-        bench.components.gate.hold()
+        bench.components.clients.gate.hold()
         for _ in 0..<2 { push(to: connection) }
         #expect(!connection.isClosing)
-        bench.components.gate.release()
+        bench.components.clients.gate.release()
         push(to: connection)
         #expect(connection.isClosing && connection.output.isEmpty && bench.context.statistics.clientsClosedForOutputLimit == 1)
     }
@@ -94,7 +96,7 @@ import Testing
     @Test func noMessageIsDeliveredBetweenRESETAndItsLogEntry() {
         bench.joinCluster()
         let connection = bench.connect()
-        subscribers.noteCommand(bench.command("SUBSCRIBE c").0, of: connection)
+        subscribers.noteSubscriber(connection)
         subscribers.reset(connection)
         push(to: connection)
         #expect(connection.output.isEmpty)

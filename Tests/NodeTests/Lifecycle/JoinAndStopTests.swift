@@ -22,8 +22,8 @@ import Testing
     }
 
     @Test func unknownNodesWithALongerLogAreAdmittedUntilTheConfigurationIsKnown() {
-        let (membership, link) = (bench.components.membership, bench.link(to: 1))
-        _ = bench.components.handshake.canReceive(hello(from: 4) { $0.version = 3 }, on: link)
+        let (membership, link) = (bench.components.replication.membership, bench.link(to: 1))
+        _ = bench.components.peers.handshake.canReceive(hello(from: 4) { $0.version = 3 }, on: link)
         _ = membership.admitUnknownNode(hello(from: 4) { $0.lastIndex = .zero })
         expectEqual(bench.transport.peers.count, 2)
         for node: UInt32 in (4...20).reversed() { _ = membership.admitUnknownNode(hello(from: node)) }
@@ -34,14 +34,14 @@ import Testing
         expectEqual([bench.hasClosed(unknown), unknown.output.isEmpty], [true, true])
         expectEqual(bench.endedLinks, [NodeID(8)])
         link.authenticatedPeer = (NodeID(3), .secret)
-        expectEqual([bench.components.handshake.canReceive(hello(), on: link), link.isClosing], [false, true])
+        expectEqual([bench.components.peers.handshake.canReceive(hello(), on: link), link.isClosing], [false, true])
     }
 
     @Test func onlyAChangedAnnouncedAddressReachesTheDriver() {
         var listeners = ListenerAddresses()
         listeners.announced.peer = ClientAddress(text: "outside:1")
         for next in [listeners, listeners, ListenerAddresses()] {
-            bench.components.membership.setListeners(next, of: bench.peer(1))
+            bench.components.replication.membership.setListeners(next, of: bench.peer(1))
         }
         expectEqual(bench.context.effects.addresses.map(\.address), ["outside:1", "10.0.0.1:7000"])
     }
@@ -51,7 +51,7 @@ import Testing
         options.members.append(.init(id: NodeID(4), address: "new:1"))
         let context = NodeContext(
             options: options, incarnation: Incarnation(10), now: bench.context.now, random: bench.context.random)
-        let membership = Membership(context, bench.disk, bench.transport, bench.replica, bench.components.absentNodes)
+        let membership = Membership(context, bench.disk, bench.transport, bench.replica, bench.components.replication.absentNodes)
         func dials(after delay: UInt64) -> Int {
             context.now.instant = context.now.instant + .milliseconds(delay)
             membership.beforeProposing()
@@ -79,7 +79,7 @@ import Testing
             (hello.knownState.term, hello.knownState.votedIn, hello.knownState.incarnation) = (
                 Term(term), Term(vote), Incarnation(incarnation)
             )
-            expectEqual([0, 1].map { _ in bench.components.rejoin.checkForDataLoss(hello) }, [passes, true])
+            expectEqual([0, 1].map { _ in bench.components.replication.rejoin.checkForDataLoss(hello) }, [passes, true])
             expectEqual(bench.context.lifecycle.awaitedRecords, passes ? 0 : incarnation == 11 ? 2 : 1)
         }
     }
@@ -95,7 +95,7 @@ import Testing
     }
 
     @Test func everyRecordAboutPeersIsSealedLaterAndAResyncStartsAfresh() {
-        let rejoin: RejoinGuard = bench.components.rejoin
+        let rejoin: RejoinGuard = bench.components.replication.rejoin
         func appends(_ body: () -> Void) -> Bool {
             bench.pass(milliseconds: 1)
             body()
@@ -112,7 +112,7 @@ import Testing
         bench.peer(1).knownState.votedIn = Term(1)
         for isMember in [false, true] {
             expectEqual(
-                appends { bench.components.peerRouter.linkEnded(bench.link(to: 1), to: bench.peer(1), isMember: isMember) },
+                appends { bench.components.peers.router.linkEnded(bench.link(to: 1), to: bench.peer(1), isMember: isMember) },
                 isMember)
         }
         for _ in 0..<2 { expectEqual(appends(rejoin.resyncCompleted), true) }
@@ -130,7 +130,7 @@ import Testing
                 .appendResponse(.init(outcome: .accepted(matchIndex: index), readRound: 0)),
             ] {
                 bench.peer(1).knownState = KnownPeerState(node: NodeID(1))
-                bench.components.rejoin.noteVoteOrAcknowledgement(
+                bench.components.replication.rejoin.noteVoteOrAcknowledgement(
                     in: Message(from: NodeID(1), to: NodeID(2), term: Term(term), body: body))
                 expectEqual(bench.peer(1).knownState.index.rawValue, expected)
             }
@@ -157,7 +157,7 @@ import Testing
     }
 
     @Test func aShutdownWaitsOneSecondForDeliveriesAndThenForReads() {
-        let (shutdown, reads) = (bench.components.shutdown, bench.components.readIndex)
+        let (shutdown, reads) = (bench.components.shutdown, bench.components.replication.readIndex)
         func exit(after delay: UInt64) -> Int32? {
             bench.pass(milliseconds: delay)
             bench.takeTurnRequest()
@@ -169,14 +169,23 @@ import Testing
         }
         bench.disk.log.append(incarnation: bench.context.incarnation)
         let connection: ClientConnection = bench.connect()
-        connection.pendingDeliveries = [(1, 1, bench.proposer)]
+        // An applied proposal gives the node its delivery lease.
+        bench.joinCluster()
+        bench.proposer.propose(words: [[InternalCommand.nodeReturned.rawValue]])
+        bench.proposer.sendToLeader()
+        bench.commit(bench.proposer.queue.batches[0].bytes)
+        bench.components.applier.applyCommitted()
+        bench.proposer.followStateMachine()
+        expectEqual(bench.components.clients.blocked.mayDeliver(1, connection, from: 0), true)
+        bench.loseLeader()
         shutdown.begin()
         expectEqual(exit(after: 999), nil)
         expectEqual(bench.context.lifecycle.hasEndedIncarnation, false)
         reads.open()
         expectEqual(exit(after: 1), nil)
         expectEqual([bench.context.lifecycle.hasEndedIncarnation, bench.takeTurnRequest()], [true, true])
-        (connection.isSlowReader, connection.isClosing) = (true, true)
+        bench.clients.markSlow(connection)
+        bench.clients.close(connection, .atOnce)
         reads.dropOpenBatch()
         expectEqual(exit(after: 0), 0)
     }

@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test func aSlowReaderDelaysTheExitByTwoSecondsAtMost() {
-        bench.connect().isSlowReader = true
+        bench.clients.markSlow(bench.connect())
         shutdown.begin()
         bench.pass(milliseconds: 1_999)
         #expect(!exits())
@@ -67,7 +67,7 @@ import Testing
     }
 
     @Test func aDamagedLogGetsMoreTimeAndAStateFileWithoutPause() {
-        let store: StateFileStore = bench.components.store
+        let store: StateFileStore = bench.components.replication.store
         store.noteLogDamage("a checksum is wrong")
         store.pause(for: .milliseconds(60_000))
         shutdown.begin()

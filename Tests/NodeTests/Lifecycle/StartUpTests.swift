@@ -82,7 +82,7 @@ import Testing
         let console = try Console { $0.parameters = [("client-output-buffer-limit", "normal 1 0 0")] }
         console.expect("SET k \(String(repeating: "ab", count: 2600)) => +OK\nSAVE => +OK\nINCR n => :1")
         let (cluster, machine, saved) = (console.cluster, console.machine, console.cluster.now.wall.milliseconds / 1000)
-        let file: StateFile = try #require(console.node.components.store.newest)
+        let file: StateFile = try #require(console.node.components.replication.store.newest)
         console.wait(5000)
         cluster.crash(0)
         console.takeLog()
@@ -112,10 +112,10 @@ import Testing
 
     @Test func anEmptyDirectoryIsExplainedByItsCause() throws {
         let new = try Bench()
-        new.components.rejoin.start(after: Incarnation(0))
+        new.components.replication.rejoin.start(after: Incarnation(0))
         expectLines(new.takeLog(), "notice: the data directory is empty: … only when all 3 nodes have connected")
         let damaged = try Bench { $0.damagedFiles = "/old" }
-        damaged.components.rejoin.start(after: Incarnation(0))
+        damaged.components.replication.rejoin.start(after: Incarnation(0))
         expectLines(damaged.takeLog(), "error: its files were damaged, and are kept in '/old'. It does not vote …")
         #expect(damaged.ask("KV.STATUS").contains("standing returning standing-reason its files were damaged"))
 
@@ -132,7 +132,7 @@ import Testing
                 clusterID: bench.context.options.clusterID, sender: NodeID(1), receiver: NodeID(2), incarnation: Incarnation(1),
                 release: .current, lastIndex: LogIndex(1))
             hello.knownState.incarnation = Incarnation(remembered)
-            #expect(!bench.components.rejoin.checkForDataLoss(hello))
+            #expect(!bench.components.replication.rejoin.checkForDataLoss(hello))
             expectLines(Array(bench.takeLog().prefix(1)), line)
         }
     }
@@ -146,7 +146,7 @@ import Testing
             bench.acknowledgeLog()
             bench.components.applier.applyCommitted()
             _ = (bench.takeLog(), bench.takeTurnRequest())
-            bench.components.membership.followConfiguration()
+            bench.components.replication.membership.followConfiguration()
             #expect(bench.takeTurnRequest())
             return bench.takeLog()
         }
@@ -154,16 +154,18 @@ import Testing
         expectLines(bench.context.effects.addresses.map { "\($0.node) \($0.address)" }, "4 new:1")
         expectLines(commit("KV.MEMBER REMOVE 3"), "notice: node 3 was removed from the cluster")
         #expect(bench.takeFrames(on: link).last?.type == .removal && bench.hasClosed(link))
-        #expect(bench.components.membership.wasRemoved(NodeID(3)) && !bench.components.membership.wasRemoved(NodeID(5)))
+        #expect(
+            bench.components.replication.membership.wasRemoved(NodeID(3))
+                && !bench.components.replication.membership.wasRemoved(NodeID(5)))
     }
 
     @Test func aLowDiskGivesUpTheLogTailButKeepsTheLogOfTheOlderFile() throws {
         let console = try Console()
         for _ in 0..<2 { console.expect("INCR n => :…\nSAVE => +OK") }
         expectEqual(console.node.raft.baseIndex, .zero)
-        let older: LogIndex = console.node.components.store.files[0].index
-        console.node.components.space.measured(free: 1, fileSystem: 1)
-        console.node.components.compactor.trim()
+        let older: LogIndex = console.node.components.replication.store.files[0].index
+        console.node.components.replication.space.measured(free: 1, fileSystem: 1)
+        console.node.components.files.compactor.trim()
         expectEqual(console.node.raft.baseIndex, older)
     }
 }

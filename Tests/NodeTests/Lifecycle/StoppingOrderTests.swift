@@ -15,10 +15,10 @@ import Testing
         node.send("*2;$9;SUBSCRIBE;$200;\(filler(200))", connection)
         node.parts.shutdown.begin()
         node.parts.shutdown.afterProposing()
-        node.parts.writes.continueLargeCommand()
+        node.parts.clients.large.proposeFragments()
         node.parts.shutdown.afterProposing()
         node.applyProposals()
         expectEqual(node.bench.takeOutput(of: connection), "[subscribe \(filler(200)) :1]")
-        expectEqual(node.parts.subscribers.isSubscribed(connection), false)
+        expectEqual(node.parts.clients.subscribers.isSubscribed(connection), false)
     }
 }

@@ -126,7 +126,7 @@ import Testing
             rdb_bgsave_in_progress:0 rdb_current_bgsave_time_sec:-1 rdb_last_bgsave_time_sec:3 rdb_saves:1 current_cow_size:0
             rdb_changes_since_last_save:0 current_save_keys_total:0 current_save_keys_processed:0 rdb_last_save_time:\(start + 3)
             """)
-        let file: StateFile = try #require(console.node.components.store.newest)
+        let file: StateFile = try #require(console.node.components.replication.store.newest)
         expectLines(
             console.takeLog().suffix(1), "state file through entry \(file.index): \(file.byteCount / 1024) KiB, 2 keys, 3… ms")
         // The newest file is current, so only its time changes.
@@ -253,7 +253,7 @@ import Testing
         console.expect("MEMORY DOCTOR => The process occupies \((2 * used) >> 20 + 512) MiB for 5 MiB of data: …")
         console.node.driverStatistics.residentBytes = 0
         console.ask("PING", as: 3)
-        let output: ByteBuffer = try #require(console.node.components.clients[2]).output
+        let output: ByteBuffer = try #require(console.node.components.clients.table[2]).output
         output.append([UInt8](repeating: 0, count: 32 << 20))
         console.expect("MEMORY DOCTOR => Nothing is wrong …")
         output.append(byte: 0)

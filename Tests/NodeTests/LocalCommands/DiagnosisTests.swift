@@ -39,10 +39,10 @@ import Testing
         cluster.send(String(repeating: "GET page\r\n", count: reads), client, machine)
         for _ in 0..<10 {
             cluster.run(milliseconds: 500)
-            try #require(machine.node?.components.clients.open(client.rawValue)).output.consume(1)
+            try #require(machine.node?.components.clients.table.open(client.rawValue)).output.consume(1)
         }
         cluster.run(milliseconds: 4_000)
-        #expect(machine.node?.components.clients.open(client.rawValue) == nil)
+        #expect(machine.node?.components.clients.table.open(client.rawValue) == nil)
     }
 
     @Test func theIdleTimeoutSparesASlowReaderWhoseWriteIsUncommitted() throws {
@@ -55,8 +55,8 @@ import Testing
         cluster.isDiskRunning = false
         _ = call("SET k v", cluster, machine, client)
         cluster.run(milliseconds: 3_500)
-        let connection = try #require(machine.node?.components.clients.open(client.rawValue))
-        #expect(connection.isSlowReader && connection.proposalsInFlight == 1)
+        let connection = try #require(machine.node?.components.clients.table.open(client.rawValue))
+        #expect(connection.flow.isSlowReader && connection.requests.count(.logged) == 1)
     }
 
     @Test func theIdleTimeoutCountsFromTheLastInputOrWait() throws {

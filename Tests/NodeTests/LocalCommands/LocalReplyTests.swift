@@ -52,7 +52,9 @@ import Testing
 
     @Test func aSnapshotShowsInexactChannelsAndContradictions() throws {
         let bench = try Bench()
-        let (archive, id, sender) = (bench.components.archive, SnapshotID(5), NodeIncarnation(NodeID(1), Incarnation(4)))
+        let (archive, id, sender) = (
+            bench.components.replication.archive, SnapshotID(5), NodeIncarnation(NodeID(1), Incarnation(4))
+        )
         var summary = PartSummary(stateDigest: 0, stateBytes: 9, isStrict: false)
         summary.sources = [IncomingSource(from: NodeID(3), end: .timeLimit), IncomingSource(from: NodeID(1), end: .opening)]
         summary.incoming = [IncomingChannel(from: sender, number: 1, delivered: 0, inFlight: 1, inFlightBytes: 30)]
@@ -85,8 +87,8 @@ import Testing
 
     @Test func aFetchEndsAtTheEndOfItsFile() throws {
         let bench = try Bench()
-        bench.components.archive.record(SnapshotID(1), now: bench.context.now)
-        bench.components.archive.stored(part: SnapshotID(1), bytes: 12_288)
+        bench.components.replication.archive.record(SnapshotID(1), now: bench.context.now)
+        bench.components.replication.archive.stored(part: SnapshotID(1), bytes: 12_288)
         expect(bench, "KV.SNAPSHOT FETCH 1 PART 8192 8192", "")
         let counts: [Int] = bench.context.effects.disk.map { if case .read(_, 8192, let count) = $0.action { count } else { 0 } }
         expectEqual(counts, [4096])
@@ -156,8 +158,8 @@ import Testing
         ] {
             let ((command, arguments), reply) = (bench.command(line), ByteBuffer())
             client.listener = listener
-            bench.components.local.serveScripts(of: bench.replica.machine, for: client)
-            expectEqual(bench.components.local.answerScript(command, arguments, .three, into: reply), !expected.isEmpty)
+            bench.components.commands.local.serveScripts(of: bench.replica.machine, for: client)
+            expectEqual(bench.components.commands.local.answerScript(command, arguments, .three, into: reply), !expected.isEmpty)
             expectLines([rendered(reply.view.array)], expected)
         }
         expectEqual(bench.context.effects.clientOutput, [])
@@ -198,7 +200,7 @@ import Testing
         expect(bench, "WAIT 3 \(Int64.max)", "")
         for (milliseconds, reply): (UInt64, String) in [(3_153_599_999_999, ""), (1, ":1")] {
             bench.pass(milliseconds: milliseconds)
-            bench.components.replicaWaits.beforeProposing()
+            bench.components.clients.replicaWaits.beforeProposing()
             expectEqual(bench.takeOutput(of: client), reply)
         }
     }

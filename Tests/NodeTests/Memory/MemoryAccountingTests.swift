@@ -146,7 +146,7 @@ import Testing
         console.report(.memory(sample(free: 1_200_000)))
         expectData(near: console.node.components.memory.report.dataLimitBytes / 10 * 9)
         // A spike in buffers evicts only down to a quarter of the limit.
-        try #require(console.node.components.clients[1]).input.append([UInt8](repeating: 32, count: 1_000_000))
+        try #require(console.node.components.clients.table[1]).input.append([UInt8](repeating: 32, count: 1_000_000))
         console.report(.memory(sample(free: 1_200_000)))
         expectData(near: 300_000)
     }

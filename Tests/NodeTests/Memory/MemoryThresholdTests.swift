@@ -72,7 +72,7 @@ import Testing
             client.output.append(text: String(repeating: String(repeating: "x", count: 1024), count: 4096))
             client.output.truncate(to: left)
         }
-        clients[1].proposalsInFlight = 1
+        clients[1].addRequests(.logged)
         for isLow in [false, true] {
             measure(limit: 1)
             expectEqual(clients.map { $0.output.capacity < 4 << 20 }, [isLow, isLow, isLow])

@@ -299,7 +299,7 @@ import Testing
         bench.context.lifecycle.awaitedRecords = 1
         expectEqual(bench.get("/ready"), "not ready: it is starting or resyncing\n")
         bench.context.lifecycle.awaitedRecords = 0
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         expectEqual(bench.get("/ready"), "not ready: it is starting or resyncing\n")
         #expect(
             bench.ask("KV.STATUS").contains(

@@ -68,7 +68,7 @@ import Testing
 
     @Test func theDashboardSamplesOnTheSecondAndShowsCurrentValues() throws {
         let bench = try Bench { $0.server.listeners.http = ClientAddress(text: "127.0.0.1:80") }
-        let (http, recorder): (HTTPEndpoints, CommandRecorder) = (bench.components.http, bench.components.recorder)
+        let (http, recorder): (HTTPEndpoints, CommandRecorder) = (bench.components.http, bench.components.clients.recorder)
         let ((command, arguments), start) = (bench.command("PING"), bench.context.now.instant)
         bench.context.driverStatistics.residentBytes = -1
         expectLines([bench.get("/cluster.json")], #"…"keys":0,…"resident":0,…"#)
@@ -87,7 +87,7 @@ import Testing
 
     @Test func equalCallsAreBatchedUnlessTheyAreSlow() throws {
         let bench = try Bench()
-        let (recorder, client, start) = (bench.components.recorder, bench.connect(), bench.context.now.instant)
+        let (recorder, client, start) = (bench.components.clients.recorder, bench.connect(), bench.context.now.instant)
         let (command, arguments) = bench.command("PING")
         for (milliseconds, isSlow): (UInt64, Bool) in [(9, false), (1, true)] {
             bench.pass(milliseconds: milliseconds)
@@ -111,17 +111,18 @@ import Testing
 
     @Test func scriptCallsAndDeferredRepliesAreCountedByOutcome() throws {
         let bench = try Bench()
-        let (recorder, client) = (bench.components.recorder, bench.connect())
+        let (recorder, client) = (bench.components.clients.recorder, bench.connect())
         let (command, arguments) = bench.command("PING")
         recorder.noteScriptCall(command, .rejected)
         expectFields(bench.info("commandstats"), "cmdstat_ping:calls=0,usec=0,usec_per_call=0.00,rejected_calls=1,failed_calls=0")
         recorder.noteScriptCall(command, .failed)
         // The second reply is empty, as after CLIENT REPLY OFF.
-        client.output.append(text: "-ERR\r\n")
-        for start in [0, 6] {
-            recorder.deferReply(command.index, arguments, client)
+        let responder: Responder = bench.components.clients.responder
+        for reply in ["-ERR\r\n", ""] {
+            client.requests.beginWait(for: .node)
+            responder.remember(command.index, arguments, of: client)
             bench.pass(milliseconds: 1)
-            recorder.noteDeferredReply(client, from: start)
+            responder.endWait(of: client.id) { $0.output.append(text: reply) }
         }
         client.output.removeAll()
         expectFields(
@@ -141,7 +142,7 @@ import Testing
 
     @Test func theFeedIsActiveOnlyWhileThereIsAMonitor() throws {
         let bench = try Bench()
-        let feed = MonitorFeed(bench.context, bench.replica, bench.clients, bench.components.gate)
+        let feed = MonitorFeed(bench.context, bench.replica, bench.clients, bench.components.clients.gate)
         let clients: [ClientConnection] = [bench.connect(1), bench.connect(2)]
         expectEqual(feed.isActive, false)
         for client in clients + clients { feed.add(client) }
@@ -199,12 +200,12 @@ import Testing
 
     @Test func aMonitorIsNotClosedForOutputThatTheNodeHoldsBack() throws {
         let bench = try Bench { $0.limits.clientOutputBytesMax = 1 }
-        let (monitor, recorder) = (bench.connect(), bench.components.recorder)
+        let (monitor, recorder) = (bench.connect(), bench.components.clients.recorder)
         _ = bench.ask("MONITOR")
         recorder.noteScriptCall(bench.command("PING").0, .failed)
         expectEqual(monitor.output.count, 0)
         for isHeld in [true, false] {
-            if isHeld { bench.components.gate.hold() } else { bench.components.gate.release() }
+            if isHeld { bench.components.clients.gate.hold() } else { bench.components.clients.gate.release() }
             recorder.noteTransactionEnded(monitor, database: 0)
             expectEqual(monitor.isClosing, !isHeld)
         }

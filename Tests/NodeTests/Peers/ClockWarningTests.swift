@@ -12,7 +12,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        (time, start) = (bench.components.time, bench.context.now)
+        (time, start) = (bench.components.replication.time, bench.context.now)
         time.set(start)
     }
 

@@ -49,7 +49,7 @@ import Testing
             (5, .installStateFileResponse(index: LogIndex(9), succeeded: false)),
         ]
         for (term, body) in bodies {
-            bench.components.rejoin.noteVoteOrAcknowledgement(
+            bench.components.replication.rejoin.noteVoteOrAcknowledgement(
                 in: Message(from: peer.id, to: bench.context.id, term: Term(term), body: body))
         }
         #expect(peer.knownState.votedIn == Term(2) && peer.knownState.term == Term(4) && peer.knownState.index == LogIndex(7))

@@ -231,8 +231,9 @@ import Testing
         let link = PeerLinkID(900)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.3:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, frames.view), now: cluster.now, into: &machine.effects)
-        expectEqual(machine.node?.components.transport.peers.last?.incarnation, next)
-        expectEqual(machine.node?.components.transport.peers.last?.knownState.incarnation, type == .refusal ? run : next)
+        expectEqual(machine.node?.components.replication.transport.peers.last?.incarnation, next)
+        expectEqual(
+            machine.node?.components.replication.transport.peers.last?.knownState.incarnation, type == .refusal ? run : next)
     }
 
     @Test func nodesWithOnlyDamagedFilesDoNotStartAnEmptyCluster() throws {

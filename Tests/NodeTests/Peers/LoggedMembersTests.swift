@@ -18,7 +18,7 @@ import Testing
             .append(.init(previousIndex: .zero, previousTerm: .zero, entries: [entry], commitIndex: LogIndex(1), readRound: 0)))
         bench.components.applier.applyCommitted()
         bench.drainRaft()
-        bench.components.membership.followConfiguration()
+        bench.components.replication.membership.followConfiguration()
     }
 
     private func hello(from node: UInt32, lastIndex: UInt64 = 0, incarnation: UInt64 = 1) -> PeerHello {
@@ -68,7 +68,7 @@ import Testing
         let bench = try Bench { $0.members.append(NodeOptions.Member(id: NodeID(4), address: "new:1")) }
         apply(voters: [1, 2, 3], on: bench)
         bench.loseLeader()
-        bench.components.handshake.dialled(PeerLinkID(9), to: NodeID(4))
+        bench.components.peers.handshake.dialled(PeerLinkID(9), to: NodeID(4))
         let link: PeerLink = try #require(bench.transport.links[9])
         bench.deliver(encodedBytes(hello(from: 4, lastIndex: last).encodeFrame), on: link)
         expectEqual(bench.takeFrames(on: link).map(\.type), [.hello])
@@ -77,7 +77,7 @@ import Testing
 
     @Test func aLinkThatIsOlderThanItsMembersEntryCountsAsConnected() throws {
         let bench = try Bench()
-        _ = bench.components.membership.admitUnknownNode(hello(from: 4, lastIndex: 9))
+        _ = bench.components.replication.membership.admitUnknownNode(hello(from: 4, lastIndex: 9))
         bench.link(to: 4)
         apply(voters: [1, 2, 4], on: bench)
         bench.lead()
@@ -115,12 +115,12 @@ import Testing
             let bench = try Bench()
             let start: Now = bench.context.now
             apply(voters: voters, learners: [1, 2, 3, 4].filter { !voters.contains($0) }, on: bench)
-            bench.components.time.set(start)
+            bench.components.replication.time.set(start)
             for (peer, ahead) in zip(bench.transport.peers, clocks) {
                 let offset: Int64 = ClusterClock.offset(start.wall, at: start.instant) + ahead * 1000
                 peer.clock = .init(offsets: offset...offset, takenAt: start.instant)
             }
-            bench.components.time.compareClocks()
+            bench.components.replication.time.compareClocks()
             expectEqual(bench.context.now.wall.milliseconds - start.wall.milliseconds, used)
         }
     }

@@ -153,7 +153,7 @@ import Testing
         .encodeFrame(into: hello)
         machine.node?.handle(.peerAccepted(link, address: "10.0.0.4:1"), now: cluster.now, into: &machine.effects)
         machine.node?.handle(.peerBytes(link, hello.view), now: cluster.now, into: &machine.effects)
-        expectEqual(machine.node?.components.transport.peers.count, isRefused ? 2 : 3)
+        expectEqual(machine.node?.components.replication.transport.peers.count, isRefused ? 2 : 3)
     }
 
     /// The node was started alone before it was added, and has its own data.
@@ -206,7 +206,7 @@ import Testing
         try cluster.start(third)
         cluster.run(milliseconds: 9_000)
         expectEqual(third.node?.raft.isResyncing, false)
-        expectEqual(third.node?.components.transport.peers.last?.address, "10.0.0.4:7000")
+        expectEqual(third.node?.components.replication.transport.peers.last?.address, "10.0.0.4:7000")
         expectEqual(cluster.ask("GET a", third), "$1\r\n1\r\n")
     }
 

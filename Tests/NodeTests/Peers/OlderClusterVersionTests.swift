@@ -23,7 +23,7 @@ import Testing
         leader.node?.beginBusyKeepalives = { _ in isBusy = true }
         expectEqual(cluster.ask("EVAL return(1) 0", leader), ":1\r\n")
         expectEqual(isBusy, version == 3)
-        expectEqual(leader.node?.components.transport.peers[0].health != nil, version == 3)
+        expectEqual(leader.node?.components.replication.transport.peers[0].health != nil, version == 3)
     }
 
     @Test(arguments: [3, 4]) func theTimeOfAReadIsAnnouncedOnceFromVersion4(version: Int) throws {
@@ -31,10 +31,10 @@ import Testing
         let node: Node = try #require(leader.node)
         let client: ConnectionID = cluster.connect(leader)
         func run(_ command: String) -> UInt64 {
-            let before: UInt64 = node.components.proposer.lastNumber
+            let before: UInt64 = node.components.replication.proposer.lastNumber
             cluster.send(command + "\r\n", client, leader)
             cluster.run(milliseconds: 1)
-            return node.components.proposer.lastNumber - before
+            return node.components.replication.proposer.lastNumber - before
         }
         expectEqual(["TIME", "INCR n", "INCR n"].map(run), [0, version == 4 ? 2 : 1, 1])
     }

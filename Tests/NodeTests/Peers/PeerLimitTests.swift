@@ -133,13 +133,13 @@ import Testing
         for (delay, bytes, responses): (UInt64, Int, Int) in [(0, 1024, 0), (0, 1, 1), (49, 1, 0), (1, 1, 1)] {
             bench.pass(milliseconds: delay)
             link.input.append(zeros: bytes)
-            bench.components.keepalives.notePartialFrame(on: link)
+            bench.components.peers.keepalives.notePartialFrame(on: link)
             expectEqual(takeMessageCount(), responses)
         }
     }
 
     @Test func busyKeepalivesStartOnceWithinATurnOnConfirmedLinks() {
-        let busy: BusyKeepalive = bench.components.busyKeepalive
+        let busy: BusyKeepalive = bench.components.replication.busyKeepalive
         var links: [[UInt64]] = []
         busy.begin = { links.append($0.links.map(\.rawValue)) }
         bench.joinCluster()
@@ -152,7 +152,7 @@ import Testing
     }
 
     @Test(arguments: 0...3) func anyInputKeepsALeaderOnlyAfterALongTurn(steps: Int) {
-        let (busy, link) = (bench.components.busyKeepalive, bench.link(to: 1))
+        let (busy, link) = (bench.components.replication.busyKeepalive, bench.link(to: 1))
         busy.begin = { _ in }
         bench.joinCluster()
         bench.lead()
@@ -173,17 +173,17 @@ import Testing
         bench.lead()
         for delay: UInt64 in [0, 500, 250] {
             bench.pass(milliseconds: delay)
-            bench.components.keepalives.beforeProposing()
+            bench.components.peers.keepalives.beforeProposing()
             expectEqual(links.map(bench.hasClosed), [delay == 250, false])
         }
         expectEqual(bench.peer(1).unlinkedSince, start)
         transport.close(links[1])
-        bench.components.keepalives.beforeProposing()
-        expectEqual(bench.components.keepalives.activeDeadline, .never)
+        bench.components.peers.keepalives.beforeProposing()
+        expectEqual(bench.components.peers.keepalives.activeDeadline, .never)
     }
 
     @Test func clockReadingsWidenWithAgeAndExpireAfterTwoSeconds() {
-        let (time, start) = (bench.components.time, bench.context.now)
+        let (time, start) = (bench.components.replication.time, bench.context.now)
         expectEqual(
             ClusterClock.Reading(offsets: 0...5, takenAt: start.instant).offsets(at: start.instant + .milliseconds(1600)),
             -100_000...100_005)

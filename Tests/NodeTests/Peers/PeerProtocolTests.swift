@@ -23,7 +23,7 @@ import Testing
     private func newLink(dialled node: UInt32? = nil) throws -> PeerLink {
         let id = PeerLinkID(100 + bench.context.random.next() >> 40)
         if let node {
-            bench.components.handshake.dialled(id, to: NodeID(node))
+            bench.components.peers.handshake.dialled(id, to: NodeID(node))
         } else {
             bench.transport.accepted(id, address: "there")
         }
@@ -97,7 +97,7 @@ import Testing
             return bench.takeLog().count
         }
         expectEqual(counts, [1, 0, 1])
-        bench.components.handshake.dialled(PeerLinkID(9), to: NodeID(9))
+        bench.components.peers.handshake.dialled(PeerLinkID(9), to: NodeID(9))
         #expect(bench.context.effects.closePeers.last == PeerLinkID(9) && bench.transport.links[9] == nil)
     }
 
@@ -194,7 +194,7 @@ import Testing
         expectEqual([peer.diskSpace.free, peer.diskSpace.needed, peer.diskSpace.fileSystem], [4, 5, 6])
         #expect(peer.health?.commandsPerSecond == 9 && peer.health?.uptimeSeconds == 0)
         // Node 3 is not connected, so no quorum has enough space.
-        #expect(bench.components.space.refused != .nothing && !bench.hasClosed(link))
+        #expect(bench.components.replication.space.refused != .nothing && !bench.hasClosed(link))
         let longest: String = "[" + String(repeating: ":", count: 255) + "]:65535"
         bench.deliver(.clientAddress, Array(longest.utf8), on: link)
         expectEqual(peer.clientAddress?.text, longest)
@@ -206,7 +206,7 @@ import Testing
         let link: PeerLink = bench.link(to: 1)
         func keepalives(after milliseconds: UInt64) -> Int {
             bench.pass(milliseconds: milliseconds)
-            bench.components.keepalives.beforeProposing()
+            bench.components.peers.keepalives.beforeProposing()
             return bench.takeFrames(on: link).count
         }
         expectEqual([0, 249, 1].map(keepalives), [1, 0, 1])

@@ -63,7 +63,7 @@ import Testing
         let cluster = try MiniCluster(2)
         cluster.settle()
         let node: Node = try #require(cluster.machines[1].node)
-        let link: PeerLink = try #require(node.components.transport.openLink(to: NodeID(1)))
+        let link: PeerLink = try #require(node.components.replication.transport.openLink(to: NodeID(1)))
         var effects = NodeEffects()
         bytes.withView { node.handle(.peerBytes(link.id, $0), now: cluster.now, into: &effects) }
         let lines: [String] = effects.log.filter { $0.level == .warning }.map { "warning: \($0.message)" }
@@ -149,19 +149,19 @@ import Testing
         let bench = try Bench()
         let link: PeerLink = bench.link(to: 3)
         link.hasSentFrame = true
-        bench.components.time.set(bench.context.now)
+        bench.components.replication.time.set(bench.context.now)
         bench.joinCluster()
         var busy: [UInt8] = []
-        bench.components.busyKeepalive.begin = { busy = $0.frame }
+        bench.components.replication.busyKeepalive.begin = { busy = $0.frame }
         for (term, index, leads): (UInt64, UInt64, UInt8) in [(1, 0, 0), (3, 2, 1)] {
             if leads == 1 { bench.lead() }
-            bench.components.keepalives.send(on: link)
+            bench.components.peers.keepalives.send(on: link)
             let (disk, links, clocks): (Wire, Wire, Wire) = (
                 w.byte(0).u64(0, 0, 0), w.byte(1).u32(3), w.u64(1_700_000_000_000_000, 1_000_000_000, 0)
             )
             expectEqual(takeBytes(on: link), frame(6, w.u64(term, index).raw(disk).raw(links).raw(clocks)))
-            bench.components.busyKeepalive.prepareTurn()
-            bench.components.busyKeepalive.startOncePerTurn()
+            bench.components.replication.busyKeepalive.prepareTurn()
+            bench.components.replication.busyKeepalive.startOncePerTurn()
             expectEqual(busy, frame(10, w.u64(term).byte(leads)))
         }
     }
@@ -174,7 +174,7 @@ import Testing
         bench.proposer.sendToLeader()
         let item: Wire = w.byte(0, 1, 2, 4, 1).raw("INCRn")
         expectEqual(takeBytes(on: link), frame(4, w.u64(1).u32(2).u64(10, 1).u32(1).u32(10).raw(item)))
-        bench.components.membership.sendRemoval(of: NodeID(7), on: link)
+        bench.components.replication.membership.sendRemoval(of: NodeID(7), on: link)
         expectEqual(takeBytes(on: link), frame(9, w.u64(1, 2).u32(7)))
         let request = StateFileRequest(fileID: 1, index: LogIndex(2), offset: 4096, count: 8192)
         expectEqual(encodedBytes(request.encode), w.u64(1, 2, 4096).u32(8192).bytes)

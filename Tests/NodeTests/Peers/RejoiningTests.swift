@@ -61,7 +61,7 @@ import Testing
                 clusterID: bench.context.options.clusterID, sender: NodeID(candidate), receiver: NodeID(2),
                 incarnation: Incarnation(1), release: .current)
             hello.knownState.votedIn = Term(term)
-            _ = bench.components.rejoin.checkForDataLoss(hello)
+            _ = bench.components.replication.rejoin.checkForDataLoss(hello)
             expectEqual(bench.replica.raft.vote, NodeID(candidate))
             expectEqual(bench.replica.raft.term, Term(term))
         }

@@ -54,7 +54,7 @@ import Testing
         try #require(node.machine.isSuspended)
         _ = cluster.take(client, machine)
         // The driver never sees this close, like one that waits for a slow reader.
-        node.components.clients.closeForOutputLimit(try #require(node.components.clients[client]))
+        node.components.clients.table.closeForOutputLimit(try #require(node.components.clients.table[client]))
         finish()
         expectEqual(cluster.take(client, machine), "")
     }

@@ -35,13 +35,13 @@ import Testing
         // An idle log is sealed after a second.
         cluster.run(milliseconds: 1500)
         let frames: [UInt64] = nodes.map(\.context.statistics.peerFramesOut)
-        let written: [Int] = nodes.map(\.components.disk.log.writtenBytes)
+        let written: [Int] = nodes.map(\.components.replication.disk.log.writtenBytes)
         cluster.run(milliseconds: 1000)
         for (index, node) in nodes.enumerated() {
             let (keepalives, heartbeats): (UInt64, UInt64) = (2 * 4, index == leader ? 2 * 20 : 20)
             expectEqual(node.context.statistics.peerFramesOut - frames[index], keepalives + heartbeats)
         }
-        expectEqual(nodes.map(\.components.disk.log.writtenBytes), written)
+        expectEqual(nodes.map(\.components.replication.disk.log.writtenBytes), written)
     }
 
     @Test(arguments: 0..<3) func aBurstOfWritesTakesOneEntryAndAReadNone(index: Int) {

@@ -11,7 +11,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        reads = bench.components.readIndex
+        reads = bench.components.replication.readIndex
         bench.recordReplies()
     }
 

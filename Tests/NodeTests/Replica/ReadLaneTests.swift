@@ -14,7 +14,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        reads = bench.components.readIndex
+        reads = bench.components.replication.readIndex
         bench.recordReplies()
         bench.follow()
     }
@@ -193,7 +193,7 @@ import Testing
         bench.pass(milliseconds: 5000)
         reads.afterProposing()
         expectEqual(outcomes, 0)
-        expectLines([bench.components.scripts.refusalOfReads], "CLUSTERDOWN …")
+        expectLines([bench.components.replication.scripts.refusalOfReads], "CLUSTERDOWN …")
         bench.pass(milliseconds: 1)
         reads.afterProposing()
         expectEqual(outcomes, isResyncing ? 1 : 0)

@@ -61,7 +61,7 @@ import Testing
         #expect(ask("MULTI", "EVAL \(script)", "EXEC").contains("its own answer"))
         #expect(ask("EVAL_RO \"return redis.call('slowlog', 'reset')\" 0").hasPrefix("-ERR"))
         let caller = "\"return type(redis.pcall(unpack(ARGV)))\" 0"
-        for command in follower.node?.components.replica.table.commands ?? [] {
+        for command in follower.node?.components.replication.replica.table.commands ?? [] {
             for one in [command] + command.subcommands where one.scope == .local && !one.flags.contains(.noScript) {
                 let words = one.fullName.split(separator: "|").joined(separator: " ")
                 #expect(cluster.ask("EVAL_RO \(caller) \(words)", leader, milliseconds: 3).hasPrefix("$"), "\(words)")
@@ -129,9 +129,9 @@ import Testing
             ("SCRIPT LOAD return", "-DISKFULL"), ("SCRIPT FLUSH", "+OK"),
         ] {
             node.handle(.diskSpace(free: 0, fileSystem: 1), now: cluster.now, into: &leader.effects)
-            for peer in node.components.transport.peers { peer.diskSpace.level = .low }
-            node.components.space.evaluate()
-            try #require(node.components.space.refused == .growing)
+            for peer in node.components.replication.transport.peers { peer.diskSpace.level = .low }
+            node.components.replication.space.evaluate()
+            try #require(node.components.replication.space.refused == .growing)
             #expect(cluster.ask(command, leader, milliseconds: 3).hasPrefix(reply), "\(command)")
         }
     }

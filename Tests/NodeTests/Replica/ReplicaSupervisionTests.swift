@@ -40,7 +40,7 @@ import Testing
 
     @Test func aResyncDropsAllDigestRounds() throws {
         let bench = try Bench()
-        let (digests, machine) = (bench.components.digests, bench.replica.machine)
+        let (digests, machine) = (bench.components.replication.digests, bench.replica.machine)
         func observe(_ command: InternalCommand, _ numbers: [UInt64], from node: UInt32 = 1) {
             let arguments = Arguments()
             arguments.replace(with: [[command.rawValue]] + numbers.map { wireIntegers($0) })
@@ -60,7 +60,7 @@ import Testing
         observe(.digestComputed, [0, 1, 2], from: 3)
         observe(.digestRequested, [1])
         expectEqual([digests.hasFindings, isDue(after: 600_000)], [true, false])
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         expectEqual(
             [digests.hasFindings, digests.isRequested, digests.isComputing, isDue(after: 0)], [false, false, false, true])
         expectEqual(machine.openViews, 0)
@@ -76,7 +76,7 @@ import Testing
         bench.components.applier.applyCommitted()
         bench.components.scheduler.afterProposing()
         _ = (bench.takeLog(), bench.takeTurnRequest())
-        for _ in 0..<100 { bench.components.digestRounds.afterProposing() }
+        for _ in 0..<100 { bench.components.files.digestRounds.afterProposing() }
         expectLines(bench.takeLog(), "debug: a majority has this node's digest at entry 2")
         expectEqual(bench.takeTurnRequest(), true)
     }
@@ -111,14 +111,14 @@ import Testing
             }
             bench.lead()
             bench.link(to: 1)
-            bench.components.keepalives.beforeProposing()
+            bench.components.peers.keepalives.beforeProposing()
             expectEqual(proposed(bench).map(\.last), [isProtected ? 1 : 0])
         }
     }
 
     @Test(arguments: [3, 9] as [UInt64]) func anAbsenceIsDeclaredAfter200MillisecondsAndRepeatedAfter500(node: UInt64) throws {
         let bench = try Bench()
-        let tracker: AbsentNodeTracker = bench.components.absentNodes
+        let tracker: AbsentNodeTracker = bench.components.replication.absentNodes
         bench.joinCluster()
         bench.commit(try bench.batch("BLPOP l 0", from: UInt32(node), incarnation: 7))
         bench.lead()
@@ -143,14 +143,16 @@ import Testing
         bench.components.applier.applyCommitted()
         for count: UInt64 in [1, 2, 2] {
             expectEqual(bench.proposer.lastNumber, count)
-            bench.components.absentNodes.renewLiveness()
+            bench.components.replication.absentNodes.renewLiveness()
         }
     }
 
     @Test func aLongScriptBecomesOverdueAndItsKillBypassesTheWindow() throws {
         let bench = try Bench { ($0.scriptQuota, $0.scriptSlice, $0.limits.proposalWindowBytes) = (1000, 100_000, 1) }
-        let (scripts, applier, start) = (bench.components.scripts, bench.components.applier, bench.context.now.instant)
-        bench.components.installer.adoptStateMachine()
+        let (scripts, applier, start) = (
+            bench.components.replication.scripts, bench.components.applier, bench.context.now.instant
+        )
+        bench.components.files.installer.adoptStateMachine()
         bench.joinCluster()
         bench.link(to: 1)
         try bench.execute("EVAL while(1)do\nend 0")
@@ -173,7 +175,7 @@ import Testing
         bench.loseLeader()
         bench.pass(milliseconds: 5001)
         expectLines([scripts.refusalOfKill(isFunction: false) ?? ""], "CLUSTERDOWN …")
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         applier.applyCommitted()
         expectEqual(scripts.runningSince, nil)
     }

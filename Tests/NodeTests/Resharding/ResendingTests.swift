@@ -8,9 +8,30 @@ import Testing
 
 /// Commands and subscriptions that a shard sends back to the node of shard 1.
 /// Shard 0 has the key `b`, shard 1 has `c`, and shard 2 has `a`.
-@Suite final class ResendingTests: DeliveryHost {
-    let holdsDeliveryLease: Bool = true
-    private var resumptions: Int = 0
+@Suite struct ResendingTests {
+    /// Sends commands back, and is never sent any.
+    private final class BouncingShard: ShardEndpoint {
+        let shard: ShardID
+        let lastNumber: UInt64 = 0
+        let appliedThrough: UInt64 = 0
+        let outage: String? = nil
+        let holdsDeliveryLease: Bool = true
+        var resumptions: Int = 0
+
+        init(_ number: Int) { shard = ShardID(number) }
+
+        func propose(words: [[UInt8]]) { if words[0] == [InternalCommand.clientResumed.rawValue] { resumptions += 1 } }
+        func refusal(bytes: Int, isWrite: Bool, mayGrow: @autoclosure () -> Bool) -> String? { nil }
+        func isCongested(forBytes bytes: Int) -> Bool { false }
+        func admit(_ request: Request, of connection: ClientConnection) -> Admission { .write }
+        func write(_ request: Request, of connection: ClientConnection, then completion: Completion?) -> Dispatch { .taken }
+        func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?) {}
+        func noteState(of connection: ClientConnection) {}
+        func noteSubscriber(_ connection: ClientConnection) {}
+    }
+
+    private let sources: [BouncingShard] = (0...3).map(BouncingShard.init)
+    private var resumptions: Int { sources[2].resumptions }
     private let cluster: MiniCluster
     private let context: NodeContext
     private let node: NodeComponents
@@ -18,33 +39,23 @@ import Testing
     private let resender: Resender
     private let events: SubscriptionEvents
     private let channels: SubscriptionRequests
-    private var sessions: [ShardSession] { node.sharding.forwarder.sessions }
+    private var sessions: [ShardSession] { node.sharding.endpoints.sessions }
 
     init() throws {
         cluster = try .serving(shards: 3)
         (context, node) = (cluster.machines[1].node!.context, cluster.machines[1].node!.components)
-        let (replica, proposer, clients) = (node.replica, node.proposer, node.clients)
-        let (forwarder, requests) = (node.sharding.forwarder, node.sharding.requests)
-        let sources = ScriptSources(context, replica, proposer, forwarder)
-        let watches = ShardWatches(context, replica, proposer, clients, node.writes, forwarder, requests)
-        (bounced, events) = (
-            BouncedCommands(context, proposer, clients, node.blocked), SubscriptionEvents(context, clients, node.subscribers)
-        )
-        channels = SubscriptionRequests(context, replica, proposer, clients, node.subscribers, events, forwarder, requests)
-        let crossShard = CrossShardCommands(
-            context, replica, node.space, clients, node.blocked, forwarder, requests, sources, watches, bounced,
-            node.sharding.waits)
-        resender = Resender(
-            context, replica, proposer, node.space, clients, node.recorder, node.subscribers, node.writes, bounced,
-            Destinations(context, replica, clients, node.sharding.links), forwarder, requests, node.sharding.clusterWide,
-            crossShard, watches, sources, channels)
+        bounced = node.clients.bounced
+        resender = node.sharding.resender
+        events = node.clients.channelEvents
+        channels = node.sharding.channels
     }
 
-    func propose(_ command: InternalCommand, _ numbers: [UInt64]) { if command == .clientResumed { resumptions += 1 } }
-
-    private func connect(_ port: ClientListener = .ordinary) -> ClientConnection {
-        node.clients[cluster.connect(cluster.machines[1], to: port)]!
+    private func connect(_ port: ClientListener = .ordinary, pipelining count: Int = 0) -> ClientConnection {
+        let connection: ClientConnection = node.clients.table[cluster.connect(cluster.machines[1], to: port)]!
+        connection.addRequests(.logged, count: count, in: ShardID(2))
+        return connection
     }
+
     private func words(_ line: String) -> [[UInt8]] { line.split(separator: " ").map { Array($0.utf8) } }
 
     /// Returns the milliseconds that pass.
@@ -65,8 +76,8 @@ import Testing
                 kind: flags == nil ? .command : .transaction, database: 0, connection: 0, version: .two,
                 user: connection.login.user), all)
         bounce.error = error
-        bounced.take(bounce, of: connection.id, number: 9, by: self, in: ShardID(shard), discards: false)
-        connection.proposalsInFlight = connection.routing?.bounces?.count ?? 0
+        if connection.isIdle { connection.addRequests(.logged, in: ShardID(shard)) }
+        bounced.take(bounce, of: connection.id, from: sources[shard])
         return connection
     }
 
@@ -74,7 +85,9 @@ import Testing
     private func expect(
         _ connection: ClientConnection, _ items: [UInt64], _ reply: String = "", sourceLocation: SourceLocation = #_sourceLocation
     ) {
-        func numbers() -> [UInt64] { [sessions[0].queue.nextNumber, node.proposer.lastNumber, sessions[1].queue.nextNumber] }
+        func numbers() -> [UInt64] {
+            [sessions[0].queue.nextNumber, node.replication.proposer.lastNumber, sessions[1].queue.nextNumber]
+        }
         let before: [UInt64] = numbers()
         for _ in 0..<2 {
             resender.beforeProposing()
@@ -95,7 +108,7 @@ import Testing
         expect(bounce("INCR c", from: 3, flags: 1), [0, 2, 0])
         expect(bounce("INCR c", flags: 1, error: "ERR x"), [0, 0, 1], "-EXECABORT…ERR x")
         expect(bounce("WATCH c", error: "ERR x"), [0, 0, 1], "-ERR x")
-        expect(bounce("INCR b", of: bounce("INCR b"), error: "ERR x"), [1, 0, 0])
+        expect(bounce("INCR b", of: bounce("INCR b", of: connect(pipelining: 2)), error: "ERR x"), [1, 0, 0])
         for flags: UInt8? in [nil, 0] {
             let (subscriber, writer) = (bounce("SUBSCRIBE x", flags: flags), bounce("INCR b", flags: flags))
             expect(subscriber, [2, 0, 0])
@@ -105,12 +118,14 @@ import Testing
         let own: ClientConnection = bounce("SSUBSCRIBE c", of: connect(.cluster))
         let plain: ClientConnection = bounce("INCR c")
         expect(own, [0, 2, 0])
-        expectEqual([own.maySubscribe, own.skipsReply, plain.hasReplicatedState], [true, false, true])
+        expectEqual([own.maySubscribe, own.replyMode.discards, plain.hasReplicatedState], [true, false, true])
         let (resent, deferred) = (context.statistics.commandsResent, bounce("SSUBSCRIBE a"))
         expect(deferred, [0, 0, 0])
-        expectEqual([deferred.deferredCommand != nil, context.statistics.commandsResent == resent + 1], [true, true])
+        expectEqual([deferred.requests.call != nil, context.statistics.commandsResent == resent + 1], [true, true])
         context.lifecycle.hasEndedIncarnation = true
-        expect(bounce("LPOP a", of: bounce("BLPOP a 0")), [0, 0, 1], "-CLUSTERDOWN this node is stopping…")
+        expect(
+            bounce("LPOP a", of: bounce("BLPOP a 0", of: connect(pipelining: 2))), [0, 0, 1],
+            "-CLUSTERDOWN this node is stopping…")
     }
 
     @Test(arguments: [nil, 0] as [UInt8?]) func aStoppingNodeResendsNoSubscription(flags: UInt8?) {
@@ -131,7 +146,7 @@ import Testing
         answer(.notOwner, subscriber)
         status.role.refusedWrites = .all
         node.sharding.links.take(status, from: leader)
-        expect(bounce("GET a", of: bounce("DEL a")), [0, 0, 1], "-DISKFULL x")
+        expect(bounce("GET a", of: bounce("DEL a", of: connect(pipelining: 2))), [0, 0, 1], "-DISKFULL x")
         expect(request("SSUBSCRIBE b a"), [0, 0, 0], "-DISKFULL x")
         channels.beforeProposing()
         expect(subscriber, [0, 0, 0], "-DISKFULL x")
@@ -157,29 +172,68 @@ import Testing
     }
 
     @Test func newMapEndsThePauseAndAllowsPipelining() throws {
-        let connection: ClientConnection = bounce("INCR a", of: bounce("INCR a"))
-        let queue: BounceQueue = try #require(connection.routing?.bounces)
+        let connection: ClientConnection = bounce("INCR a", of: bounce("INCR a", of: connect(pipelining: 2)))
+        let attempts: Attempts = try #require(connection.routing?.attempts)
         expectEqual([bounced.connections.count, resumptions], [1, 0])
-        expectEqual([context.isTurnWanted, connection.awaitsOutcome, resender.leak != nil], [true, true, true])
-        (queue.position, queue.attempts, queue.since) = (0, 15, context.now.instant)
+        expectEqual([context.isTurnWanted, connection.requests.isHeld, resender.leak != nil], [true, true, true])
+        attempts.position = 0
+        attempts.count = 15
+        attempts.since = context.now.instant
         expect(connection, [0, 0, 0])
-        queue.mapChanges = .max
+        attempts.mapChanges = .max
         expect(connection, [0, 0, 2])
-        expectEqual([bounced.connections.count, resumptions, queue.attempts], [0, 1, 2])
-        connection.skippedProposal = 9
+        expectEqual([bounced.connections.count, resumptions, attempts.count], [0, 1, 2])
         bounce("INCR a", of: connection)
-        expectEqual(connection.skippedProposal, 0)
-        node.clients.close(connection, .atOnce)
+        node.clients.table.close(connection, .atOnce)
         expectEqual(resender.activeDeadline, context.now.instant)
         expect(bounce("INCR a", of: connection), [0, 0, 0])
         expectEqual(resumptions, 3)
         let mebibyte: [UInt8] = Array(String(repeating: String(repeating: "v", count: 1024), count: 1024).utf8)
         for (words, pause): ([[UInt8]], UInt64) in [([mebibyte.dropLast()], 64), (Array(repeating: mebibyte, count: 16), 1001)] {
-            bounced.retry(.command, words, database: 0, watched: [], of: connect().id)
+            let waiting: ClientConnection = connect()
+            waiting.requests.beginWait(for: .shards)
+            bounced.retry(StoredRequest(waiting.item(.command), words, from: ShardID(1)), of: waiting.id)
             resender.beforeProposing()
             expectEqual(wait(until: resender.activeDeadline), pause)
             bounced.connections = []
         }
+    }
+
+    @Test func bouncedCommandKeepsItsReplySkipped() {
+        let connection: ClientConnection = connect()
+        connection.skipNextReply()
+        expect(bounce("INCR a", of: connection), [0, 0, 1])
+        expect(bounce("INCR a", of: connection, error: "ERR skipped"), [0, 0, 0])
+        expect(bounce("INCR a", of: connection, error: "ERR next"), [0, 0, 0], "-ERR next")
+    }
+
+    /// A node sends a setting in this form if it doesn't know yet that the cluster is sharded.
+    @Test func bounceOfAWriteWithACompletionEndsItsClientsWait() throws {
+        let bench: GuestBench = try GuestBench()
+        let (client, responder): (ClientConnection, Responder) = (bench.client(), bench.clients.responder)
+        client.requests.beginWait(for: .shards)
+        bench.clients.own.write(bench.request("KV.SET-PARAMETER volatile-channels c", of: client), of: client) { outcome in
+            guard case .reply(let reply) = outcome else { return responder.giveUp(on: client.id) }
+            responder.endShardWait(of: client.id) { $0.preformatted(reply) }
+        }
+        bench.resume()
+        expectLines([bench.replies(client)], "-TRYAGAIN the cluster has just been sharded…")
+        expectEqual([client.isIdle, client.isClosing, bench.clients.callbacks.isEmpty], [true, false, true])
+        expectEqual(bench.components.replication.replica.shardState?.bounces.clients.isEmpty, true)
+    }
+
+    @Test(arguments: ["INCR c", "INCR a"]) func deletedUsersClientIsClosedAfterTheReplyToABouncedRequest(line: String) throws {
+        expectEqual(ShardedClient(cluster, on: 1)("ACL SETUSER u on nopass ~* +@all"), "+OK")
+        let client: ShardedClient = ShardedClient(cluster, on: 1)
+        expectEqual(client("AUTH u p"), "+OK")
+        let connection: ClientConnection = try #require(node.clients.table[client.id])
+        connection.requests.beginWait(for: .shards)
+        expectEqual(ShardedClient(cluster, on: 1)("ACL DELUSER u"), ":1")
+        expectEqual(connection.isClosing, false)
+        bounced.retry(StoredRequest(connection.item(.command), words(line), from: ShardID(1)), of: connection.id)
+        resender.beforeProposing()
+        expectLines([client("PING")], "-NOPERM…")
+        expectEqual([connection.isIdle, connection.isClosing], [true, true])
     }
 
     // MARK: subscriptions
@@ -187,7 +241,8 @@ import Testing
     @discardableResult private func request(_ line: String, on client: ClientConnection? = nil) -> ClientConnection {
         let (connection, arguments): (ClientConnection, Arguments) = (client ?? connect(), Arguments())
         arguments.replace(with: words(line))
-        _ = channels.take(node.replica.table.find(arguments[0])!, arguments, from: connection)
+        let command: Command = node.replication.replica.table.find(arguments[0])!
+        _ = channels.take(Request(command: command, arguments: arguments, item: connection.item(.command)), of: connection)
         channels.beforeProposing()
         return connection
     }
@@ -258,8 +313,10 @@ import Testing
         let all: [ClientConnection] = ["a", "c", "b"].map { request("SSUBSCRIBE " + $0) }
         // The answers are ignored while the requests are forgotten.
         let sent: [ShardChannels.Sent?] = all.map { $0.routing?.channels?.sent.take() }
+        let busy: [ShardChannels] = exchange(&events.busy, with: [])
         cluster.paused = [0]
-        cluster.settle()
+        cluster.run(milliseconds: 1)
+        events.busy = busy
         for (connection, one) in zip(all, sent) { connection.routing?.channels?.sent = one }
         channels.beforeProposing()
         expectEqual(all.map(\.isClosing), [true, true, false])

@@ -16,7 +16,7 @@ import Testing
         #expect(cluster.call("KV.SHARD MOVE 15495 1 MAXPAUSE 60000", on: 2).hasPrefix(":"))
         let state = try #require(cluster.machines[2].node?.machine.shard)
         // The leader would wait for the target before it goes on.
-        cluster.machines[2].node?.components.proposer.propose(.moveStep, state.moves.move.id, 1 << 20, 1 << 20)
+        cluster.machines[2].node?.components.replication.proposer.propose(.moveStep, state.moves.move.id, 1 << 20, 1 << 20)
         cluster.run(milliseconds: 2)
         try #require(state.moves.move.phase == .sealed)
     }
@@ -55,7 +55,7 @@ import Testing
         do {
             let cluster = try MiniCluster.serving(shards: 3)
             expectEqual(cluster.client(on: 0)("MSET a 1 b 2"), "+OK")
-            replica = cluster.machines[0].node?.components.replica
+            replica = cluster.machines[0].node?.components.replication.replica
             #expect(replica != nil)
         }
         #expect(replica == nil)

@@ -23,15 +23,15 @@ import Testing
 
     @Test func commandsEntriesAndReadsEachSlowDownAJob() throws {
         let bench = try Bench()
-        let (parts, budget): (NodeComponents, BackgroundBudget) = (bench.components, BackgroundBudget(StateFileOptions()))
-        let scheduler = BackgroundScheduler(bench.context, budget, parts.digests, parts.saver, parts.parts, parts.memory)
+        let parts: NodeComponents = bench.components
+        let (scheduler, budget): (BackgroundScheduler, BackgroundBudget) = (parts.scheduler, parts.replication.budget)
         expectEqual(budget.slice, 0)
         scheduler.afterProposing()
         expectEqual(budget.slice, 0)
         expectEqual(scheduler.activeDeadline, .never)
         bench.joinCluster()
-        parts.store.requestFile()
-        parts.saver.afterProposing()
+        parts.replication.store.requestFile()
+        parts.files.saver.afterProposing()
         bench.context.statistics.entriesApplied = 0
         scheduler.afterProposing()
         expectEqual(budget.slice, 131_072)
@@ -92,7 +92,7 @@ import Testing
         console.cluster.holds = { _, action in if case .read = action { true } else { false } }
         console.expect("SET k v => +OK\nSAVE =>\nwait 100")
         let (disk, job): (Disk, StateFileJob) = (
-            console.node.components.disk, try #require(console.node.components.store.writing)
+            console.node.components.replication.disk, try #require(console.node.components.replication.store.writing)
         )
         let file: FileReadBack = disk.readBack(job.writer)
         file.asks(for: file.byteCount)

@@ -13,13 +13,15 @@ import Testing
         let console = try Console()
         func reserve() -> Int {
             console.report(.diskSpace(free: 1 << 30, fileSystem: 1))
-            return Int(console.node.components.space.own.needed) - 1 << 20
+            return Int(console.node.components.replication.space.own.needed) - 1 << 20
         }
         for (bytes, files) in [(1000, 3), (100_000, 2), (300_000, 1), (400_000, 1)] {
             _ = reserve()
-            let written: Int = console.node.components.disk.log.writtenBytes
+            let written: Int = console.node.components.replication.disk.log.writtenBytes
             console.ask("SETRANGE k \(bytes) a")
-            let (used, growth) = (console.node.machine.usedMemory, console.node.components.disk.log.writtenBytes - written)
+            let (used, growth) = (
+                console.node.machine.usedMemory, console.node.components.replication.disk.log.writtenBytes - written
+            )
             let idle: Int = files * used + min(used, 1 << 18)
             expectEqual([reserve(), reserve()], [idle + 4 * growth, idle])
             console.expect("BGSAVE => +Background saving started\nwait 100")
@@ -28,7 +30,7 @@ import Testing
 
     @Test func nodesOnOneDiskAddUpTheirReservesAndLogEachChangeOnce() throws {
         let bench = try Bench()
-        let space: DiskSpace = bench.components.space
+        let space: DiskSpace = bench.components.replication.space
         space.measured(free: 0, fileSystem: 0)
         #expect(space.own.level == .sufficient && space.deadline == .never)
         for (node, fileSystem): (UInt32, UInt64) in [(1, 7), (3, 8)] {
@@ -64,7 +66,7 @@ import Testing
 
     @Test func theQuorumsLevelDecidesWhichWritesAreRefused() throws {
         let bench = try Bench()
-        let space: DiskSpace = bench.components.space
+        let space: DiskSpace = bench.components.replication.space
         bench.joinCluster()
         for node: UInt32 in [1, 3] {
             bench.link(to: node)
@@ -100,7 +102,7 @@ import Testing
         let used: Int = bench.replica.machine.usedMemory
         let withTwoSegments: Int = 3 * used + 131_072
         let allowed: [Int?] = [1 << 30, withTwoSegments, withTwoSegments - 1, used, used - 1].map { (free: Int) in
-            bench.components.space.measured(free: UInt64(free), fileSystem: 1)
+            bench.components.replication.space.measured(free: UInt64(free), fileSystem: 1)
             return bench.disk.log.segmentsAllowed
         }
         expectEqual(allowed, [nil, 2, 1, 0, (used - 1) >> 16])
@@ -112,8 +114,8 @@ import Testing
         bench.disk.log.append(incarnation: bench.context.incarnation)
         bench.components.logWriter.finishTurn()
         let creation: DiskOperation = try #require(bench.context.effects.disk.first)
-        #expect(!bench.components.space.segmentRefused(creation.number + 100, "full"))
-        #expect(bench.components.space.segmentRefused(creation.number, "full") && bench.context.effects.exit == 74)
+        #expect(!bench.components.replication.space.segmentRefused(creation.number + 100, "full"))
+        #expect(bench.components.replication.space.segmentRefused(creation.number, "full") && bench.context.effects.exit == 74)
         expectEqual(bench.takeLog().first?.fits("error: no space left: full; the node stops …"), true)
     }
 
@@ -128,7 +130,7 @@ import Testing
             for operation in refused { console.report(.diskRefused(number: operation.number, reason: "full")) }
         }
         func stall() {
-            for _ in 0..<100 where !console.node.components.disk.log.isOutOfSegments {
+            for _ in 0..<100 where !console.node.components.replication.disk.log.isOutOfSegments {
                 console.ask("DEL k", expectsReply: false)
                 run(0)
             }
@@ -172,35 +174,35 @@ import Testing
 
     @Test func theOlderStateFileMakesRoomOnlyIfTheDiskRefusedTheLastOne() throws {
         let console = try Console()
-        let saver: StateFileSaver = console.node.components.saver
+        let saver: StateFileSaver = console.node.components.files.saver
         func filesAfterReclaiming() -> Int {
             saver.dropOlderFileIfSaveFailed()
-            return console.node.components.store.files.count
+            return console.node.components.replication.store.files.count
         }
         for _ in 0..<2 { console.expect("INCR n => :…\nSAVE => +OK") }
         expectEqual(filesAfterReclaiming(), 2)
         console.cluster.published = { machine, name in machine.disk.files[name]?[100] ^= 1 }
         console.expect("INCR n => :3\nSAVE => -ERR the state file could not be written: …")
         saver.saveWithoutDelay()
-        #expect(filesAfterReclaiming() == 2 && console.node.components.store.isPaused)
+        #expect(filesAfterReclaiming() == 2 && console.node.components.replication.store.isPaused)
         console.cluster.refusesGrowingFiles = true
         console.expect("SAVE => -ERR the state file could not be written: the disk is full")
-        #expect(filesAfterReclaiming() == 1 && !console.node.components.store.isPaused && filesAfterReclaiming() == 1)
+        #expect(filesAfterReclaiming() == 1 && !console.node.components.replication.store.isPaused && filesAfterReclaiming() == 1)
         console.expect("SAVE => -ERR …")
         saver.saveWithoutDelay()
-        #expect(!console.node.components.store.isPaused)
+        #expect(!console.node.components.replication.store.isPaused)
     }
 
     @Test func theLogBeforeTheOnlyStateFileMakesRoomIfTheDiskRefusedTheNextOne() throws {
         let console = try Console()
         console.expect("INCR n => :1\nSAVE => +OK")
-        console.node.components.space.measured(free: 1, fileSystem: 1)
-        console.node.components.saver.dropOlderFileIfSaveFailed()
+        console.node.components.replication.space.measured(free: 1, fileSystem: 1)
+        console.node.components.files.saver.dropOlderFileIfSaveFailed()
         expectEqual(console.node.raft.baseIndex, .zero)
         console.cluster.refusesGrowingFiles = true
         console.expect("DEL n => :1\nSAVE => -ERR the state file could not be written: the disk is full")
-        console.node.components.saver.dropOlderFileIfSaveFailed()
-        expectEqual(console.node.components.store.files.map(\.index), [console.node.raft.baseIndex])
+        console.node.components.files.saver.dropOlderFileIfSaveFailed()
+        expectEqual(console.node.components.replication.store.files.map(\.index), [console.node.raft.baseIndex])
     }
 
     @Test(arguments: [false, true]) func aStalledLeaderHandsOverToAPeerThatHasSegments(hasSegments: Bool) throws {
@@ -209,18 +211,18 @@ import Testing
         bench.lead()
         bench.peer(1).diskSpace.level = hasSegments ? .low : .exhausted
         // The bench's log has no segment, and no space for one.
-        bench.components.space.measured(free: 0, fileSystem: 1)
+        bench.components.replication.space.measured(free: 0, fileSystem: 1)
         bench.disk.log.append(incarnation: bench.context.incarnation)
-        bench.components.space.evaluate()
-        bench.components.reclaimer.finishTurn()
-        #expect(bench.components.store.isWanted)
+        bench.components.replication.space.evaluate()
+        bench.components.files.reclaimer.finishTurn()
+        #expect(bench.components.replication.store.isWanted)
         expectEqual(bench.ask("KV.TRANSFER-LEADER 1"), hasSegments ? "-ERR a leadership transfer is already in progress" : "+OK")
     }
 
     @Test func anIdleLogIsSealedAfterASecond() throws {
         let console = try Console()
         console.ask("SET k v")
-        let log: WriteAheadLog = console.node.components.disk.log
+        let log: WriteAheadLog = console.node.components.replication.disk.log
         let grew: [Bool] = [1000, 1, 5000].map { (milliseconds: UInt64) in
             let before: Int = log.writtenBytes
             console.wait(milliseconds)

@@ -13,8 +13,8 @@ import Testing
     private let mebibyte: UInt64 = 1 << 20
 
     private func addPart(_ id: UInt64, bytes: Int, to bench: Bench) {
-        bench.components.archive.end(SnapshotID(id), .complete, now: bench.context.now)
-        bench.components.archive.stored(part: SnapshotID(id), bytes: bytes)
+        bench.components.replication.archive.end(SnapshotID(id), .complete, now: bench.context.now)
+        bench.components.replication.archive.stored(part: SnapshotID(id), bytes: bytes)
     }
 
     /// Completes the log's operations through `LogWriter`.
@@ -40,7 +40,7 @@ import Testing
     @Test func aFileSystemHasOnlyTheReservesOfItsOwnNodes() throws {
         let bench = try Bench()
         let space = DiskSpace(
-            bench.context, bench.disk, bench.transport, bench.replica, bench.components.store, SnapshotArchive())
+            bench.context, bench.disk, bench.transport, bench.replica, bench.components.replication.store, SnapshotArchive())
         expectEqual(space.reserve(on: space.own), 0)
         (bench.peer(1).diskSpace.fileSystem, bench.peer(1).diskSpace.needed) = (8, 5)
         space.measured(free: 1 << 30, fileSystem: 7)
@@ -51,7 +51,9 @@ import Testing
 
     @Test func partsLeaveSpaceForASegmentAndForEveryWriterOnTheDisk() throws {
         let bench = try Bench { $0.log.segmentBytes = 65_536 }
-        let (space, archive): (DiskSpace, SnapshotArchive) = (bench.components.space, bench.components.archive)
+        let (space, archive): (DiskSpace, SnapshotArchive) = (
+            bench.components.replication.space, bench.components.replication.archive
+        )
         addPart(1, bytes: 3072, to: bench)
         expectEqual(space.dropSnapshotPartsForReserve(), true)
         for node: UInt32 in [1, 3] { bench.peer(node).diskSpace.fileSystem = 7 }
@@ -70,7 +72,7 @@ import Testing
 
     @Test(arguments: [false, true]) func aRefusedSegmentIsRetriedWithoutAlarmIfAPartWasDropped(hasPart: Bool) throws {
         let bench = try Bench { $0.log.segmentBytes = 4 << 20 }
-        let space: DiskSpace = bench.components.space
+        let space: DiskSpace = bench.components.replication.space
         space.measured(free: 3 * mebibyte, fileSystem: 7)
         if hasPart { addPart(1, bytes: 4 << 20, to: bench) }
         bench.disk.log.append(incarnation: bench.context.incarnation)
@@ -84,7 +86,7 @@ import Testing
 
     @Test func aNodeWithSpaceKeepsCheckingWhileItsPeersAreFull() throws {
         let bench = try Bench()
-        let space: DiskSpace = bench.components.space
+        let space: DiskSpace = bench.components.replication.space
         for node: UInt32 in [1, 3] {
             bench.link(to: node)
             bench.peer(node).diskSpace.level = .low
@@ -102,13 +104,13 @@ import Testing
         let parts: NodeComponents = console.node.components
         console.cluster.holds = { _, action in if case .publish = action { true } else { false } }
         console.expect("SETRANGE k 1100000 x => :…\nBGSAVE => +…\nKV.SNAPSHOT TAKE CAUSAL => …1…\nwait 100")
-        expectLines([parts.space.usageText], "…, 1 MiB for state files and 1 MiB for snapshot parts")
-        for _ in 0..<2 { parts.space.measured(free: 1 << 30, fileSystem: 1) }
-        let missing: Int = 3 * console.node.machine.usedMemory - parts.store.writingBytes
-        expectEqual(parts.space.own.needed - mebibyte, UInt64(missing + 262_144))
+        expectLines([parts.replication.space.usageText], "…, 1 MiB for state files and 1 MiB for snapshot parts")
+        for _ in 0..<2 { parts.replication.space.measured(free: 1 << 30, fileSystem: 1) }
+        let missing: Int = 3 * console.node.machine.usedMemory - parts.replication.store.writingBytes
+        expectEqual(parts.replication.space.own.needed - mebibyte, UInt64(missing + 262_144))
         // The rest of the state file fits, so the log may not take its space.
-        parts.space.measured(free: mebibyte, fileSystem: 1)
-        expectEqual(parts.disk.log.segmentsAllowed, 0)
+        parts.replication.space.measured(free: mebibyte, fileSystem: 1)
+        expectEqual(parts.replication.disk.log.segmentsAllowed, 0)
     }
 
     @Test func aLowLeaderStaysAndAsksForAFileAfterMoreThanTwoSeconds() throws {
@@ -117,16 +119,16 @@ import Testing
         bench.link(to: 1)
         bench.lead()
         bench.completeLogWrites()
-        parts.space.measured(free: 0, fileSystem: 1)
+        parts.replication.space.measured(free: 0, fileSystem: 1)
         for (milliseconds, isPaused, asks): (UInt64, Bool, Bool) in [
             (3000, false, true), (2000, false, false), (1000, true, false), (1000, false, true), (2001, false, true),
         ] {
             bench.pass(milliseconds: milliseconds)
-            if isPaused { parts.store.pause(for: .milliseconds(1)) }
-            parts.store.dropRequest()
+            if isPaused { parts.replication.store.pause(for: .milliseconds(1)) }
+            parts.replication.store.dropRequest()
             bench.entries.requestEmptyEntry()
-            parts.reclaimer.finishTurn()
-            expectEqual(parts.store.isWanted, asks)
+            parts.files.reclaimer.finishTurn()
+            expectEqual(parts.replication.store.isWanted, asks)
         }
         // The file has unsaved entries, so it needs no empty one.
         bench.entries.propose(isLeading: true)
@@ -137,7 +139,7 @@ import Testing
 
     @Test func aNodeExitsWhenMoreThan256MiBWaitForTheLog() throws {
         let bench = try Bench()
-        let (space, log): (DiskSpace, WriteAheadLog) = (bench.components.space, bench.disk.log)
+        let (space, log): (DiskSpace, WriteAheadLog) = (bench.components.replication.space, bench.disk.log)
         let (large, small): ([UInt8], [UInt8]) = (Array(repeating: 0, count: 1 << 20), Array(repeating: 0, count: 4000))
         var index: LogIndex = .zero
         space.measured(free: 0, fileSystem: 1)
@@ -164,7 +166,7 @@ import Testing
         let hello = PeerHello(
             clusterID: bench.context.options.clusterID, sender: NodeID(1), receiver: NodeID(2), incarnation: Incarnation(3),
             release: .current, knownState: known, lastIndex: .zero)
-        _ = (bench.components.rejoin.checkForDataLoss(hello), bench.takeTurnRequest())
+        _ = (bench.components.replication.rejoin.checkForDataLoss(hello), bench.takeTurnRequest())
         expectEqual(bench.context.effects.exit, nil)
         flush(bench)
         expectEqual(bench.context.effects.exit, 1)
@@ -187,12 +189,12 @@ import Testing
             .init(previousIndex: .zero, previousTerm: .zero, entries: [entry], commitIndex: .zero, readRound: 0))
         bench.replica.receive(Message(from: NodeID(1), to: NodeID(2), term: Term(1), body: append))
         bench.components.raft.drain()
-        bench.components.gate.hold()
+        bench.components.clients.gate.hold()
         flush(bench)
         writer.prepareTurn()
         expectEqual(bench.replica.raft.durableIndex.rawValue, isSharded ? 0 : 1)
         expectEqual(writer.deadline, .never)
-        bench.components.gate.release()
+        bench.components.clients.gate.release()
         expectEqual(writer.deadline, isSharded ? bench.context.now.instant : .never)
         writer.prepareTurn()
         expectEqual(bench.replica.raft.durableIndex.rawValue, 1)
@@ -201,7 +203,7 @@ import Testing
 
     @Test func anotherShardsReserveCountsOnlyOnItsFileSystem() throws {
         let cluster = try MiniCluster.serving(shards: 2)
-        let spaces: [DiskSpace] = cluster.machines.compactMap { $0.node?.components.space }
+        let spaces: [DiskSpace] = cluster.machines.compactMap { $0.node?.components.replication.space }
         spaces[1].measured(free: 1 << 30, fileSystem: 7)
         cluster.skip(milliseconds: 1600)
         for (fileSystem, shared): (UInt64, UInt64) in [(8, 0), (7, spaces[1].own.needed)] {

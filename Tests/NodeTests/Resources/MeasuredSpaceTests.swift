@@ -27,7 +27,7 @@ import Testing
 
     @Test func aRefusedSegmentIsRequestedAgainAsSoonAsThereIsSpace() throws {
         let bench = try Bench()
-        let space: DiskSpace = bench.components.space
+        let space: DiskSpace = bench.components.replication.space
         bench.disk.log.append(incarnation: bench.context.incarnation)
         bench.components.logWriter.finishTurn()
         expectEqual(bench.context.effects.disk.contains { space.segmentRefused($0.number, "full") }, true)
@@ -44,7 +44,7 @@ import Testing
         let console = try Console()
         let id: String = console.ask("KV.SNAPSHOT TAKE")
         console.wait(100)
-        let kibibytes: Int = console.node.components.archive.partBytes >> 10
+        let kibibytes: Int = console.node.components.replication.archive.partBytes >> 10
         console.report(.diskSpace(free: 1 << 20, fileSystem: 1))
         expectLines(
             console.takeLog().filter { $0.contains("dropped") },

@@ -15,7 +15,7 @@ import Testing
 
     private func state(_ index: Int) -> StateMachine { cluster.machines[index].node!.machine }
 
-    private var isIdle: Bool { (0..<3).allSatisfy { state($0).shard!.transactions.isIdle && state($0).watchedKeyCount == 0 } }
+    private var isIdle: Bool { (0..<3).allSatisfy { state($0).areTransactionsIdle && state($0).watchedKeyCount == 0 } }
 
     /// A connection whose commands and replies are written as for `MiniCluster.call`.
     private func connect(_ index: Int) -> (String...) -> String {
@@ -175,7 +175,7 @@ import Testing
         cluster.crash(1)
         cluster.paused = []
         cluster.run(milliseconds: 5)
-        #expect(cluster.call("MGET a b") == "*2 1 1" && state(0).shard!.transactions.isIdle)
+        #expect(cluster.call("MGET a b") == "*2 1 1" && state(0).areTransactionsIdle)
     }
 
     @Test func unsupportedCommandsAreRefused() {

@@ -9,6 +9,7 @@ import Testing
 @Suite struct ForwarderTests {
     private let bench: GuestBench
     private var session: ShardSession { bench.session }
+    private var endpoints: ShardEndpoints { bench.clients.endpoints }
     private var forwarder: Forwarder { bench.forwarder }
 
     init() throws { bench = try GuestBench { $0.limits.proposalBytesMax = 1_000 } }
@@ -19,7 +20,7 @@ import Testing
         ]
         for (sizes, isFull, wakes) in cases {
             sizes.forEach(bench.addRead)
-            expectEqual(forwarder.isFull(session), isFull)
+            expectEqual(session.isFull, isFull)
             expectEqual(bench.wakesClients { bench.feed() }, false)
             expectEqual(bench.wakesClients { bench.answerRead("+\r\n".utf8) }, wakes)
             _ = session.takeRead()
@@ -34,17 +35,16 @@ import Testing
 
     @Test func pipelineMayExpectExactlyTheAllowedReplyBytes() {
         let client: ClientConnection = bench.client("GET a", "GET a")
-        expectEqual(bench.components.recorder.bypassedLogAt, bench.now)
+        expectEqual(bench.components.clients.recorder.bypassedLogAt, bench.now)
         for (bytes, wait): (Int, Dispatch?) in [(524_288, nil), (524_289, .mustWait)] {
-            client.recentReplyBytesMax = bytes
-            expectEqual(forwarder.wait(for: session, client, isRead: true, mayReplyLarge: true), wait)
+            client.recentReply.note(bytes)
+            expectEqual(session.backpressure(on: client, mayReplyLarge: true), wait)
         }
     }
 
-    @Test func onlyPubSubReadsFollowTheWritesOfOtherClients() {
+    @Test func onlyPubSubReadsFollowTheWritesOfOtherClients() throws {
         for (line, writes) in [("PUBSUB NUMPAT", 0), ("INCR a", 1), ("GET a", 1), ("PUBSUB NUMPAT", 2)] {
-            let (command, arguments): (Command, Arguments) = bench.command(line)
-            _ = forwarder.take(command, arguments, from: bench.client(), to: session)
+            try bench.forward(line, from: bench.client())
             expectEqual(session.writes.count, writes, "\(line)")
         }
     }
@@ -53,11 +53,11 @@ import Testing
         let other: PeerLink = PeerLink(id: PeerLinkID(99), isDialled: false, address: "", peer: nil, openedAt: bench.now)
         #expect(forwarder.receiveFeed(.empty, from: session.shard, on: other))
         #expect(forwarder.receiveReplies(.empty, from: session.shard, on: other))
-        #expect(forwarder[ShardID(2)] == nil)
+        #expect(endpoints.session(of: ShardID(2)) == nil)
     }
 
     @Test func outageIsHandledOnceAtTheEndOfTheGracePeriod() {
-        #expect(!forwarder.isStarting)
+        #expect(!endpoints.isStarting)
         let client: ClientConnection = bench.client("INCR a")
         expectEqual(forwarder.activeDeadline, bench.now)
         bench.report { $0.role.leads = false }
@@ -65,9 +65,9 @@ import Testing
         #expect(!bench.wakesClients(forwarder.afterProposing))
         let end: Instant = bench.now + .milliseconds(5_000)
         expectEqual(forwarder.activeDeadline, end)
-        #expect(forwarder.isStarting)
+        #expect(endpoints.isStarting)
         bench.advance(to: bench.context.startedAt + .milliseconds(5_000))
-        #expect(!forwarder.isStarting)
+        #expect(!endpoints.isStarting)
         bench.advance(to: end)
         #expect(bench.wakesClients(forwarder.afterProposing))
         #expect(client.isClosing)
@@ -110,7 +110,7 @@ import Testing
         #expect(bench.wakesClients { _ = forwarder.followTopology() })
         #expect(client.isClosing)
         #expect(session.attachment == nil)
-        #expect(forwarder.sessions[0] !== session)
+        #expect(endpoints.sessions[0] !== session)
     }
 
     @Test func subscriberKeepsItsRulesOnlyIfTheyHaveNotChanged() {
@@ -119,16 +119,17 @@ import Testing
         let routing: ConnectionRouting = client.shardRouting
         #expect(!client.maySubscribeInOtherShards)
         routing.subscriberRules = [1]
-        let rules: [UInt8]? = bench.components.replica.machine.users[id: client.login.user]?.line
+        let rules: [UInt8]? = bench.components.replication.replica.machine.users[id: client.login.user]?.line
         for _ in 0..<2 {
-            forwarder.noteSubscriber(client, in: session)
+            session.noteSubscriber(client)
             expectEqual(routing.subscriberRules, rules)
         }
         #expect(client.maySubscribe)
         routing.subscriberRules = [1]
-        forwarder.noteSubscriber(client, in: session)
+        session.noteSubscriber(client)
         #expect(routing.subscriberRules.isEmpty)
-        client.answeredCount += 1
+        client.addRequests(.logged)
+        bench.clients.responder.completeFirst(of: client)
         #expect(!client.maySubscribeInOtherShards)
         var counts: SubscriptionCounts = SubscriptionCounts()
         (counts.channels, counts.patterns, counts.shards) = (1, 2, 3)

@@ -15,17 +15,17 @@ import Testing
 
     private let bench: GuestBench
     private let guest: Guest = Guest()
-    private var reads: GuestReads { bench.sharding.reads }
+    private var reads: GuestReads { bench.clients.guestReads }
 
     init() throws { bench = try GuestBench { $0.limits.feedBytesMax = 1_000 } }
 
     private func submit(_ lines: String..., options: GuestReadOptions = []) {
         let items: [UInt8] = ByteBuffer.bytes {
             for line in lines {
-                GuestReads.appendItem(bench.command(line).1, of: bench.client(), version: .two, options: options, to: $0)
+                GuestReads.appendItem(bench.request(line, of: bench.client()), options: options, to: $0)
             }
         }
-        let request: GuestReads.Request = GuestReads.Request(
+        let request: GuestReads.Reads = GuestReads.Reads(
             items: items, replyBytesMax: 1_000, unsentBytes: { [guest] in guest.unsent },
             answer: { [guest] replies, _ in guest.answers.append(replies.dropFirst(4).array) })
         reads.submit(request, of: bench.remote.id)
@@ -73,14 +73,14 @@ import Testing
         submit("GET b", options: .stampOnly)
         expectEqual(guest.answers.count, 1)
         bench.resume()
-        bench.components.replica.beginResync()
+        bench.components.replication.replica.beginResync()
         submit("GET b", options: .stampOnly)
         expectEqual(guest.answers.map(\.count), [17, 5, 17])
     }
 
     @Test func stampChangesWhenTheStateIsReplaced() {
         submit("GET b", options: .stampOnly)
-        bench.components.replica.replaceMachine(with: bench.components.replica.machine)
+        bench.components.replication.replica.replaceMachine(with: bench.components.replication.replica.machine)
         submit("GET b", options: .stampOnly)
         expectEqual(Set(guest.answers).count, 2)
         expectEqual(guest.answers[0][0], 0)
@@ -103,8 +103,8 @@ import Testing
         #expect(bench.remote.attachment == nil)
         expectEqual(bench.takeLog().first?.hasPrefix("ignoring node 10001: its incarnation"), true)
         bench.remote.peer.incarnation = Incarnation(known + 1)
-        let start: LogIndex = try #require(bench.components.replica.machine.feeds?.startIndex)
-        for (position, through) in [(ahead, ahead), (start, bench.components.replica.machine.appliedIndex)] {
+        let start: LogIndex = try #require(bench.components.replication.replica.machine.feeds?.startIndex)
+        for (position, through) in [(ahead, ahead), (start, bench.components.replication.replica.machine.appliedIndex)] {
             #expect(attach(at: position))
             let header: FeedHeader = FeedHeader(attachID: 9, through: through, appliedNumber: 0, appliedMessages: 0)
             expectEqual(bench.sent(.guestFeed), [ByteBuffer.bytes(header.encode)])
@@ -123,7 +123,7 @@ import Testing
     }
 
     @Test func messagesAreAcknowledgedOnceAfterTheDelay() {
-        let (outbox, proposer): (OutboxSender, Proposer) = (bench.sharding.outbox, bench.components.proposer)
+        let (outbox, proposer): (OutboxSender, Proposer) = (bench.sharding.outbox, bench.components.replication.proposer)
         bench.client("SCRIPT FLUSH")
         bench.resume()
         expectEqual(outbox.leak, "messages for other shards")
@@ -138,7 +138,7 @@ import Testing
     @Test func unconfirmedSettingIsResentInANewTermAndFailsAtItsDeadline() {
         bench.cluster.paused = [1]
         let client: ClientConnection = bench.client("SCRIPT FLUSH")
-        expectEqual(bench.sharding.requests.leak, "commands for several shards")
+        expectEqual(bench.clients.callbacks.leak, "commands for several shards")
         bench.resume()
         expectEqual(bench.sharding.outbox.activeDeadline, .never)
         bench.session.messages.term = .zero
@@ -162,7 +162,7 @@ import Testing
     }
 
     @Test func killOfAClosedClientIsDropped() {
-        _ = bench.components.clients.remove(bench.client("SCRIPT KILL").id)
+        _ = bench.components.clients.table.remove(bench.client("SCRIPT KILL").id)
         bench.client("FUNCTION KILL")
         #expect(bench.context.isTurnWanted)
         #expect(bench.sharding.killSender.leak != nil)

@@ -8,9 +8,7 @@ import Testing
 
 @Suite struct ShardDirectoryTests {
     private func newDirectory(_ bench: GuestBench) -> ShardDirectory {
-        let all: NodeComponents = bench.components
-        return ShardDirectory(
-            bench.context, all.replica, all.proposer, bench.links, all.membership, all.absentNodes, all.space, all.scripts)
+        ShardDirectory(bench.context, bench.components.replication)
     }
 
     @Test func directoryIsComparedOnlyAfterAChange() throws {
@@ -25,10 +23,10 @@ import Testing
 
     @Test func onlyNewerDifferentMembersAreProposedOneReportAtATime() throws {
         let bench: GuestBench = try GuestBench()
-        let stored: ShardMembers = try #require(bench.components.replica.shardState?.members(of: ShardID(1)))
+        let stored: ShardMembers = try #require(bench.components.replication.replica.shardState?.members(of: ShardID(1)))
         let more: [ShardMembers.Member] = stored.members + [ShardMembers.Member(id: NodeID(10_002), address: "h:1")]
         let (same, newer, before): (UInt64, LogIndex, UInt64) = (
-            stored.identity, stored.index.next, bench.components.proposer.lastNumber
+            stored.identity, stored.index.next, bench.components.replication.proposer.lastNumber
         )
         let cases: [(UInt64, LogIndex, [ShardMembers.Member], UInt64)] = [
             (same, newer, stored.members, 0), (same, stored.index, more, 0), (2, newer, more, 0), (same, newer, more, 1),
@@ -38,7 +36,7 @@ import Testing
             bench.report { $0.members = ShardMembers(shard: stored.shard, identity: identity, index: index, members: members) }
             bench.links.noteChange()
             bench.sharding.directory.beforeProposing()
-            expectEqual(bench.components.proposer.lastNumber - before, total)
+            expectEqual(bench.components.replication.proposer.lastNumber - before, total)
         }
     }
 
@@ -74,10 +72,10 @@ import Testing
         #expect(bench.context.isTurnWanted)
         expectEqual(directory.keepalives, 1)
         bench.context.lifecycle.isStopping = true
-        bench.components.replica.machine.execution.budget.workBytes = 7
+        bench.components.replication.replica.machine.execution.budget.workBytes = 7
         try expectEqual(nextStatus().workBytes, 7)
         expectEqual([directory.role.serves, bench.context.isTurnWanted, bench.remote.attachment == nil], [false, false, false])
-        bench.components.replica.beginResync()
+        bench.components.replication.replica.beginResync()
         #expect(try nextStatus().members == nil)
         #expect(bench.remote.attachment == nil)
         directory.linkOpened(to: bench.remote)
@@ -99,7 +97,7 @@ import Testing
         let (bench, blank, plain): (GuestBench, Bench, MiniCluster) = (try GuestBench(), try Bench(), try MiniCluster(1))
         expectEqual(plain.call("SET k v", on: plain.elect()), "+OK")
         let (sharded, unsharded): (StateMachine, StateMachine) = (
-            bench.components.replica.machine, plain.machines[0].node!.components.replica.machine
+            bench.components.replication.replica.machine, plain.machines[0].node!.components.replication.replica.machine
         )
         let topology: Topology = Topology(blank.context.options)
         var calls: [Bool] = []

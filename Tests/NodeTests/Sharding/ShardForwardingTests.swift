@@ -10,8 +10,8 @@ import Testing
 @Suite struct ShardForwardingTests {
     private func start(nodes: UInt32 = 1, configure: @escaping (inout NodeOptions) -> Void = { _ in }) throws -> MiniCluster {
         let cluster = try MiniCluster(nodes, shards: 2, configure: configure)
-        for _ in 0..<100 where !cluster.machines.allSatisfy({ $0.node?.components.replica.machine.shard?.knowsAllShards == true })
-        {
+        for _ in 0..<100
+        where !cluster.machines.allSatisfy({ $0.node?.components.replication.replica.machine.shard?.knowsAllShards == true }) {
             cluster.run(milliseconds: 50)
         }
         try #require(cluster.ask("DBSIZE", cluster.machines[0], milliseconds: 100) == ":0\r\n")
@@ -78,7 +78,7 @@ import Testing
         let cluster = try MiniCluster(1, shards: 2) { if $0.id.shard != .first { $0.slots = SlotMap(shardCount: 3) } }
         cluster.run(milliseconds: 1_500)
         #expect(cluster.machines[0].lines.contains { $0.hasPrefix("shard 1 was created with --shards 3, but shard 0 with 2") })
-        expectEqual(cluster.machines[0].node?.components.replica.machine.shard?.knowsAllShards, false)
+        expectEqual(cluster.machines[0].node?.components.replication.replica.machine.shard?.knowsAllShards, false)
     }
 
     @Test func emptyNodeTakesTheNumberOfShardsFromTheLog() throws {
@@ -107,7 +107,7 @@ import Testing
         cluster.severed = []
         cluster.run(milliseconds: 3_000)
         let emptied = cluster.machines[3]
-        expectEqual(emptied.node?.components.replica.machine.shard?.knowsAllShards, false)
+        expectEqual(emptied.node?.components.replication.replica.machine.shard?.knowsAllShards, false)
         #expect(cluster.ask("GET a", emptied) != "$-1\r\n")
         #expect(emptied.lines.contains { $0.hasPrefix("shard 1 has lost its data") })
     }
@@ -136,7 +136,7 @@ import Testing
         let small = ["SET a 1", "INCRBY a 2", "GET a", "BLPOP {a}list 0.01", "STRLEN a", "GETRANGE a 0 1"]
         let large = "SET a " + String(repeating: "x", count: 2_000)
         _ = cluster.ask((small + [large, "DEL a"]).joined(separator: "\r\n"), origin, milliseconds: 50)
-        let log = try #require(origin.node?.components.recorder.slowLog.items)
+        let log = try #require(origin.node?.components.clients.recorder.slowLog.items)
         let logged = (0..<log.count).map { log[$0].commandArguments.map { String(decoding: $0, as: UTF8.self) } }
         expectEqual(logged.suffix(8).map { $0.joined(separator: " ") }, small + ["set", "DEL a"])
     }

@@ -40,7 +40,7 @@ import Testing
     private struct Sender {
         let cluster: MiniCluster
         var receiver: MiniCluster.Machine { cluster.machines[0] }
-        var session: ShardSession { receiver.sharding.forwarder.sessions[0] }
+        var session: ShardSession { receiver.sharding.endpoints.sessions[0] }
         var remote: RemoteNode? { receiver.sharding.links[NodeID(10_001)] }
         var term: Term { receiver.sharding.directory.role.term }
 
@@ -52,7 +52,7 @@ import Testing
         }
 
         func proposals(_ item: [UInt8], owner: NodeID = NodeID(10_001)) -> Frame {
-            let last = receiver.node?.components.replica.machine.lastApplied(of: owner)
+            let last = receiver.node?.components.replication.replica.machine.lastApplied(of: owner)
             let header: [UInt8] = bytes {
                 CommandBatch.appendBatchHeader(
                     owner: owner, incarnation: last?.incarnation ?? Incarnation(1), first: (last?.number ?? 0) + 1, count: 1,
@@ -143,7 +143,7 @@ import Testing
         sender.send(sender.feed(Self.record(.unblocked, client.rawValue, 0, Self.ok)))
         sender.cluster.run(milliseconds: 1)
         #expect(sender.receiver.closed == [client.rawValue] && sender.cluster.take(client, sender.receiver) == "")
-        expectEqual(sender.receiver.node?.components.blocked.count, 0)
+        expectEqual(sender.receiver.node?.components.commands.replies.hasBlockedClients, false)
     }
 
     // MARK: fuzzing
@@ -212,15 +212,17 @@ import Testing
                     }
                     if !sender.send(frame) { break }
                 }
-                #expect(components.blocked.leak == nil)
-                #expect(components.clients.all.allSatisfy { $0.proposalsInFlight >= 0 })
+                for connection in components.clients.table.all where !connection.isClosing {
+                    #expect(connection.deliveries.claimed == nil || connection.requests.wait?.isInShard == true)
+                    #expect(connection.requests.count >= 0)
+                }
                 sender.cluster.paused = []
                 sender.cluster.run(milliseconds: 2)
                 for client in clients { sender.cluster.disconnect(client, sender.receiver) }
                 for _ in 0..<30 where sender.remote?.attachment == nil { sender.cluster.skip(milliseconds: 10) }
             }
             // A forged acknowledgement can lose a transaction's message. Its locks then stay until it times out.
-            for _ in 0..<600 where components.replica.machine.shard?.transactions.isIdle == false {
+            for _ in 0..<600 where !components.replication.replica.machine.areTransactionsIdle {
                 sender.cluster.skip(milliseconds: 100)
             }
             expectEqual(sender.cluster.call("SET b 1"), "+OK")

@@ -20,9 +20,9 @@ import Testing
         // The reply arrives after the node has decided to close the connection, and before the driver has closed it.
         cluster.paused = [0]
         cluster.send("CLIENT KILL ID \(client.rawValue)\r\n", cluster.connect(origin), origin)
-        try #require(origin.node?.components.clients[client]?.isClosing == true)
+        try #require(origin.node?.components.clients.table[client]?.isClosing == true)
         cluster.run(milliseconds: 2)
-        #expect(origin.sharding.forwarder.sessions[0].writes.isEmpty)
+        #expect(origin.sharding.endpoints.sessions[0].writes.isEmpty)
         cluster.paused = []
         cluster.run(milliseconds: 5)
         expectEqual(cluster.take(client, origin), "")
@@ -49,7 +49,7 @@ import Testing
         let write: String = "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n" + String(repeating: "x", count: 100_000)
         for _ in 0..<12 { _ = cluster.call(write, on: 1) }
         pass(milliseconds: 5_500, free: 0)
-        try #require(node.components.disk.isStuck && node.raft.role == .leader)
+        try #require(node.components.replication.disk.isStuck && node.raft.role == .leader)
         pass(milliseconds: 5_500, free: 0)
         #expect(cluster.call("EXISTS a").hasPrefix("-CLUSTERDOWN shard 1 has no known leader"))
         cluster.holds = { _, _ in false }

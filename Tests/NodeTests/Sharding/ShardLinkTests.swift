@@ -66,7 +66,7 @@ import Testing
         #expect(bench.remote.attachment == nil)
         expectEqual(shard.settingsVersion, 0)
         bench.report(from: other) { $0.role.leads = false }
-        #expect(bench.session.refusal.contains("was created with --shards 3"))
+        #expect(bench.session.noLeaderError.contains("was created with --shards 3"))
         bench.report(from: other) { _ in }
         #expect(shard.problem == nil)
     }

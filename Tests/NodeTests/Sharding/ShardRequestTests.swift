@@ -24,7 +24,7 @@ import Testing
         GuestBench.filler(1 << 20).withView { bytes in
             let (keys, large): (Command, Arguments) = (bench.command("KEYS *").0, arguments(64, over: bytes))
             for expected in [nil, "ERR a command for all shards has at most 67108864 bytes; it was not executed"] {
-                expectEqual(bench.sharding.clusterWide.refusal(ofRead: keys, large), expected)
+                expectEqual(bench.sharding.clusterWide.refusal(of: keys, large, in: bench.links.slots.owners), expected)
                 large.append(offset: 0, count: 1)
             }
         }
@@ -55,29 +55,29 @@ import Testing
         let client: ClientConnection = bench.client("MGET a b")
         bench.answerRead("-NO\r\n".utf8)
         expectEqual(bench.replies(client), "-NO")
-        expectEqual(client.answeredCount, 1)
+        expectEqual(client.requests.answeredCount, 1)
     }
 
     @Test func replacedStateEndsOnlyTheRequestsThatItHasApplied() {
-        let replica: Replica = bench.components.replica
+        let replica: Replica = bench.components.replication.replica
         bench.cluster.paused = [1]
         let applied: ClientConnection = bench.client("MSET b 1 a 1")
         bench.resume()
         let pending: ClientConnection = bench.client("SCRIPT FLUSH")
         replica.replaceMachine(with: replica.machine)
-        bench.sharding.requests.beforeProposing()
+        bench.clients.callbacks.beforeProposing()
         expectEqual([applied.isClosing, pending.isClosing], [true, false])
     }
 
     @Test func anOutageEndsOwnWritesInOrder() {
-        let (client, (set, arguments)) = (bench.client(), bench.command("SET b 1"))
+        let client: ClientConnection = bench.client()
         var ended: [Int] = []
         for number in 0..<3 {
-            bench.sharding.requests.write(.command, set, arguments, in: .first, for: client) { _ in ended.append(number) }
+            bench.clients.own.write(bench.request("SET b 1", of: client), of: client) { _ in ended.append(number) }
         }
-        bench.components.disk.noteLog(isBlocked: true)
+        bench.components.replication.disk.noteLog(isBlocked: true)
         bench.pass(milliseconds: 60_000)
-        bench.sharding.requests.afterProposing()
+        bench.clients.callbacks.afterProposing()
         expectEqual(ended, [0, 1, 2])
     }
 
@@ -86,31 +86,29 @@ import Testing
     }
 
     @Test func refusalWaitsForEarlierCommandsAndCountsAsActivity() {
-        let (command, arguments): (Command, Arguments) = bench.command("DEBUG DIGEST")
+        let command: Command = bench.command("DEBUG DIGEST").0
         let (busy, idle): (ClientConnection, ClientConnection) = (bench.client("GET a"), bench.client())
         bench.pass(milliseconds: 1)
-        for client in [busy, idle] { _ = bench.sharding.router.take(command, arguments, from: client) }
-        expectEqual(idle.lastCommandAt, bench.now)
+        for client in [busy, idle] { bench.send("DEBUG DIGEST", client) }
+        expectEqual(idle.activity.lastCommandAt, bench.now)
         expectEqual(bench.context.statistics.commandCounts[command.index].rejected, 1)
     }
 
     @Test func watchesSurviveTheStartOfShardingAndUnwatchKeepsItsOrder() {
         let client: ClientConnection = bench.client()
         client.isWatching = true
-        bench.sharding.router.followTopology(hasBecomeSharded: false, hasLostShard: false)
+        bench.sharding.watches.followTopology(hasBecomeSharded: false, hasLostShard: false)
         #expect(!client.hasReplicatedState)
-        bench.sharding.router.followTopology(hasBecomeSharded: true, hasLostShard: false)
+        bench.sharding.watches.followTopology(hasBecomeSharded: true, hasLostShard: false)
         #expect(client.hasReplicatedState)
         expectEqual(client.watchedShards, [.first])
         for line in ["WATCH a", "UNWATCH"] { bench.send(line, client) }
         #expect(client.isWatching)
-        expectEqual(bench.client("WATCH a", "WATCH a", "UNWATCH").proposalsInFlight, 3)
+        expectEqual(bench.client("WATCH a", "WATCH a", "UNWATCH").requests.count(.logged), 3)
     }
 
     @Test func brokenWatchIsStateOfItsShard() {
-        let all: NodeComponents = bench.components
-        let watches: ShardWatches = ShardWatches(
-            bench.context, all.replica, all.proposer, all.clients, all.writes, bench.forwarder, bench.sharding.requests)
+        let watches: ShardWatches = bench.sharding.watches
         for (shard, isOwn) in [(0, true), (1, false)] {
             let client: ClientConnection = bench.client()
             watches.breakWatch(in: ShardID(shard), of: client)
@@ -122,12 +120,12 @@ import Testing
 
     @Test func blockCollectsItsNeedsAndKeepsItsFirstError() {
         let destinations: Destinations = Destinations(
-            bench.context, bench.components.replica, bench.components.clients, bench.links)
+            bench.context, bench.components.replication.replica, bench.components.clients.table, bench.links)
         let client: ClientConnection = bench.client("WATCH a")
         var needs: TransactionNeeds = TransactionNeeds()
         func add(_ line: String) {
             let (command, arguments): (Command, Arguments) = bench.command(line)
-            destinations.add(command, arguments, to: &needs, from: client)
+            _ = destinations.add(command, arguments, to: &needs, from: client)
         }
         for line in ["UNWATCH", "DEBUG DIGEST", "SCRIPT FLUSH"] { add(line) }
         expectEqual(needs.error?.contains("DEBUG DIGEST"), true)
@@ -145,17 +143,16 @@ import Testing
     }
 
     @Test func sourceIsNotSuppliedToAShardThatIsDown() {
-        let all: NodeComponents = bench.components
-        let sources: ScriptSources = ScriptSources(bench.context, all.replica, all.proposer, bench.forwarder)
-        sources.remember(bench.command("EVAL return 0").1)
+        let sources: ScriptSources = bench.sharding.sources
+        sources.remember(ByteView("return"))
         let digits: [UInt8] = SHA1.digits(of: SHA1.hash(ByteView("return")))
-        digits.withView { sources.supply($0, to: .first) }
+        sources.supply([digits], to: bench.clients.own)
         #expect(sources.isSupplyingOwnShard)
         bench.resume()
         #expect(!sources.isSupplyingOwnShard)
         bench.session.detach()
         bench.pass(milliseconds: 5_000)
-        digits.withView { sources.supply($0, to: ShardID(1)) }
+        sources.supply([digits], to: bench.session)
         #expect(bench.session.isIdle)
     }
 }

@@ -71,12 +71,12 @@ import Testing
 
     @Test func pipelineWhoseRepliesMayBeLargeStartsSlowly() throws {
         let client = cluster.connect(origin)
-        let connection = try #require(origin.node?.components.clients[client])
+        let connection = try #require(origin.node?.components.clients.table[client])
         for _ in 0..<2 {
             cluster.send(String(repeating: "LPOP a\r\n", count: 500), client, origin)
             var rounds: Set<Int> = []
             for _ in 0..<100 {
-                rounds.insert(connection.proposalsInFlight)
+                rounds.insert(connection.requests.count(.logged))
                 cluster.settle(rounds: 1)
             }
             expectEqual(rounds, [16, 32, 64, 128, 4, 0])
@@ -114,7 +114,7 @@ import Testing
 
     @Test func nodesOfDifferentShardsAddTheirDiskReserves() throws {
         report(.diskSpace(free: 1 << 30, fileSystem: 7), to: cluster.machines)
-        let spaces = cluster.machines.compactMap { $0.node?.components.space }
+        let spaces = cluster.machines.compactMap { $0.node?.components.replication.space }
         #expect(spaces[0].reserve(on: spaces[0].own) >= spaces[0].own.needed + 1 << 20)
     }
 }

@@ -13,15 +13,16 @@ import Testing
     init() throws { bench = try GuestBench { ($0.limits.batchBytesMax, $0.limits.proposalWindowBytes) = (100, 100) } }
 
     @Test func newSessionNumbersFromOneAndRequestsOneFlushPerTurn() {
-        let new: ShardSession = ShardSession(bench.context, bench.links, shard: session.shard)
+        let new: ShardSession = ShardSession(
+            bench.context, bench.session.replica, bench.links, bench.session.space, shard: session.shard)
         var flushes: Int = 0
         new.wantsFlush = { flushes += 1 }
         expectEqual([new.isBusy, new.holdsDeliveryLease], [false, false])
         expectEqual([new.appliedMessages, new.messages.attachID, new.messages.sentThrough, new.messages.proposal].max(), 0)
         new.identity = session.identity
         new.followLeader(from: nil)
-        let (get, arguments): (Command, Arguments) = bench.command("GET a")
-        bench.forwarder.read(get, arguments, from: bench.client(), in: new)
+        let client: ClientConnection = bench.client()
+        new.read(bench.request("GET a", of: client), of: client, options: [], then: nil)
         expectEqual(new.attachment?.id, 1)
         expectEqual(new.reads[0].number, 1)
         expectEqual(flushes, 1)
@@ -54,7 +55,7 @@ import Testing
     @Test func fullBatchIsSealedAndWaitsForTheWindow() {
         // An item with one short argument has four more bytes.
         for (bytes, isSealed) in [(96, true), (95, false)] {
-            session.propose([GuestBench.filler(bytes)])
+            session.propose(words: [GuestBench.filler(bytes)])
             expectEqual(session.isSealed(bench.last), isSealed)
         }
         session.flush()
@@ -122,15 +123,15 @@ import Testing
         }
     }
 
-    @Test func internalCommandIsNeverFragmented() {
-        var limits: NodeLimits = NodeLimits()
-        limits.unfragmentedBytesMax = 100
-        let output: ByteBuffer = ByteBuffer()
-        for (kind, expected): (CommandBatch.ItemKind, Int) in [(.command, 3), (.internalCommand, 1)] {
-            var count: Int = 0
-            CommandBatch.Item(kind: kind, database: 0, connection: 1, version: .two, user: 0)
-                .append(bench.command("DEL a", padding: 230).1, limits: limits, to: { output }, didAppend: { count += 1 })
-            expectEqual(count, expected)
+    @Test func internalCommandIsNeverFragmented() throws {
+        let bench: GuestBench = try GuestBench { $0.limits.unfragmentedBytesMax = 100 }
+        let client: ClientConnection = bench.client()
+        for (kind, expected): (CommandBatch.ItemKind, UInt64) in [(.command, 3), (.internalCommand, 1)] {
+            var request: Request = bench.request("DEL a", padding: 230, of: client)
+            request.item.kind = kind
+            let before: UInt64 = bench.last
+            bench.session.write(request, of: client, then: nil)
+            expectEqual(bench.last - before, expected)
         }
     }
 }

@@ -27,7 +27,7 @@ import Testing
     /// Waits for less than the limit of the hold, so a node that waits for a marker in vain fails the test.
     private func finish(_ cluster: MiniCluster) throws -> SnapshotManifest {
         cluster.run(milliseconds: 150)
-        return try #require(cluster.machines[0].node?.components.archive.items.last?.manifest)
+        return try #require(cluster.machines[0].node?.components.replication.archive.items.last?.manifest)
     }
 
     private func take(_ cluster: MiniCluster) throws -> SnapshotManifest {

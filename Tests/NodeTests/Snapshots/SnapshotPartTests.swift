@@ -45,7 +45,8 @@ import Testing
         let leader = cluster.elect()
         try #require(leader >= 0)
         let recorder = try #require(cluster.machines[leader].node)
-        var state = LocalState(recorder.context, recorder.components.replica, recorder.components.proposer.queue)
+        var state = LocalState(
+            recorder.context, recorder.components.replication.replica, recorder.components.replication.proposer.queue)
         var random = RandomGenerator(seed: 5)
         for size in [0, 1, 2, 13, 100, 0, 4096, 70_000, 3, 1 << 20, 0] {
             state.lastIndex = state.lastIndex.next
@@ -99,22 +100,22 @@ import Testing
         let taker = cluster.connect(machine)
         cluster.send("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200\r\n", taker, machine)
         let node = try #require(machine.node)
-        let state = LocalState(node.context, node.components.replica, node.components.proposer.queue)
+        let state = LocalState(node.context, node.components.replication.replica, node.components.replication.proposer.queue)
         #expect(state.tail.reduce(0) { $0 + $1.payload.count } > 1_000_000)
         var longest = 0
         var before: UInt64 = 0
         var turns = 0
-        while node.components.archive.jobs.first?.step ?? .state == .state, turns < 1000 {
+        while node.components.replication.archive.jobs.first?.step ?? .state == .state, turns < 1000 {
             node.handle(.turnEnded, now: cluster.now, into: &machine.effects)
             cluster.settle(rounds: 1)
             turns += 1
-            let written = node.components.archive.jobs.first?.writer.payloadBytes ?? 0
+            let written = node.components.replication.archive.jobs.first?.writer.payloadBytes ?? 0
             longest = max(longest, Int(written - before))
             before = written
         }
         #expect(turns > 5 && longest <= 2 * (128 << 10) + 1000, "\(turns) turns, \(longest) bytes in the longest")
         cluster.run(milliseconds: 300)
-        let id = try #require(node.components.archive.items.last?.id)
+        let id = try #require(node.components.replication.archive.items.last?.id)
         let file = try load(try #require(machine.disk.files[SnapshotFile.part(id).name]), cluster)
         expectEqual(file.state.tail, state.tail)
     }
@@ -126,8 +127,8 @@ import Testing
         try #require(cluster.elect() == 0)
         let node = try #require(cluster.machines[0].node)
         let record = try #require(node.machine.openView())
-        let state = LocalState(node.context, node.components.replica, node.components.proposer.queue)
-        let header = node.components.store.header(
+        let state = LocalState(node.context, node.components.replication.replica, node.components.replication.proposer.queue)
+        let header = node.components.replication.store.header(
             index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: node.raft.configuration,
             snapshot: 77)
         let writer = StateFileWriter(name: FileName("part"), header: header, chunkBytes: 8192)
@@ -200,7 +201,7 @@ import Testing
         machine.disk.files[name]?[40] ^= 1
         try cluster.start(machine)
         try #require(cluster.elect() == 0)
-        #expect(machine.disk.files[name] != nil && machine.node?.components.archive[id]?.manifestBytes == nil)
+        #expect(machine.disk.files[name] != nil && machine.node?.components.replication.archive[id]?.manifestBytes == nil)
         for _ in 0..<SnapshotFile.keptMax { _ = try take(cluster, machine) }
         #expect(machine.disk.files[name] == nil && machine.disk.files[SnapshotFile.part(id).name] == nil)
     }
@@ -295,13 +296,15 @@ import Testing
         let full = cluster.machines[(leader + 1) % 3]
         full.roomForGrowing = 30_000
         let id = try take(cluster, machine)
-        let manifest = try #require(machine.node?.components.archive[id]?.manifest)
+        let manifest = try #require(machine.node?.components.replication.archive[id]?.manifest)
         #expect(manifest.outcome == .partial && !manifest.isStrict && manifest.parts.count == 2)
         #expect(manifest.missing.map(\.node) == [full.id] && manifest.missing.map(\.reason) == [.recordFailed])
         #expect(full.roomForGrowing < 30_000, "the beginning was written")
         #expect(!full.disk.files.keys.contains { $0.text.hasPrefix("part-") }, "the partial file is removed")
         #expect(full.lines.contains { $0.contains("the part could not be written: the disk is full") })
-        #expect(full.node?.components.archive.jobs.isEmpty == true && full.node?.machine.openViews == 0 && full.exit == nil)
+        #expect(
+            full.node?.components.replication.archive.jobs.isEmpty == true && full.node?.machine.openViews == 0
+                && full.exit == nil)
         // The node keeps serving, and takes part in snapshots again once it has free space.
         let user = cluster.connect(full)
         cluster.send("SET key0 new\r\nGET key0\r\n", user, full)
@@ -309,11 +312,11 @@ import Testing
         expectEqual(cluster.take(user, full), "+OK\r\n$3\r\nnew\r\n")
         full.roomForGrowing = .max
         let third = try take(cluster, machine)
-        expectEqual(machine.node?.components.archive[third]?.outcome, .complete)
+        expectEqual(machine.node?.components.replication.archive[third]?.outcome, .complete)
         // The same for the initiator's disk.
         machine.roomForGrowing = 30_000
         let last = try take(cluster, machine)
-        let second = try #require(machine.node?.components.archive[last]?.manifest)
+        let second = try #require(machine.node?.components.replication.archive[last]?.manifest)
         #expect(second.missing.map(\.node) == [machine.id] && second.missing.map(\.reason) == [.recordFailed])
         #expect(machine.exit == nil && machine.node?.machine.openViews == 0)
     }

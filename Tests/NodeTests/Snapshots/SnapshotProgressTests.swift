@@ -14,40 +14,47 @@ import Testing
         let console: Console = try Console()
         let (cluster, node) = (console.cluster, console.node.components)
         console.node.channelEvents = []
-        let id: SnapshotID = try node.snapshots.begin(try #require(node.snapshots.requestForAllNodes))
-        expectEqual([node.parts.wantsDiskMeasurement, node.parts.canAdvance], [true, true])
+        let id: SnapshotID = try node.snapshots.coordinator.begin(try #require(node.snapshots.coordinator.requestForAllNodes))
+        expectEqual([node.snapshots.parts.wantsDiskMeasurement, node.snapshots.parts.canAdvance], [true, true])
         for file: FileName in [SnapshotFile.part(id).name, SnapshotFile.manifest(id).name] {
             cluster.holds = { _, action in if case .publish(file) = action { true } else { false } }
             cluster.run(milliseconds: 20)
-            expectEqual([node.parts.isWriting(id), node.parts.isWriting(SnapshotID(1))], [true, false])
+            expectEqual([node.snapshots.parts.isWriting(id), node.snapshots.parts.isWriting(SnapshotID(1))], [true, false])
             expectEqual(
-                [node.parts.wantsDiskMeasurement, node.parts.canAdvance, node.snapshots.leak == nil], [false, false, false])
+                [
+                    node.snapshots.parts.wantsDiskMeasurement, node.snapshots.parts.canAdvance,
+                    node.snapshots.coordinator.leak == nil,
+                ], [false, false, false])
             let operation: UInt64 = try #require(console.machine.operations.first).number
             expectEqual(
-                [node.snapshots.diskCompleted(.max), node.snapshots.diskRefused(.max, "x"), console.node.context.isTurnWanted],
+                [
+                    node.snapshots.coordinator.diskCompleted(.max), node.snapshots.coordinator.diskRefused(.max, "x"),
+                    console.node.context.isTurnWanted,
+                ],
                 [false, false, false])
             console.machine.operations = []
             console.machine.disk.files[file] = console.machine.disk.files.removeValue(forKey: file.temporary)
-            expectEqual([node.snapshots.diskCompleted(operation), console.node.context.isTurnWanted], [true, true])
+            expectEqual([node.snapshots.coordinator.diskCompleted(operation), console.node.context.isTurnWanted], [true, true])
         }
         cluster.settle()
-        expectEqual(node.snapshots.leak, nil)
-        expectEqual(node.archive.space.writtenBytes > 0, true)
+        expectEqual(node.snapshots.coordinator.leak, nil)
+        expectEqual(node.replication.archive.space.writtenBytes > 0, true)
         expectLines(
             console.node.channelEvents?.map { "\($0)" } ?? [], "recorded…", "partCreated…", "partStored…", "concluded…", "ended…")
 
         // A file that is being read is removed afterwards, and counts as free until then.
-        let (name, bytes): (FileName, Int) = (SnapshotFile.part(id).name, node.archive.partBytes)
+        let (name, bytes): (FileName, Int) = (SnapshotFile.part(id).name, node.replication.archive.partBytes)
         let reader: ConnectionID = cluster.connect(console.machine)
-        node.downloads.read(name, offset: 0, count: 1, fileBytes: bytes, for: try #require(node.clients[reader]))
-        node.archive.remove(id)
+        node.snapshots.downloads.read(name, offset: 0, count: 1, fileBytes: bytes, for: try #require(node.clients.table[reader]))
+        node.replication.archive.remove(id)
         cluster.settle()
-        expectEqual([console.machine.disk.files[name]?.count, node.archive.noteMeasurement()], [bytes, bytes])
+        expectEqual([console.machine.disk.files[name]?.count, node.replication.archive.noteMeasurement()], [bytes, bytes])
         cluster.disconnect(reader, console.machine)
         let read: UInt64 = console.node.context.effects.disk.popLast()?.number ?? 0
-        expectEqual([node.downloads.diskRead(read, .empty), node.downloads.diskRead(read, .empty)], [true, false])
+        expectEqual(
+            [node.snapshots.downloads.diskRead(read, .empty), node.snapshots.downloads.diskRead(read, .empty)], [true, false])
         cluster.settle()
-        expectEqual([console.machine.disk.files[name]?.count, node.archive.noteMeasurement()], [nil, 0])
+        expectEqual([console.machine.disk.files[name]?.count, node.replication.archive.noteMeasurement()], [nil, 0])
     }
 
     @Test func partWaitsForItsWritesAndReleasesItsViewWhenAborted() throws {
@@ -55,14 +62,16 @@ import Testing
         let node: NodeComponents = console.node.components
         var jobs: [SnapshotPartJob] = []
         for _ in 0...StateMachine.viewsMax {
-            let id: SnapshotID = try node.snapshots.begin(try #require(node.snapshots.requestForAllNodes))
-            jobs.append(try #require(node.archive.jobs.first))
+            let id: SnapshotID = try node.snapshots.coordinator.begin(try #require(node.snapshots.coordinator.requestForAllNodes))
+            jobs.append(try #require(node.replication.archive.jobs.first))
             for operations: [UInt64] in [[1], [1, 2]] {
                 jobs.last?.operationsInFlight = operations
-                expectEqual(node.parts.canAdvance, operations.count == 1)
+                expectEqual(node.snapshots.parts.canAdvance, operations.count == 1)
             }
             console.node.context.isTurnWanted = false
-            expectEqual([node.snapshots.abort(id), node.parts.isIdle, console.node.context.isTurnWanted], [true, true, true])
+            expectEqual(
+                [node.snapshots.coordinator.abort(id), node.snapshots.parts.isIdle, console.node.context.isTurnWanted],
+                [true, true, true])
             console.wait(1)
         }
     }
@@ -125,7 +134,7 @@ import Testing
         bench.loseLeader()
         let connection: ClientConnection = bench.connect()
         for (first, count): (StaticString, Int) in [("0", 0), ("1", 4096), ("4097", 1), ("4098", 0)] {
-            bench.components.logExporter.serve(from: ByteView(first), to: connection)
+            bench.components.snapshots.logExporter.serve(from: ByteView(first), to: connection)
             expectEqual(connection.output.view.text.prefix(50).split(separator: "\r\n")[4...5], [":0", "$\(count * 13)"])
             connection.output.removeAll()
         }
@@ -135,7 +144,7 @@ import Testing
         let bench: Bench = try Bench()
         bench.joinCluster()
         try bench.execute("SETRANGE k 900000 x")
-        let (downloads, connection) = (bench.components.rdbDownloads, bench.connect())
+        let (downloads, connection) = (bench.components.commands.rdbDownloads, bench.connect())
         connection.rdbRequest = [.endMark, .fileOnly]
         bench.takeTurnRequest()
         expectEqual(

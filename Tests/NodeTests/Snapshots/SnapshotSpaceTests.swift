@@ -37,7 +37,7 @@ import Testing
     @Test func oldestPartsAreDroppedBeforeWritesAreRefused() throws {
         let ids = try (0..<6).map { _ in try take() }
         try #require(ids.allSatisfy(hasPart))
-        measure(free: node.components.space.own.needed - 1)
+        measure(free: node.components.replication.space.own.needed - 1)
         #expect(!hasPart(ids[0]) && hasPart(ids[5]))
         expectEqual(cluster.ask("SET k v", machine), "+OK\r\n")
         #expect(!machine.lines.contains { $0.contains("refused") })
@@ -46,7 +46,7 @@ import Testing
     @Test func partsAwaitingRemovalCountAsFreeSpace() throws {
         let ids = try (0..<3).map { _ in try take() }
         cluster.holds = { _, action in if case .discard = action { true } else { false } }
-        let free = node.components.space.deniedToSnapshots - 1
+        let free = node.components.replication.space.deniedToSnapshots - 1
         for _ in 0..<3 { measure(free: free) }
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 10)
@@ -55,14 +55,14 @@ import Testing
 
     @Test func newPartReplacesAnOldOneWhenSpaceIsShort() throws {
         let old = try take()
-        measure(free: node.components.space.deniedToSnapshots + 100_000)
+        measure(free: node.components.replication.space.deniedToSnapshots + 100_000)
         #expect(hasPart(old))
         let new = try take()
         #expect(!hasPart(old) && hasPart(new))
     }
 
     @Test func partThatWouldUseTheReserveFails() throws {
-        measure(free: node.components.space.deniedToSnapshots + 100_000)
+        measure(free: node.components.replication.space.deniedToSnapshots + 100_000)
         _ = try take()
         #expect(!machine.disk.files.keys.contains { $0.text.hasPrefix("part-") })
         #expect(machine.lines.contains { $0.contains("the part does not fit") })
@@ -70,7 +70,7 @@ import Testing
     }
 
     @Test func partThatFailsAfterAWriteBurstSuggestsARetry() throws {
-        let free = node.components.space.deniedToSnapshots + 500_000
+        let free = node.components.replication.space.deniedToSnapshots + 500_000
         for _ in 0..<25 { expectEqual(cluster.ask("SET k v", machine), "+OK\r\n") }
         measure(free: free)
         #expect(try !hasPart(take()))

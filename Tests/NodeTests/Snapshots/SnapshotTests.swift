@@ -41,7 +41,7 @@ import Testing
             expectEqual(call("SET key \(machine.id)", cluster, machine, client), "+OK\r\n")
             let id = try take(cluster, machine, client)
             expectEqual(id.initiator, machine.id)
-            let item = try #require(machine.node?.components.archive[id])
+            let item = try #require(machine.node?.components.replication.archive[id])
             #expect(item.outcome == .complete && item.manifest?.isStrict == true && item.manifest?.parts.count == 3)
             expectEqual(item.manifest?.channels.count, 6)
             let status = call("KV.SNAPSHOT STATUS \(id)", cluster, machine, client)
@@ -49,8 +49,10 @@ import Testing
                 status.hasPrefix("*28\r\n$2\r\nid\r\n$\("\(id)".utf8.count)\r\n\(id)\r\n$9\r\ninitiator\r\n:\(machine.id)\r\n"))
             #expect(status.contains("$5\r\nstate\r\n$8\r\ncomplete\r\n$6\r\nstrict\r\n:1\r\n"))
             for other in cluster.machines {
-                expectEqual(other.node?.components.archive[id]?.outcome, .complete)
-                #expect(other.node?.components.archive[id]?.partBytes != nil && other.node?.components.gate.isHolding == false)
+                expectEqual(other.node?.components.replication.archive[id]?.outcome, .complete)
+                #expect(
+                    other.node?.components.replication.archive[id]?.partBytes != nil
+                        && other.node?.components.clients.gate.isHolding == false)
             }
         }
         let any = cluster.machines[0]
@@ -72,17 +74,17 @@ import Testing
         let machine = cluster.machines[0]
         let client = cluster.connect(machine)
         let id = try id(call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 100", cluster, machine, client))
-        #expect(machine.node?.components.archive[id]?.outcome == nil)
+        #expect(machine.node?.components.replication.archive[id]?.outcome == nil)
         cluster.run(milliseconds: 110)
-        let manifest = try #require(machine.node?.components.archive[id]?.manifest)
+        let manifest = try #require(machine.node?.components.replication.archive[id]?.manifest)
         #expect(manifest.outcome == .partial && !manifest.isStrict)
         expectEqual(manifest.missing.map(\.node), [NodeID(2), NodeID(3)])
         #expect(manifest.missing.allSatisfy { $0.reason == .noAnswer })
         let whole = try self.id(call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 100 WHOLE", cluster, machine, client))
         cluster.run(milliseconds: 110)
         #expect(
-            machine.node?.components.archive[whole]?.outcome == .aborted
-                && machine.node?.components.archive[whole]?.partBytes == nil)
+            machine.node?.components.replication.archive[whole]?.outcome == .aborted
+                && machine.node?.components.replication.archive[whole]?.partBytes == nil)
         let given = try self.id(call("KV.SNAPSHOT TAKE CAUSAL", cluster, machine, client))
         expectEqual(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client), "+OK\r\n")
         expectEqual(call("KV.SNAPSHOT ABORT \(given)", cluster, machine, client), "-ERR the snapshot has finished\r\n")
@@ -126,7 +128,7 @@ import Testing
         let machine = cluster.machines[leader]
         let id = try id(call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 100", cluster, machine, cluster.connect(machine)))
         cluster.run(milliseconds: 300)
-        let manifest = try #require(machine.node?.components.archive[id]?.manifest)
+        let manifest = try #require(machine.node?.components.replication.archive[id]?.manifest)
         #expect(manifest.outcome == .partial && manifest.missing.count == 2)
         #expect(manifest.missing.contains { $0.node == cluster.machines[emptied].id && $0.reason == .recordFailed })
     }
@@ -143,7 +145,9 @@ import Testing
         #expect(cluster.take(client, machine).hasSuffix("+PONG\r\n"))
         cluster.send("KV.SNAPSHOT TAKE\r\nPING\r\nQUIT\r\n", client, machine)
         cluster.settle()
-        #expect(cluster.take(client, machine) == "" && machine.closed.isEmpty && machine.node?.components.gate.isHolding == true)
+        #expect(
+            cluster.take(client, machine) == "" && machine.closed.isEmpty
+                && machine.node?.components.clients.gate.isHolding == true)
         expectEqual(machine.node?.output(of: client)?.isEmpty, true)
         cluster.run(milliseconds: 199)
         expectEqual(cluster.take(client, machine), "")
@@ -151,7 +155,7 @@ import Testing
         #expect(cluster.take(client, machine).hasSuffix("+PONG\r\n+OK\r\n") && machine.closed == [client.rawValue])
         cluster.paused = []
         cluster.run(milliseconds: 10)
-        let item = try #require(machine.node?.components.archive.items.last)
+        let item = try #require(machine.node?.components.replication.archive.items.last)
         #expect(item.outcome == .complete && item.manifest?.isStrict == false)
     }
 
@@ -168,7 +172,7 @@ import Testing
         cluster.paused = []
         cluster.run(milliseconds: 10)
         let id = try id(cluster.take(client, machine))
-        expectEqual(machine.node?.components.archive[id]?.manifest?.isStrict, true)
+        expectEqual(machine.node?.components.replication.archive[id]?.manifest?.isStrict, true)
     }
 
     @Test func aLocalStateRoundTrips() throws {
@@ -183,7 +187,7 @@ import Testing
         cluster.send("SET key other\r\n", client, machine)
         cluster.settle()
         let node = try #require(machine.node)
-        let state = LocalState(node.context, node.components.replica, node.components.proposer.queue)
+        let state = LocalState(node.context, node.components.replication.replica, node.components.replication.proposer.queue)
         #expect(state.role == .leader && state.tail.count == 1 && state.progress.count == 2 && state.proposals.waitingBytes > 0)
         let buffer = ByteBuffer()
         state.encode(into: buffer)
@@ -289,8 +293,8 @@ import Testing
         try #require(cluster.elect() >= 0)
         let again = cluster.connect(machine)
         expectEqual(fetch(id, "PART", cluster, machine, again), before)
-        expectEqual(machine.node?.components.archive[id]?.outcome, .complete)
-        expectEqual(cluster.machines[1].node?.components.archive[id]?.isFromEarlierIncarnation, true)
+        expectEqual(machine.node?.components.replication.archive[id]?.outcome, .complete)
+        expectEqual(cluster.machines[1].node?.components.replication.archive[id]?.isFromEarlierIncarnation, true)
         expectEqual(call("KV.SNAPSHOT REMOVE \(id)", cluster, machine, again), "+OK\r\n")
         cluster.settle()
         #expect(!machine.disk.files.keys.contains { SnapshotFile($0) != nil })
@@ -306,7 +310,7 @@ import Testing
             _ = try take(cluster, machine, client)
         }
         let parts = machine.disk.files.keys.filter { if case .part = SnapshotFile($0) { true } else { false } }
-        #expect(parts.count == SnapshotFile.keptMax && machine.node?.components.archive.items.count == 12)
+        #expect(parts.count == SnapshotFile.keptMax && machine.node?.components.replication.archive.items.count == 12)
     }
 
     /// The initiator writes its manifest and crashes before it announces the outcome. The listed parts can still be fetched.
@@ -320,17 +324,17 @@ import Testing
         cluster.paused = [0]
         cluster.isDiskRunning = true
         cluster.run(milliseconds: 20)
-        for other in cluster.machines[1...] { #expect(other.node?.components.archive[id]?.partBytes != nil) }
-        cluster.runAlone(0) { $0.components.archive[id]?.manifestBytes != nil }
-        expectEqual(machine.node?.components.archive[id]?.manifest?.outcome, .complete)
-        for other in cluster.machines[1...] { #expect(other.node?.components.archive[id]?.outcome == nil) }
+        for other in cluster.machines[1...] { #expect(other.node?.components.replication.archive[id]?.partBytes != nil) }
+        cluster.runAlone(0) { $0.components.replication.archive[id]?.manifestBytes != nil }
+        expectEqual(machine.node?.components.replication.archive[id]?.manifest?.outcome, .complete)
+        for other in cluster.machines[1...] { #expect(other.node?.components.replication.archive[id]?.outcome == nil) }
         cluster.crash(0)
         cluster.paused = []
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
-        expectEqual(machine.node?.components.archive[id]?.manifest?.parts.count, 3)
+        expectEqual(machine.node?.components.replication.archive[id]?.manifest?.parts.count, 3)
         for other in cluster.machines[1...] {
-            expectEqual(other.node?.components.archive[id]?.outcome, .unknown)
+            expectEqual(other.node?.components.replication.archive[id]?.outcome, .unknown)
             let reader = cluster.connect(other)
             let reply = call("KV.SNAPSHOT FETCH \(id) PART 0 4096", cluster, other, reader)
             #expect(reply.hasPrefix("*2\r\n:\(other.disk.files[SnapshotFile.part(id).name]?.count ?? 0)\r\n$4096\r\nCORACLSF"))
@@ -347,8 +351,8 @@ import Testing
         let id = try id(call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 10000", cluster, machine, client))
         cluster.run(milliseconds: 20)
         #expect(
-            machine.node?.components.archive[id]?.outcome == nil
-                && cluster.machines[1].node?.components.archive[id]?.partBytes == nil)
+            machine.node?.components.replication.archive[id]?.outcome == nil
+                && cluster.machines[1].node?.components.replication.archive[id]?.partBytes == nil)
         cluster.paused = []
         cluster.run(milliseconds: 5)
         let name = SnapshotFile.part(id).name
@@ -358,9 +362,11 @@ import Testing
         cluster.crash(0)
         try cluster.start(machine)
         cluster.run(milliseconds: 3_000)
-        #expect(cluster.machines[1].node?.components.archive[id]?.partBytes != nil && cluster.machines[1].disk.files[name] != nil)
+        #expect(
+            cluster.machines[1].node?.components.replication.archive[id]?.partBytes != nil
+                && cluster.machines[1].disk.files[name] != nil)
         // An abort announced by the initiator removes the part.
-        cluster.machines[1].node?.components.archive.end(id, .aborted, now: cluster.now)
+        cluster.machines[1].node?.components.replication.archive.end(id, .aborted, now: cluster.now)
         cluster.run(milliseconds: 5)
         #expect(cluster.machines[1].disk.files[name] == nil)
     }
@@ -373,10 +379,10 @@ import Testing
         cluster.refusesGrowingFiles = true
         let id = try id(call("KV.SNAPSHOT TAKE TIMEOUT 200", cluster, machine, client))
         cluster.run(milliseconds: 300)
-        let manifest = try #require(machine.node?.components.archive[id]?.manifest)
+        let manifest = try #require(machine.node?.components.replication.archive[id]?.manifest)
         #expect(manifest.outcome == .aborted && manifest.missing.count == 3)
         #expect(manifest.missing.allSatisfy { $0.reason == .recordFailed })
-        #expect(machine.node?.components.archive.jobs.isEmpty == true && machine.exit == nil)
+        #expect(machine.node?.components.replication.archive.jobs.isEmpty == true && machine.exit == nil)
     }
 
     // MARK: verification
@@ -385,7 +391,7 @@ import Testing
         let machine = cluster.machines[0]
         let client = cluster.connect(machine)
         let id = try take(cluster, machine, client)
-        let manifest = try #require(machine.node?.components.archive[id]?.manifest)
+        let manifest = try #require(machine.node?.components.replication.archive[id]?.manifest)
         var parts: [SnapshotPartFile] = []
         for other in cluster.machines {
             parts.append(try load(fetch(id, "PART", cluster, other, cluster.connect(other)), of: other.id, cluster))

@@ -181,8 +181,8 @@ import Testing
     @Test(arguments: [false, true]) func aDownloadEndsWhenTheNodeStopsOrResyncs(stops: Bool) throws {
         let bench = try Bench()
         #expect(bench.ask("REPLCONF capa eof rdb-only 1") == "+OK" && bench.ask("SYNC") == "" && bench.takeTurnRequest())
-        if stops { bench.components.shutdown.begin() } else { bench.components.installer.markDiverged("a test") }
-        bench.components.rdbDownloads.afterProposing()
+        if stops { bench.components.shutdown.begin() } else { bench.components.files.installer.markDiverged("a test") }
+        bench.components.commands.rdbDownloads.afterProposing()
         let reason: String = stops ? "shutting down" : "resyncing from the leader"
         expectEqual(bench.takeOutput(of: try #require(bench.clients[1])), "-ERR can't send an RDB file: this node is \(reason)")
     }
@@ -256,15 +256,15 @@ import Testing
 
     @Test func theDashboardListsTheTenNewestSnapshots() throws {
         let bench = try Bench()
-        bench.components.archive.recover([part(11)], size: { _ in 7 }, manifest: { _ in nil }, now: now)
-        for id: UInt64 in 12...20 { bench.components.archive.record(SnapshotID(id), now: now) }
+        bench.components.replication.archive.recover([part(11)], size: { _ in 7 }, manifest: { _ in nil }, now: now)
+        for id: UInt64 in 12...20 { bench.components.replication.archive.record(SnapshotID(id), now: now) }
         let text: String = bench.get("/cluster.json")
         #expect(
             text.fits(
                 #"…[{"id":"20",…"state":"open","bytes":0,…{"id":"11",…"state":"stored","bytes":7,…"nodes":[],"inFlight":[]}]}"#))
         #expect(bench.ask("KV.SNAPSHOT STATUS 11").fits("[id 11 … state stored strict :0 … part stored part-bytes :7 …]"))
         #expect(bench.ask("KV.SNAPSHOT ABORT 12").fits("-ERR node … started this snapshot: only it can abort it"))
-        bench.components.archive.record(SnapshotID(21), now: now)
+        bench.components.replication.archive.record(SnapshotID(21), now: now)
         #expect(!bench.get("/cluster.json").contains(#""id":"11""#))
     }
 

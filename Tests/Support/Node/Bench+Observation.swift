@@ -22,7 +22,7 @@ extension Bench {
     func ask(_ line: String, on connection: ClientConnection? = nil) -> String {
         let connection: ClientConnection = connection ?? clients[1] ?? connect()
         let (command, arguments) = command(line)
-        components.local.run(command, arguments, for: connection)
+        components.commands.local.run(command, arguments, for: connection)
         return takeOutput(of: connection)
     }
 
@@ -55,8 +55,8 @@ extension Bench {
     }
 
     func deliver(_ bytes: [UInt8], on link: PeerLink) {
-        transport.delegate = components.peerRouter
-        bytes.withView { components.peerRouter.bytesArrived(link.id, $0) }
+        transport.delegate = components.peers.router
+        bytes.withView { components.peers.router.bytesArrived(link.id, $0) }
     }
 
     /// The frames that the node has sent on a link since the last call.

@@ -23,8 +23,8 @@ extension Bench {
             var effects = RaftEffects()
             replica.drain(into: &effects)
             components.applier.enqueue(effects.committed)
-            for grant in effects.readable { components.readIndex.granted(grant) }
-            for id in effects.failedReads { components.readIndex.failed(id) }
+            for grant in effects.readable { components.replication.readIndex.granted(grant) }
+            for id in effects.failedReads { components.replication.readIndex.failed(id) }
             guard let persist = effects.persist else { return replica.trackLeader() }
             replica.persisted(persist.sequence)
         }

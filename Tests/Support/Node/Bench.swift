@@ -35,8 +35,10 @@ final class Bench: PeerTransportDelegate {
         context = NodeContext(options: options, incarnation: Incarnation(10), now: now, random: RandomGenerator(seed: 1))
         context.lifecycle.isIncarnationDurable = true
         components = NodeComponents(context, recovered, marker: nil)
-        (disk, transport, replica) = (components.disk, components.transport, components.replica)
-        (entries, proposer, clients) = (components.entries, components.proposer, components.clients)
+        (disk, transport, replica) = (
+            components.replication.disk, components.replication.transport, components.replication.replica
+        )
+        (entries, proposer, clients) = (components.replication.entries, components.replication.proposer, components.clients.table)
         replica.configureNewMachine()
         transport.delegate = self
         for member in members where member.id != options.id {

@@ -33,7 +33,7 @@ extension ClientSuite {
     @discardableResult func client(_ setup: Setup = { _ in }) -> ClientConnection {
         let connection: ClientConnection = bench.connect((clients.ordered.last?.id.rawValue ?? 0) + 1)
         connection.login.confirmed = .max
-        parts.authenticator.resolveLogin(connection)
+        parts.clients.authenticator.resolveLogin(connection)
         setup(connection)
         return connection
     }
@@ -41,32 +41,20 @@ extension ClientSuite {
     /// Dispatches inline commands, which are separated by semicolons. Returns the immediate replies.
     @discardableResult func send(_ commands: String, _ connection: ClientConnection) -> String {
         let text: String = commands.split(separator: ";" as Character).map { "\($0)\r\n" }.joined()
-        Array(text.utf8).withView { parts.dispatcher.bytesArrived(connection.id, $0) }
+        Array(text.utf8).withView { parts.commands.dispatcher.bytesArrived(connection.id, $0) }
         return bench.takeOutput(of: connection)
     }
 
     /// The unapplied internal commands of one kind, each as its arguments.
     func proposedArguments(_ kind: InternalCommand) -> [[[UInt8]]] {
-        var found: [[[UInt8]]] = []
-        for batch in sealedBatches() {
-            batch.withView { bytes in
-                var reader: ByteReader = ByteReader(bytes)
-                let arguments: Arguments = Arguments()
-                for _ in 0..<(CommandBatch.batchHeader(&reader)?.count ?? 0) {
-                    guard CommandBatch.item(&reader, end: bytes.count, arguments: arguments)?.kind == .internalCommand else {
-                        continue
-                    }
-                    if arguments[0][0] == kind.rawValue { found.append(Array(arguments.copies.dropFirst())) }
-                }
-            }
-        }
-        return found
+        bench.proposer.sendToLeader()
+        return bench.proposer.queue.arguments(of: kind)
     }
 
     /// The same for commands whose arguments are integers.
     func proposed(_ kind: InternalCommand) -> [[UInt64]] {
-        func integer(_ bytes: [UInt8]) -> UInt64 { bytes.withUnsafeBytes { $0.loadUnaligned(as: UInt64.self) } }
-        return proposedArguments(kind).map { $0.map(integer) }
+        bench.proposer.sendToLeader()
+        return bench.proposer.queue.integers(of: kind)
     }
 
     func applyProposals() {
@@ -78,6 +66,12 @@ extension ClientSuite {
     private func sealedBatches() -> [[UInt8]] {
         bench.proposer.sendToLeader()
         return (0..<bench.proposer.queue.batches.count).map { bench.proposer.queue.batches[$0].bytes }
+    }
+
+    /// Closes a connection, without an entry for `takeCloses`.
+    func markClosing(_ connection: ClientConnection) {
+        clients.close(connection, .atOnce)
+        context.effects.closeClients.removeLast()
     }
 
     func takeResumed() -> [UInt64] { clients.takeResumable().map(\.rawValue) }

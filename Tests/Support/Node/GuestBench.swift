@@ -25,7 +25,7 @@ final class GuestBench {
         cluster.run(milliseconds: 1)
         machine = cluster.machines[try #require(cluster.indexOfLeader(in: 0))]
         let node: Node = try #require(machine.node)
-        (components, context, session) = (node.components, node.context, machine.sharding.forwarder.sessions[shards - 2])
+        (components, context, session) = (node.components, node.context, machine.sharding.endpoints.sessions[shards - 2])
         remote = try #require(machine.sharding.links[session.shard].leader)
         (link, status) = (try #require(remote.link), try #require(remote.status))
     }
@@ -33,6 +33,7 @@ final class GuestBench {
     var sharding: ShardComponents { components.sharding }
     var links: ShardLinks { sharding.links }
     var forwarder: Forwarder { sharding.forwarder }
+    var clients: ClientComponents { components.clients }
     var now: Instant { context.now.instant }
 
     func advance(to instant: Instant) { (context.now.instant, cluster.now.instant) = (instant, instant) }
@@ -50,7 +51,7 @@ final class GuestBench {
 
     /// A new connection that has sent these commands.
     @discardableResult func client(_ lines: String..., on listener: ClientListener = .ordinary) -> ClientConnection {
-        let connection: ClientConnection = components.clients[cluster.connect(machine, to: listener)]!
+        let connection: ClientConnection = clients.table[cluster.connect(machine, to: listener)]!
         // The first command completes the login.
         send("ECHO x", connection)
         _ = replies(connection)
@@ -59,7 +60,7 @@ final class GuestBench {
     }
 
     func send(_ line: String, _ connection: ClientConnection) {
-        Array("\(line)\r\n".utf8).withView { components.dispatcher.bytesArrived(connection.id, $0) }
+        Array("\(line)\r\n".utf8).withView { components.commands.dispatcher.bytesArrived(connection.id, $0) }
     }
 
     /// All replies since the last call, with spaces for line ends.
@@ -75,24 +76,38 @@ final class GuestBench {
         words[words.count - 1] += GuestBench.filler(padding)
         let arguments: Arguments = Arguments()
         arguments.replace(with: words)
-        return (components.replica.table.command(for: arguments.views)!.takeUnretainedValue(), arguments)
+        return (components.replication.replica.table.command(for: arguments.views)!.takeUnretainedValue(), arguments)
+    }
+
+    func request(_ line: String, padding: Int = 0, of connection: ClientConnection) -> Request {
+        let (command, arguments): (Command, Arguments) = command(line, padding: padding)
+        return Request(command: command, arguments: arguments, item: connection.item(.command))
     }
 
     static func filler(_ count: Int) -> [UInt8] { Array(String(repeating: "x", count: count).utf8) }
 
     /// Whether the steps resume the clients that wait for capacity.
     func wakesClients(_ steps: () -> Void) -> Bool {
-        components.clients.waitForCapacity(ConnectionID(999))
+        clients.table.waitForCapacity(ConnectionID(999))
         steps()
-        return components.clients.takeResumable().contains(ConnectionID(999))
+        return clients.table.takeResumable().contains(ConnectionID(999))
+    }
+
+    /// Gives a command to the last shard's session, wherever its route leads.
+    func forward(_ line: String, from connection: ClientConnection) throws {
+        let request: Request = request(line, of: connection)
+        switch try session.admit(request, of: connection) {
+        case .read: session.read(request, of: connection, options: [], then: nil)
+        case .write: session.write(request, of: connection, then: nil)
+        case .wait: Issue.record("\(line) must wait")
+        }
     }
 
     /// Forwards a read whose item has exactly this size.
     func addRead(bytes: Int) {
         let (connection, item): (ClientConnection, ByteBuffer) = (client(), ByteBuffer())
-        GuestReads.appendItem(command("GET a", padding: bytes).1, of: connection, version: .two, options: [], to: item)
-        let (get, arguments): (Command, Arguments) = command("GET a", padding: 2 * bytes - item.count)
-        forwarder.read(get, arguments, from: connection, in: session)
+        GuestReads.appendItem(request("GET a", padding: bytes, of: connection), options: [], to: item)
+        session.read(request("GET a", padding: 2 * bytes - item.count, of: connection), of: connection, options: [], then: nil)
     }
 
     // MARK: the other shard's leader

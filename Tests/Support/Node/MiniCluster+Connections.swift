@@ -49,7 +49,7 @@ extension MiniCluster {
         crash(old)
         func isAttached() -> Bool {
             indexOfLeader(in: shard).map { $0 != old } == true
-                && machines[0].node?.components.sharding.forwarder.sessions.allSatisfy { $0.unavailableSince == nil } == true
+                && machines[0].node?.components.sharding.endpoints.sessions.allSatisfy { $0.unavailableSince == nil } == true
         }
         for _ in 0..<400 where !isAttached() { skip(milliseconds: 10) }
         try #require(isAttached())

@@ -20,8 +20,8 @@ extension MiniCluster {
             configure(&options)
         }
         func isServing(_ machine: Machine) -> Bool {
-            machine.node?.components.replica.machine.shard?.knowsAllShards == true
-                && machine.sharding.forwarder.sessions.allSatisfy { $0.unavailableSince == nil }
+            machine.node?.components.replication.replica.machine.shard?.knowsAllShards == true
+                && machine.sharding.endpoints.sessions.allSatisfy { $0.unavailableSince == nil }
         }
         for _ in 0..<500 where !cluster.machines.allSatisfy(isServing) { cluster.skip(milliseconds: 10) }
         try #require(cluster.machines.allSatisfy(isServing))

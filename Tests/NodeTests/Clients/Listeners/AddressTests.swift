@@ -27,7 +27,7 @@ import Testing
         throws -> [String?]
     {
         let node: Node = try #require(cluster.machines[0].node)
-        let book: AddressBook = AddressBook(context: node.context, transport: ReadOnly(node.components.transport))
+        let book: AddressBook = AddressBook(context: node.context, transport: ReadOnly(node.components.replication.transport))
         let connection: ClientConnection = ClientConnection(
             id: ConnectionID(1), address: "172.17.0.1:50000", localAddress: local, openedAt: cluster.now.instant, parser: .init())
         return cluster.machines.map { book.address(of: $0.id, on: listener, for: connection)?.text }

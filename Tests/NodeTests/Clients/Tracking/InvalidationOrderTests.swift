@@ -15,9 +15,8 @@ import Testing
     }
 
     private func endTurn(_ connection: ClientConnection, answering count: Int = 0) -> String {
-        connection.answeredCount += UInt64(count)
-        connection.proposalsInFlight -= count
-        parts.tracker.finishTurn()
+        parts.clients.responder.completeFirst(count, of: connection)
+        parts.clients.tracker.finishTurn()
         return bench.takeOutput(of: connection)
     }
 
@@ -43,9 +42,10 @@ import Testing
     @Test(arguments: ["", "BCAST"]) func anInvalidationIsRepeatedAfterARemoteReply(options: String) {
         let connection: ClientConnection = tracked(options)
         for position: UInt64 in 0..<2 {
-            connection.proposalsInFlight = 1
-            parts.tracker.noteRemoteRead(of: ByteView("k"), by: connection, at: position, tracks: options.isEmpty, isStale: false)
-            parts.tracker.keyChanged(ByteView("k"), by: 0)
+            connection.addRequests(.logged)
+            parts.clients.tracker.noteRemoteRead(
+                of: ByteView("k"), by: connection, at: position, tracks: options.isEmpty, isStale: false)
+            parts.clients.tracker.keyChanged(ByteView("k"), by: 0)
             expectEqual([0, 0, 1].map { endTurn(connection, answering: $0) }, [">[invalidate [k]]", "", ">[invalidate [k]]"])
             expectEqual(connection.tracking?.isRemoteReader, false)
         }
@@ -57,14 +57,16 @@ import Testing
             (0, false, true, 0), (2, false, false, 0), (2, false, true, 2), (0, true, true, 1),
         ]
         for row in rows {
-            (connection.proposalsInFlight, connection.waiting) = (row.inFlight, row.waits ? .shards : nil)
+            connection.addRequests(.logged, count: row.inFlight)
+            if row.waits { connection.requests.beginWait(for: .shards) }
             if row.distrusts {
-                parts.tracker.invalidateAll(distrustsCommandsInFlight: true)
+                parts.clients.tracker.invalidateAll(distrustsCommandsInFlight: true)
             } else {
-                parts.tracker.invalidateAll(of: connection)
+                parts.clients.tracker.invalidateAll(of: connection)
             }
             expectEqual(endTurn(connection), ">[invalidate nil]")
-            connection.proposalsInFlight = 3
+            if row.waits { connection.requests.advance(from: .waiting, to: .logged, in: .first) }
+            connection.addRequests(.logged, count: 3 - connection.requests.count)
             expectEqual((0..<3).count { _ in !endTurn(connection, answering: 1).isEmpty }, row.repeats, "\(row)")
         }
     }
@@ -74,19 +76,19 @@ import Testing
         let connection: ClientConnection = node.tracked()
         for _ in 0..<2 {
             node.bench.loseLeader()
-            expectEqual(node.parts.tracker.deadline, node.after(100))
+            expectEqual(node.parts.clients.tracker.deadline, node.after(100))
             for (pause, output): (UInt64, String) in [(99, ""), (1, ">[invalidate nil]"), (1, "")] {
                 node.bench.pass(milliseconds: pause)
                 expectEqual(node.endTurn(connection), output)
             }
-            expectEqual(node.parts.tracker.deadline, .never)
+            expectEqual(node.parts.clients.tracker.deadline, .never)
             node.bench.follow()
             expectEqual(node.endTurn(connection), "")
         }
     }
 
     @Test func eachLeaderLearnsOnceThatTheNodeWaitsForChanges() {
-        let tracker: KeyTracker = parts.tracker
+        let tracker: KeyTracker = parts.clients.tracker
         let steps: [(change: () -> Void, reports: Bool)] = [
             ({ tracker.observers = .guests }, false), ({ tracker.observers = .waits }, true), ({}, false),
             (bench.loseLeader, false),
@@ -103,17 +105,17 @@ import Testing
 
     @Test func changesAreReportedOnlyWhileThereAreObservers() throws {
         var changes: [String?] = []
-        parts.tracker.didChange = { changes.append($0?.text) }
-        parts.tracker.observers = .guests
+        parts.clients.tracker.didChange = { changes.append($0?.text) }
+        parts.clients.tracker.observers = .guests
         for line in ["INCR a", "FLUSHALL"] { try bench.execute(line) }
-        parts.tracker.observers = []
+        parts.clients.tracker.observers = []
         let all: [ClientConnection] = [tracked(), tracked("BCAST PREFIX a PREFIX b")]
         for line in ["INCR b", "FLUSHALL"] { try bench.execute(line) }
         expectEqual(changes, ["a", nil])
         expectEqual(bench.takeOutput(of: all[1]), ">[invalidate [b]] >[invalidate nil]")
-        expectEqual(parts.tracker.prefixes.hasChanges, false)
+        expectEqual(parts.clients.tracker.prefixes.hasChanges, false)
         expectEqual(all.map { $0.tracking?.prefixesAddedIn }, [0, 2])
-        for connection in all { parts.tracker.stop(connection) }
-        expectEqual(parts.tracker.prefixChanges, 3)
+        for connection in all { parts.clients.tracker.stop(connection) }
+        expectEqual(parts.clients.tracker.prefixChanges, 3)
     }
 }

@@ -127,7 +127,7 @@ import Testing
         _ = [bench.ask("HELLO 3"), bench.ask("CLIENT TRACKING on")]
         func pushes(after milliseconds: UInt64) -> String {
             bench.pass(milliseconds: milliseconds)
-            bench.components.tracker.finishTurn()
+            bench.components.clients.tracker.finishTurn()
             return bench.takeOutput(of: client)
         }
         for _ in 0..<2 {

@@ -14,7 +14,7 @@ import Testing
             bench.link(to: node)
             bench.peer(node).diskSpace.level = .exhausted
         }
-        parts.space.evaluate()
+        parts.replication.space.evaluate()
         expectLines([send("EXEC", writer), send("MULTI;GET k;EXEC", reader)], "-EXECABORT …DISKFULL …", "+OK +QUEUED")
     }
 }

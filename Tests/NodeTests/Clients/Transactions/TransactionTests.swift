@@ -158,7 +158,7 @@ import Testing
         scene.cluster.run(milliseconds: 50)
         let expected = [":1", "+OK"] + Array(repeating: "+QUEUED", count: 5) + ["*5"] + Array(repeating: "+OK", count: 5)
         expectEqual(scene.cluster.take(client, scene.machine).components(separatedBy: "\r\n").dropLast(), expected + [":700000"])
-        expectEqual(scene.machine.node?.components.transactions.queuedBytes, 0)
+        expectEqual(scene.machine.node?.components.commands.transactions.queuedBytes, 0)
     }
 
     @Test func queuedCommandsHaveANodeWideSizeLimit() throws {
@@ -170,9 +170,9 @@ import Testing
         #expect(refused[1].hasPrefix("-ERR the transactions queued on this node use 64 bytes"))
         #expect(refused[2].hasPrefix("-EXECABORT"))
         scene.cluster.disconnect(first, scene.machine)
-        expectEqual(scene.machine.node?.components.transactions.queuedBytes, 0)
+        expectEqual(scene.machine.node?.components.commands.transactions.queuedBytes, 0)
         expectEqual(scene.call(["MULTI", "SET b " + String(repeating: "x", count: 60), "EXEC"], second).last, "+OK")
-        expectEqual(scene.machine.node?.components.transactions.queuedBytes, 0)
+        expectEqual(scene.machine.node?.components.commands.transactions.queuedBytes, 0)
     }
 
     @Test func clientReplyOffAndSkipApplyToTransactions() throws {

@@ -64,7 +64,7 @@ import Testing
             let reply = call("SAVE", machine, cluster)
             #expect(reply.contains("could not be written") && reply.contains("checksum"), "\(number): \(reply)")
             #expect(machine.stateFiles == files && node.raft.baseIndex == base, "the older files and their log are kept")
-            expectEqual(node.components.store.files.map(\.name), files)
+            expectEqual(node.components.replication.store.files.map(\.name), files)
         }
         #expect(machine.lines.contains { $0.contains("failed verification") })
         let info = call("INFO persistence", machine, cluster)
@@ -160,7 +160,7 @@ import Testing
         cluster.crash((leader + 1) % 3)
         write(900, machine, cluster)
         try cluster.start(away)
-        away.node?.components.store.pause(for: .milliseconds(600_000))
+        away.node?.components.replication.store.pause(for: .milliseconds(600_000))
         cluster.run(milliseconds: 1_500)
         expectEqual(away.node?.stateFilesInstalled, 1)
     }
@@ -174,7 +174,7 @@ import Testing
         corruptNextFile("part-", on: other, cluster)
         _ = call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200", machine, cluster)
         cluster.run(milliseconds: 300)
-        let manifest = try #require(machine.node?.components.archive.items.last?.manifest)
+        let manifest = try #require(machine.node?.components.replication.archive.items.last?.manifest)
         #expect(manifest.outcome == .partial && manifest.missing.map(\.node) == [other.id])
         expectEqual(manifest.missing.map(\.reason), [.recordFailed])
         #expect(!other.disk.files.keys.contains { $0.text.hasPrefix("part-") })
@@ -182,7 +182,7 @@ import Testing
         corruptNextFile("cut-", on: machine, cluster)
         _ = call("KV.SNAPSHOT TAKE CAUSAL TIMEOUT 200", machine, cluster)
         cluster.run(milliseconds: 300)
-        let item = try #require(machine.node?.components.archive.items.last)
+        let item = try #require(machine.node?.components.replication.archive.items.last)
         #expect(item.manifest?.outcome == .complete && item.manifestBytes == nil && item.partBytes != nil)
         #expect(machine.lines.contains { $0.contains("the manifest failed verification") })
     }
@@ -195,7 +195,7 @@ import Testing
         #expect(call("DEBUG RELOAD NOSAVE", machine, cluster) == "+OK\r\n" && machine.stateFiles.isEmpty)
         #expect(call("DEBUG RELOAD", machine, cluster) == "+OK\r\n" && machine.stateFiles.count == 1)
         let node = try #require(machine.node)
-        expectEqual(node.components.store.newest?.index, node.machine.appliedIndex)
+        expectEqual(node.components.replication.store.newest?.index, node.machine.appliedIndex)
         // The state is unchanged, so the same file is read again, now with a flipped bit.
         let name = machine.stateFiles[0]
         machine.disk.files[name]?[5_000] ^= 1

@@ -93,7 +93,7 @@ import Testing
         cluster.crash(lagging)
         compact()
         cluster.published = { [source] machine, name in if machine !== source { machine.disk.files[name]?[5000] ^= 1 } }
-        diverged.node?.components.installer.markDiverged("a test")
+        diverged.node?.components.files.installer.markDiverged("a test")
         try cluster.start(follower)
         try run(until: follower, logs: "can't use the state file …")
         cluster.crash(leader)

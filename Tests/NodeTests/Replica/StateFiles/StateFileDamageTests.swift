@@ -124,10 +124,13 @@ import Testing
         cluster.run(milliseconds: 600)
         let node = try #require(away.node)
         expectEqual(node.stateFilesInstalled, 1)
-        #expect(away.stateFiles == node.components.store.files.map(\.name) && !away.stateFiles.contains { before.contains($0) })
+        #expect(
+            away.stateFiles == node.components.replication.store.files.map(\.name)
+                && !away.stateFiles.contains { before.contains($0) })
         #expect(!away.disk.files.keys.contains { StateFileFormat.isUnfinished($0) })
         #expect(
-            node.components.installer.retired.isEmpty && node.machine.digest() == cluster.machines[leader].node?.machine.digest())
+            node.components.files.installer.retired.isEmpty
+                && node.machine.digest() == cluster.machines[leader].node?.machine.digest())
     }
 
     /// A node that was down may not know the latest term yet.

@@ -59,17 +59,17 @@ import Testing
         write(300, machine, cluster)
         try save(machine, cluster)
         let node = try #require(machine.node)
-        let first = try #require(node.components.store.newest)
+        let first = try #require(node.components.replication.store.newest)
         write(10, machine, cluster)
         #expect(
-            node.components.store.files.count == 1 && node.raft.baseIndex == .zero,
+            node.components.replication.store.files.count == 1 && node.raft.baseIndex == .zero,
             "with one state file the whole log is kept")
         try save(machine, cluster)
-        #expect(node.components.store.files.count == 2 && node.raft.baseIndex == first.index)
-        let second = try #require(node.components.store.newest)
+        #expect(node.components.replication.store.files.count == 2 && node.raft.baseIndex == first.index)
+        let second = try #require(node.components.replication.store.newest)
         write(10, machine, cluster)
         try save(machine, cluster)
-        #expect(node.components.store.files.count == 2 && node.raft.baseIndex == second.index)
+        #expect(node.components.replication.store.files.count == 2 && node.raft.baseIndex == second.index)
     }
 
     @Test func aLogTailIsKeptForSlightlyLaggingFollowers() throws {
@@ -84,8 +84,8 @@ import Testing
         }
         let node = try #require(machine.node)
         let base = node.raft.baseIndex
-        #expect(base > .zero && base < node.components.store.files[0].index)
-        let kept = node.components.disk.log.bytes(after: base, of: .first)
+        #expect(base > .zero && base < node.components.replication.store.files[0].index)
+        let kept = node.components.replication.disk.log.bytes(after: base, of: .first)
         #expect(kept >= tail && kept < 2 * tail, "\(kept) bytes")
     }
 
@@ -109,22 +109,25 @@ import Testing
         let names = leader.stateFiles
         cluster.holds = { machine, action in machine === leader && self.isRead(action, of: names) && leader.reads.count >= 3 }
         try cluster.start(cluster.machines[away])
-        for _ in 0..<2_000 where cluster.machines[away].node?.components.store.fetching == nil { cluster.run(milliseconds: 1) }
+        for _ in 0..<2_000 where cluster.machines[away].node?.components.replication.store.fetching == nil {
+            cluster.run(milliseconds: 1)
+        }
         cluster.run(milliseconds: 5)
-        try #require(cluster.machines[away].node?.components.store.fetching?.isComplete == false)
+        try #require(cluster.machines[away].node?.components.replication.store.fetching?.isComplete == false)
         return (cluster, leader, cluster.machines[away])
     }
 
     @Test func theLogAfterAFileBeingFetchedIsKeptUntilATimeout() throws {
         let (cluster, leader, _) = try fetching { $0.stateFiles.fetchRequestsMax = 2 }
         let node = try #require(leader.node)
-        let served = try #require(node.components.sender.recentlySentIndex)
+        let served = try #require(node.components.files.sender.recentlySentIndex)
         try #require(served > .zero)
         for _ in 0..<3 {
             write(1, leader, cluster)
             try save(leader, cluster)
         }
-        #expect(node.components.sender.recentlySentIndex == served && node.components.store.files[0].index > served)
+        #expect(
+            node.components.files.sender.recentlySentIndex == served && node.components.replication.store.files[0].index > served)
         expectEqual(node.raft.baseIndex, served, "the entries after the file are kept")
         // The fetch has been idle long enough to count as abandoned.
         cluster.run(milliseconds: 600)
@@ -139,16 +142,16 @@ import Testing
             $0.stateFiles.retryDelay = .milliseconds(1_000_000)
         }
         let node = try #require(leader.node)
-        let served = try #require(node.components.sender.recentlySentIndex)
+        let served = try #require(node.components.files.sender.recentlySentIndex)
         var kept = 0
         for _ in 0..<60 where node.raft.baseIndex <= served {
-            kept = node.components.disk.log.bytes(after: served, of: .first)
+            kept = node.components.replication.disk.log.bytes(after: served, of: .first)
             write(20, leader, cluster)
         }
-        #expect(node.raft.baseIndex > served && node.components.sender.recentlySentIndex == served)
+        #expect(node.raft.baseIndex > served && node.components.files.sender.recentlySentIndex == served)
         #expect(
-            kept > 3 * node.components.store.logBytesMax,
-            "\(kept) bytes were kept for the fetch; the usual limit is \(node.components.store.logBytesMax)")
+            kept > 3 * node.components.replication.store.logBytesMax,
+            "\(kept) bytes were kept for the fetch; the usual limit is \(node.components.replication.store.logBytesMax)")
     }
 
     private func now(_ cluster: MiniCluster) -> Instant { cluster.now.instant }
@@ -158,16 +161,18 @@ import Testing
     @Test func aFileIsNotRemovedWhileAChunkIsBeingRead() throws {
         let (cluster, leader, away) = try fetching { $0.stateFiles.fetchRequestsMax = 2 }
         let node = try #require(leader.node)
-        let name = try #require(node.components.sender.chunks.first).file
+        let name = try #require(node.components.files.sender.chunks.first).file
         for _ in 0..<3 {
             write(1, leader, cluster)
             try save(leader, cluster)
         }
-        #expect(!node.components.store.files.contains { $0.name == name } && node.components.store.toDiscard == [name])
+        #expect(
+            !node.components.replication.store.files.contains { $0.name == name }
+                && node.components.replication.store.toDiscard == [name])
         #expect(leader.disk.files[name] != nil)
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 10)
-        #expect(leader.disk.files[name] == nil && node.components.store.toDiscard.isEmpty)
+        #expect(leader.disk.files[name] == nil && node.components.replication.store.toDiscard.isEmpty)
         // The follower learns that the file is gone, and at once fetches a newer one.
         cluster.run(milliseconds: 300)
         #expect(away.lines.contains { $0.contains("no longer has it") })
@@ -181,7 +186,7 @@ import Testing
         write(50, machine, cluster)
         try save(machine, cluster)
         let node = try #require(machine.node)
-        let first = try #require(node.components.store.newest)
+        let first = try #require(node.components.replication.store.newest)
         cluster.holds = { _, action in self.isRead(action, of: [first.name]) }
         let client = cluster.connect(machine)
         cluster.send("DEBUG RELOAD NOSAVE\r\n", client, machine)
@@ -190,7 +195,7 @@ import Testing
             write(1, machine, cluster)
             try save(machine, cluster)
         }
-        #expect(node.components.store.toDiscard == [first.name] && machine.disk.files[first.name] != nil)
+        #expect(node.components.replication.store.toDiscard == [first.name] && machine.disk.files[first.name] != nil)
         expectEqual(node.raft.baseIndex, .zero, "the reload needs the log after its file")
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 20)
@@ -207,11 +212,11 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("DEBUG RELOAD NOSAVE\r\n", client, machine)
         cluster.run(milliseconds: 5)
-        try #require(node.components.disk.log.reads.count == 1)
-        node.components.verifier.abort("ERR aborted")
+        try #require(node.components.replication.disk.log.reads.count == 1)
+        node.components.files.verifier.abort("ERR aborted")
         cluster.holds = { _, _ in false }
         cluster.run(milliseconds: 5)
-        #expect(node.components.disk.log.reads.isEmpty)
+        #expect(node.components.replication.disk.log.reads.isEmpty)
     }
 
     @Test func aPartIsNotRemovedWhileAClientFetchesIt() throws {
@@ -221,7 +226,7 @@ import Testing
         let client = cluster.connect(machine)
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        let id = try #require(machine.node?.components.archive.items.first?.id)
+        let id = try #require(machine.node?.components.replication.archive.items.first?.id)
         _ = cluster.take(client, machine)
         let name = SnapshotFile.part(id).name
         cluster.holds = { _, action in self.isRead(action) }
@@ -239,8 +244,8 @@ import Testing
 
     @Test func aFetchResumesAfterTheLinkBreaks() throws {
         let (cluster, leader, away) = try fetching { $0.stateFiles.fetchRequestsMax = 2 }
-        let received = try #require(away.node?.components.store.fetching?.received)
-        let file = try #require(leader.node?.components.sender.chunks.first).file
+        let received = try #require(away.node?.components.replication.store.fetching?.received)
+        let file = try #require(leader.node?.components.files.sender.chunks.first).file
         try #require(received > 0 && leader.reads.contains { $0.name == file && $0.offset == 0 })
         let (one, other) = (Int(leader.id.rawValue) - 1, Int(away.id.rawValue) - 1)
         cluster.disconnect(one, other)
@@ -300,14 +305,14 @@ import Testing
         cluster.refuses = { $0.text.hasPrefix("cut-") }
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        let item = try #require(machine.node?.components.archive.items.last)
+        let item = try #require(machine.node?.components.replication.archive.items.last)
         #expect(item.outcome == .complete && item.partBytes != nil && item.manifestBytes == nil)
         #expect(machine.disk.files[SnapshotFile.part(item.id).name] != nil)
         #expect(!machine.disk.files.keys.contains { $0.text.hasPrefix("cut-") })
         let said = machine.lines.filter { $0.contains("the manifest could not be written") }
         expectEqual(said, ["snapshot \(item.id): the manifest could not be written: the disk is full"])
-        #expect(machine.exit == nil && machine.node?.components.parts.manifests.isEmpty == true)
-        for other in cluster.machines { expectEqual(other.node?.components.archive[item.id]?.outcome, .complete) }
+        #expect(machine.exit == nil && machine.node?.components.snapshots.parts.manifests.isEmpty == true)
+        for other in cluster.machines { expectEqual(other.node?.components.replication.archive[item.id]?.outcome, .complete) }
         _ = cluster.take(client, machine)
         cluster.send("KV.SNAPSHOT FETCH \(item.id) MANIFEST 0 4096\r\nKV.SNAPSHOT REMOVE \(item.id)\r\n", client, machine)
         cluster.run(milliseconds: 5)
@@ -315,6 +320,6 @@ import Testing
         cluster.refuses = { _ in false }
         cluster.send("KV.SNAPSHOT TAKE\r\n", client, machine)
         cluster.run(milliseconds: 50)
-        #expect(machine.node?.components.archive.items.last?.manifestBytes != nil)
+        #expect(machine.node?.components.replication.archive.items.last?.manifestBytes != nil)
     }
 }

@@ -19,8 +19,8 @@ import Testing
 
     init() throws {
         bench = try Bench { $0.stateFiles.idleTurnBytes = 16 }
-        (link, store, saver) = (bench.link(to: 1), bench.components.store, bench.components.saver)
-        (fetcher, installer) = (bench.components.fetcher, bench.components.installer)
+        (link, store, saver) = (bench.link(to: 1), bench.components.replication.store, bench.components.files.saver)
+        (fetcher, installer) = (bench.components.files.fetcher, bench.components.files.installer)
         bench.follow()
     }
 
@@ -121,7 +121,7 @@ import Testing
         bench.pass(milliseconds: 10_000)
         fetch()
         expectEqual(store.fetching?.requested, 0)
-        bench.components.compactor.afterProposing()
+        bench.components.files.compactor.afterProposing()
         fetch()
         expectEqual(store.fetching?.requested, 256 << 10)
     }
@@ -164,8 +164,8 @@ import Testing
             bench.receive(.voteResponse(granted: true))
             bench.acknowledgeLog()
             expectEqual(wakes(fetcher.afterProposing), transfers || rebuilds)
-            expectEqual(bench.components.verifier.isRunning, rebuilds)
-            bench.components.verifier.abort("")
+            expectEqual(bench.components.files.verifier.isRunning, rebuilds)
+            bench.components.files.verifier.abort("")
         }
     }
 
@@ -181,7 +181,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aReplayNeedsNoTimerAndAFailedOneKeepsItsFile(isDamaged: Bool) throws {
-        let verifier: ReloadVerifier = bench.components.verifier
+        let verifier: ReloadVerifier = bench.components.files.verifier
         receiveFile()
         run(fetcher.afterProposing)
         bench.takeLog()
@@ -189,7 +189,7 @@ import Testing
         if isDamaged { disk.files[file.name]?[100] ^= 1 }
         verifier.begin(through: file.index)
         store.discard(file.name)
-        bench.components.compactor.afterProposing()
+        bench.components.files.compactor.afterProposing()
         expectEqual(store.toDiscard, [file.name])
         run(verifier.afterProposing)
         expectEqual(verifier.takeState()?.appliedIndex, isDamaged ? nil : file.index)

@@ -13,7 +13,7 @@ import Testing
 
     init() throws {
         bench = try Bench()
-        store = bench.components.store
+        store = bench.components.replication.store
         bench.follow()
     }
 

@@ -15,7 +15,7 @@ import Testing
 
     init() throws {
         bench = try Bench { $0.stateFiles.fetchChunkBytes = 4096 }
-        (link, store) = (bench.link(to: 1), bench.components.store)
+        (link, store) = (bench.link(to: 1), bench.components.replication.store)
     }
 
     // MARK: sending
@@ -25,7 +25,7 @@ import Testing
     private func request(file: UInt64 = 7, index: UInt64 = 9, offset: Int = 0, count: Int = 4096) {
         encodedBytes { StateFileRequest(fileID: file, index: LogIndex(index), offset: offset, count: count).encode(into: $0) }
             .withView {
-                bench.components.sender.receiveRequest($0, from: NodeID(1), on: link)
+                bench.components.files.sender.receiveRequest($0, from: NodeID(1), on: link)
             }
     }
 
@@ -42,8 +42,8 @@ import Testing
             [
                 [0, 4096], [4096, 4096],
             ])
-        #expect([2].withView { bench.components.sender.diskRead(reads[1].number, $0) } && sentChunks == [])
-        #expect([1].withView { bench.components.sender.diskRead(reads[0].number, $0) } && bench.takeTurnRequest())
+        #expect([2].withView { bench.components.files.sender.diskRead(reads[1].number, $0) } && sentChunks == [])
+        #expect([1].withView { bench.components.files.sender.diskRead(reads[0].number, $0) } && bench.takeTurnRequest())
         expectEqual(sentChunks, [wireIntegers(7, 8192, 0) + [1], wireIntegers(7, 8192, 4096) + [2]])
     }
 
@@ -56,13 +56,15 @@ import Testing
         #expect(!store.isWanted)
         request()
         let read: UInt64 = try #require(bench.context.effects.disk.last).number
-        #expect(!bench.components.sender.diskRefused(read + 1, "") && bench.components.sender.diskRefused(read, "an I/O error"))
+        #expect(
+            !bench.components.files.sender.diskRefused(read + 1, "")
+                && bench.components.files.sender.diskRefused(read, "an I/O error"))
         expectEqual(sentChunks, [gone])
         expectEqual(store.unusable, [file.name])
         #expect(store.isWanted)
         expectLines(bench.takeLog(), "error: a can't be read: an I/O error")
         store.replaceAll(with: file)
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         request()
         expectEqual(sentChunks, [gone])
     }
@@ -77,7 +79,7 @@ import Testing
         bench.replica.installed(only, configuration: nil)
         store.replaceAll(with: only)
         try #require(bench.replica.raft.log.baseIndex == index)
-        let sender: StateFileSender = bench.components.sender
+        let sender: StateFileSender = bench.components.files.sender
         let delay: UInt64 = bench.context.options.stateFiles.retryDelay.rawValue / 1_000_000
         let proposed: UInt64 = bench.proposer.lastNumber
         for _ in 0..<2 {
@@ -111,7 +113,7 @@ import Testing
         for _ in 0..<16 { request() }
         #expect(!bench.hasClosed(link))
         request()
-        #expect(bench.hasClosed(link) && bench.components.sender.chunks.count == 16)
+        #expect(bench.hasClosed(link) && bench.components.files.sender.chunks.count == 16)
     }
 
     @Test func theLeaderWritesAFileOnRequestOnceItHasAppliedTheIndex() {
@@ -132,17 +134,17 @@ import Testing
         let console = try Console()
         console.expect("SET k \(String(repeating: "a", count: 30_000)) => +OK\nSAVE => +OK")
         bench.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), term: console.node.raft.term)
-        let file: StateFile = try #require(console.node.components.store.newest)
+        let file: StateFile = try #require(console.node.components.replication.store.newest)
         return (try #require(console.machine.disk.files[file.name]), file.index)
     }
 
     private func fetch(from node: UInt32 = 1, index: LogIndex) {
-        bench.components.fetcher.fetch(RaftEffects.Install(from: NodeID(node), index: index, term: Term(1)))
+        bench.components.files.fetcher.fetch(RaftEffects.Install(from: NodeID(node), index: index, term: Term(1)))
     }
 
     /// The chunks that the node requests in its next turn, by number. -1 is a damage report.
     private func requested(on link: PeerLink? = nil) -> [Int] {
-        bench.components.fetcher.afterProposing()
+        bench.components.files.fetcher.afterProposing()
         return bench.takeFrames(on: link ?? self.link).compactMap { $0.payload.withView { StateFileRequest($0) } }.map {
             $0.count == 0 ? -1 : $0.offset / 4096
         }
@@ -151,7 +153,7 @@ import Testing
     private func send(_ number: Int, of bytes: [UInt8], file: UInt64 = 7) {
         let chunk: [UInt8] =
             wireIntegers(file, UInt64(bytes.count), UInt64(number * 4096)) + bytes.dropFirst(number * 4096).prefix(4096)
-        chunk.withView { bench.components.fetcher.receiveChunk($0, from: NodeID(1), on: link) }
+        chunk.withView { bench.components.files.fetcher.receiveChunk($0, from: NodeID(1), on: link) }
     }
 
     @Test func fourChunksAreRequestedAheadAndStaleOnesAreIgnored() throws {
@@ -206,7 +208,7 @@ import Testing
     @Test func aChunkBeyondTheEndOfItsFileClosesTheLink() {
         for count in [2, 3] {
             (wireIntegers(7, 10, 8) + Array(repeating: 0, count: count)).withView {
-                bench.components.fetcher.receiveChunk($0, from: NodeID(1), on: link)
+                bench.components.files.fetcher.receiveChunk($0, from: NodeID(1), on: link)
             }
             expectEqual(bench.hasClosed(link), count == 3)
         }
@@ -214,7 +216,7 @@ import Testing
 
     @Test func aDivergedNodeAsksTheLeaderEvery250Milliseconds() {
         bench.follow()
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         #expect(bench.disk.log.isDiverged && bench.takeTurnRequest())
         bench.takeLog()
         let requests: [[Int]] = [0, 249, 1].map { (milliseconds: UInt64) in
@@ -228,12 +230,12 @@ import Testing
 
     @Test func aResyncingNodeTakesEntriesOnlyUntilEightMebibytesWait() {
         bench.follow()
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         let taken: [Bool] = [8 << 20 - 1000, 1000].map { count in
             bench.commit(Array(repeating: 0, count: count))
             let append = Message.Append(previousIndex: .zero, previousTerm: .zero, entries: [], commitIndex: .zero, readRound: 0)
             var message = Message(from: NodeID(1), to: NodeID(2), term: Term(1), body: .append(append))
-            bench.components.installer.limitBacklog(&message)
+            bench.components.files.installer.limitBacklog(&message)
             return if case .append = message.body { true } else { false }
         }
         expectEqual(taken, [true, false])
@@ -246,7 +248,8 @@ import Testing
         let console = try Console()
         func delay() -> UInt64 {
             console.expect("SAVE => -ERR the state file could not be written: …")
-            return ((console.node.components.store.retryAt - console.cluster.now.instant).rawValue + 500_000_000) / 1_000_000_000
+            return ((console.node.components.replication.store.retryAt - console.cluster.now.instant).rawValue + 500_000_000)
+                / 1_000_000_000
         }
         let corrupt: (MiniCluster.Machine, FileName) -> Void = { machine, name in machine.disk.files[name]?[100] ^= 1 }
         console.cluster.published = corrupt
@@ -263,7 +266,7 @@ import Testing
 
     @Test func nodesWriteAtDifferentLogSizesThatGrowWithTheState() throws {
         let sizes: [[Int]] = try (1...3).map { (id: UInt32) in
-            let store: StateFileStore = try Bench(id: id).components.store
+            let store: StateFileStore = try Bench(id: id).components.replication.store
             let usual: Int = store.logBytesMax
             store.replaceAll(
                 with: StateFile(name: FileName("a"), fileID: 1, index: LogIndex(1), term: Term(1), byteCount: 80 << 20))
@@ -274,7 +277,7 @@ import Testing
 
     @Test func aFileWaits100MillisecondsForAFreeView() throws {
         let bench = try Bench()
-        let (store, saver) = (bench.components.store, bench.components.saver)
+        let (store, saver) = (bench.components.replication.store, bench.components.files.saver)
         bench.joinCluster()
         let views = (0..<StateMachine.viewsMax).compactMap { _ in bench.replica.machine.openView() }
         store.requestFile()
@@ -288,7 +291,7 @@ import Testing
 
     @Test func aStoppingNodeBeginsAFileOnlyToRepairItsLog() throws {
         let bench = try Bench()
-        let (store, saver) = (bench.components.store, bench.components.saver)
+        let (store, saver) = (bench.components.replication.store, bench.components.files.saver)
         bench.joinCluster()
         bench.components.shutdown.begin()
         store.requestFile()
@@ -299,7 +302,7 @@ import Testing
         expectLines(bench.takeLog(), "error: first. The node continues from its in-memory state …")
         saver.afterProposing()
         #expect(store.writing != nil)
-        bench.components.installer.markDiverged("a test")
+        bench.components.files.installer.markDiverged("a test")
         #expect(store.writing == nil)
     }
 

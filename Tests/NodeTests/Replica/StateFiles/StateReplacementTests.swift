@@ -93,7 +93,7 @@ import Testing
         expectEqual(cluster.ask("SET last 1", leader), "+OK\r\n")
         var usedAtReads: [Int] = []
         cluster.refusesReads = { name in
-            guard name == node.components.store.fetching?.readBack?.name else { return false }
+            guard name == node.components.replication.store.fetching?.readBack?.name else { return false }
             usedAtReads.append(old.usedMemory)
             return firstLoadFails && usedAtReads.count == 3
         }
@@ -116,7 +116,7 @@ import Testing
         let digest = only.node?.machine.contentDigest()
         cluster.crash(0)
         try cluster.start(only)
-        #expect(only.node?.components.store.unusable.isEmpty == true && only.node?.machine.contentDigest() == digest)
+        #expect(only.node?.components.replication.store.unusable.isEmpty == true && only.node?.machine.contentDigest() == digest)
     }
 
     @Test func replayFreesFlushedKeysAtOnce() throws {

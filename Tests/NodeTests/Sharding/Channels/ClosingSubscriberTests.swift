@@ -12,7 +12,7 @@ import Testing
         first("CLIENT SETNAME app", "SSUBSCRIBE a b")
         expectEqual(cluster.call("SPUBLISH a early"), ":1")
         let node: Node = try #require(first.machine.node)
-        node.components.clients.close(try #require(node.components.clients[first.id]), .afterOutput)
+        node.components.clients.table.close(try #require(node.components.clients.table[first.id]), .afterOutput)
         node.context.effects.closeClients = []
         expectEqual(cluster.call("SPUBLISH a late"), ":1")
         cluster.skip(milliseconds: 600)

@@ -156,7 +156,7 @@ import Testing
             let names = (0..<random.index(below: 3)).map { _ in bytes(pick([0, 1, 2, 4097])) }
             var words = SubscriptionRequest(kind, names, connection: victim, user: 0, epoch: random.next()).words
             if random.chance(1, in: 3) { words[1] = bytes(pick([0, 24, 25, 26])) }
-            machine.node?.components.proposer.propose(words: words)
+            machine.node?.components.replication.proposer.propose(words: words)
             let encoded = bytes(random.index(below: 40))
             if let event = encoded.withView({ SubscriptionEvent($0) }) { expectEqual(ByteBuffer.bytes(event.append), encoded) }
             if (1...16).contains(encoded.count) { #expect(encoded.withView { SlotArrivals($0) == nil }) }

@@ -14,7 +14,7 @@ import Testing
     private var sharding: ShardComponents { node.components.sharding }
     private var leader: GuestInterests { sharding.guestInterests }
     private var guest: RemoteInterests { sharding.remoteInterests }
-    private var tracker: KeyTracker { node.components.tracker }
+    private var tracker: KeyTracker { node.components.clients.tracker }
 
     init() throws {
         cluster = try .serving(shards: 3) {
@@ -65,7 +65,7 @@ import Testing
     }
 
     private func cache(prefix: String) -> ClientConnection {
-        let connection: ClientConnection = node.components.clients[cluster.connect(cluster.machines[0])]!
+        let connection: ClientConnection = node.components.clients.table[cluster.connect(cluster.machines[0])]!
         connection.version = .three
         tracker.start(connection, options: .broadcasts, redirection: 0, prefixes: [Array(prefix.utf8)])
         return connection
@@ -83,7 +83,7 @@ import Testing
         for bytes in malformed { #expect(!register(bytes)) }
         for isFirstGuest in [false, true] {
             if isFirstGuest { register(notice(flags: 2)) }
-            node.components.replica.replaceMachine(with: node.machine)
+            node.components.replication.replica.replaceMachine(with: node.machine)
             register(notice("k"))
             expectEqual(change(["k"]), [isFirstGuest ? notice("k") : notice(flags: 2)])
         }
@@ -151,14 +151,14 @@ import Testing
         expectEqual(follow(["a"]), [notice("a")])
         expectEqual([report(notice("x", id: 2)), report(notice("y"), on: 1), report(notice("z"), from: 1)], [true, true, true])
         expectEqual([report([1]), report(notice() + [0]), report(notice("a", flags: 2))], [false, false, true])
-        sharding.forwarder[ShardID(2)]?.detach()
+        sharding.endpoints.session(of: ShardID(2))?.detach()
         for (records, expected): (Int, [String?]) in [(1, [nil, "a"]), (0, [nil, "a", nil]), (0, [nil, "a", nil])] {
             node.context.lifecycle.awaitedRecords = records
             guest.finishTurn()
             expectEqual(changes, expected)
             expectEqual(guest.activeDeadline, .never)
         }
-        sharding.forwarder[ShardID(2)]?.followLeader(from: nil)
+        sharding.endpoints.session(of: ShardID(2))?.followLeader(from: nil)
         _ = sent()
         expectEqual(follow(after: 4_000_000_000), [])
         cluster.now = node.context.now
@@ -179,13 +179,13 @@ import Testing
             report(notice(version: version), from: shard)
             expectEqual(flushes(first, second), expected)
         }
-        sharding.forwarder[ShardID(1)]?.detach()
+        sharding.endpoints.session(of: ShardID(1))?.detach()
         guest.finishTurn()
         expectEqual(flushes(first, second), [2, 1])
         expectEqual(guest.activeDeadline, node.context.now.instant)
         guest.afterProposing()
         expectEqual(flushes(first, second), [2, 2])
-        sharding.forwarder[ShardID(1)]?.followLeader(from: nil)
+        sharding.endpoints.session(of: ShardID(1))?.followLeader(from: nil)
         guest.finishTurn()
         for (version, count): (UInt64, Int) in [(0, 3), (1, 4), (2, 4)] {
             report(notice(version: version, id: 2), from: 1)

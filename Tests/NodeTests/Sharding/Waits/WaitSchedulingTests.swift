@@ -20,7 +20,7 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
     private let cluster: MiniCluster
     private let node: Node
     private var waits: CrossShardWaits { node.components.sharding.waits }
-    private var session: ShardSession { node.components.sharding.forwarder.sessions[0] }
+    private var session: ShardSession { node.components.sharding.endpoints.sessions[0] }
 
     init() throws {
         cluster = try .serving(shards: 2)
@@ -28,14 +28,15 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
     }
 
     @discardableResult private func begin(_ words: [[UInt8]]) -> ClientConnection {
-        let connection: ClientConnection = node.components.clients[cluster.connect(cluster.machines[0])]!
-        #expect(waits.begin(command(words), words, for: connection))
+        let connection: ClientConnection = node.components.clients.table[cluster.connect(cluster.machines[0])]!
+        connection.requests.beginWait(for: .shards)
+        #expect(waits.begin(command(words), StoredRequest(connection.item(.command), words, from: .first), for: connection))
         return connection
     }
 
     private func answer(_ replies: [UInt8]..., sourceLocation: SourceLocation = #_sourceLocation) {
         #expect(session.reads.count >= replies.count, sourceLocation: sourceLocation)
-        for reply in replies { reply.withView { session.takeRead()?.completion?($0) } }
+        for reply in replies { reply.withView { session.takeRead()?.completion?(ShardReply(ofRead: $0)) } }
     }
 
     /// Runs the waits at their next deadline, and returns the milliseconds until then.
@@ -49,13 +50,15 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
 
     /// Answers the connection's attempt with null, and returns it.
     private func miss(_ connection: ClientConnection) -> [[UInt8]]? {
-        guard let queue = connection.routing?.bounces, let entry = queue.waiting.popFirst() else { return nil }
-        expectEqual(queue.notBefore, node.context.now.instant)
-        (queue.isDeferred, connection.skipsReply) = (true, true)
+        guard let attempt = connection.requests.firstUnrouted else { return nil }
+        expectEqual(connection.routing?.attempts?.notBefore, node.context.now.instant)
+        connection.requests.advance(from: .unrouted, to: .logged, in: session.shard)
+        connection.requests.beginWait(for: .data, after: .logged)
         expectEqual(
             [":1\r\n", "$-1\r\n", "$-1\r\n"].map { waits.takesReply(ByteView($0), for: connection) }, [false, true, false])
-        expectEqual([connection.proposalsInFlight != 0, queue.isDeferred, connection.skipsReply], [false, false, false])
-        return entry.bounce.words
+        expectEqual([connection.requests.count, connection.requests.count(.waiting)], [1, 1])
+        expectEqual(connection.requests.currentShard, nil)
+        return attempt.words
     }
 
     @Test func emptyAttemptsBackOffUntilARoundFindsNothing() {
@@ -70,7 +73,7 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
             expectEqual(advance(), 1000)
         }
         expectEqual(waits.leak, "a wait for several shards")
-        node.components.clients.close(connection, .atOnce)
+        node.components.clients.table.close(connection, .atOnce)
         expectEqual(waits.leak, nil)
     }
 
@@ -79,7 +82,7 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
         for isBlocked in [false, true] {
             answer(locked)
             expectEqual(miss(connection), words("BLPOP a 0.001"))
-            expectEqual(connection.isInBlockingCommand, isBlocked)
+            expectEqual(connection.requests.wait?.isBlocking, isBlocked)
             expectEqual(advance(), 0)
             answer(list, locked, absent)
             expectEqual(miss(connection), nil)
@@ -130,7 +133,7 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
         let all: [ClientConnection] = (0..<16).map { _ in begin(large) }
         for closed in all.prefix(2) {
             expectLines([begin(words("BLPOP a 0")).output.view.text], "-ERR … more than 67108864 bytes…")
-            closed.shardRouting.closesAfterReply = true
+            closed.login.isRevoked = true
             answer(closed === all[0] ? absent : list)
             #expect(closed.isClosing)
             expectEqual(begin(large).output.count, 0)
@@ -181,7 +184,8 @@ private func parse(_ line: String) -> BlockingCommand? { BlockingCommand(command
             "XREAD BLOCK 1099511627776 STREAMS a 0",
         ]
         let all: [CrossShardWait] = texts.indices.map {
-            CrossShardWait(parse(texts[$0])!, of: bench.connect(UInt64($0 + 1)), now: bench.context.now.instant)
+            let client: ClientConnection = bench.connect(UInt64($0 + 1))
+            return CrossShardWait(parse(texts[$0])!, item: client.item(.command), of: client, now: bench.context.now.instant)
         }
         expectEqual(all.map { $0.deadline == .never }, [false, true, true, false, true])
         var lines: WaitLines = WaitLines()

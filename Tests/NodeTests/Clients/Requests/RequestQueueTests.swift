@@ -1,0 +1,133 @@
+import Base
+import Database
+import RESP
+import Testing
+
+@testable import Node
+@testable import TestSupport
+
+@Suite struct RequestQueueTests {
+    private let output: ByteBuffer = ByteBuffer()
+    private let account: MemoryAccount = MemoryAccount()
+
+    private func queue(_ count: Int, _ stage: RequestQueue.Stage) -> RequestQueue {
+        var queue: RequestQueue = RequestQueue()
+        for _ in 0..<count { queue.append(stage, in: ShardID(1)) }
+        return queue
+    }
+
+    private func request(_ name: UInt8) -> StoredRequest {
+        StoredRequest(
+            CommandBatch.Item(kind: .command, database: 0, connection: 1, version: .two, user: 0), [[name]], from: .first)
+    }
+
+    /// The stage of each request, in order.
+    private func stages(_ original: RequestQueue) -> [RequestQueue.Stage] {
+        var (queue, found): (RequestQueue, [RequestQueue.Stage]) = (original, [])
+        while let stage = queue.firstStage {
+            found.append(stage)
+            queue.removeFirst(stage, releasingRepliesTo: output)
+        }
+        return found
+    }
+
+    @Test func runsSplitAndMerge() {
+        var queue: RequestQueue = queue(4, .read)
+        expectEqual([queue.hasOnly(.read), queue.awaitsExecution, queue.currentShard != nil], [true, false, false])
+        queue.advance(from: .read, to: .logged, in: ShardID(1))
+        expectEqual(stages(queue), [.logged, .read, .read, .read])
+        expectEqual([queue.hasOnly(.read), queue.hasOnly(.logged), queue.awaitsExecution], [false, false, true])
+        expectEqual(queue.currentShard, ShardID(1))
+        queue.advance(from: .read, to: .logged, in: ShardID(1), count: 2)
+        expectEqual(
+            [queue.count(.logged), queue.count(.read), queue.count(before: .read), queue.count(before: nil)], [3, 1, 3, 4])
+        queue.advance(from: .read, to: .logged, in: ShardID(1))
+        queue.append(.logged, in: ShardID(1))
+        expectEqual([queue.count(.logged), queue.count], [5, 5])
+        expectEqual(queue.hasOnly(.logged), true)
+    }
+
+    @Test func aRunThatIsLeftAloneAdmitsMoreOfItsStage() {
+        var queue: RequestQueue = queue(2, .read)
+        queue.advance(from: .read, to: .logged, in: ShardID(1))
+        queue.removeFirst(.logged, releasingRepliesTo: output)
+        queue.append(.read, in: ShardID(1))
+        expectEqual(stages(queue), [.read, .read])
+        expectEqual([queue.answeredCount, queue.nextPosition], [1, 3])
+    }
+
+    @Test func bouncedRequestsKeepTheirOrderAmongResentOnes() {
+        var queue: RequestQueue = queue(4, .logged)
+        for name: UInt8 in 1...2 { queue.takeBack(request(name), from: .logged) }
+        expectEqual(stages(queue), [.unrouted, .unrouted, .logged, .logged])
+        for name: UInt8 in 3...4 { queue.takeBack(request(name), from: .logged) }
+        expectEqual(queue.currentShard, nil)
+        for _ in 0..<2 { queue.advance(from: .unrouted, to: .logged, in: ShardID(2)) }
+        expectEqual(queue.currentShard, ShardID(2))
+        queue.takeBack(request(1), from: .logged)
+        expectEqual(stages(queue), [.unrouted, .logged, .unrouted, .unrouted])
+        queue.takeBack(request(2), from: .logged)
+        for name: UInt8 in 1...4 {
+            expectEqual(queue.firstUnrouted?.words, [[name]])
+            queue.removeFirst(.unrouted, releasingRepliesTo: output)
+        }
+        expectEqual([queue.isEmpty, queue.firstUnrouted == nil], [true, true])
+    }
+
+    @Test func queuedRepliesAreReleasedAtTheirPosition() {
+        var queue: RequestQueue = queue(1, .logged)
+        for reply in [ByteView("a"), .empty, ByteView("b")] { queue.append(reply: reply, account) }
+        for _ in 0..<2 { queue.append(.logged, in: ShardID(1)) }
+        queue.append(reply: ByteView("c"), account)
+        for (text, left): (String, Int) in [("1ab", 1), ("1ab1", 1), ("1ab11c", 0)] {
+            output.append(text: "1")
+            queue.removeFirst(.logged, releasingRepliesTo: output)
+            expectEqual(output.view.text, text)
+            expectEqual(queue.replyBytes, left)
+        }
+    }
+
+    @Test func droppedRepliesAreNeverReleased() {
+        var queue: RequestQueue = queue(1, .logged)
+        queue.append(reply: ByteView("a"), account)
+        queue.dropReplies()
+        queue.removeFirst(.logged, releasingRepliesTo: output)
+        expectEqual([output.count, queue.replyBytes], [0, 0])
+    }
+
+    @Test(arguments: [false, true]) func aHoldLastsUntilTheQueueIsEmpty(byBounce: Bool) {
+        var queue: RequestQueue = queue(2, .logged)
+        expectEqual(queue.admitsNext(), true)
+        if byBounce { queue.takeBack(request(1), from: .logged) } else { queue.hold() }
+        while let stage = queue.firstStage {
+            expectEqual([queue.admitsNext(), queue.hasBounced], [false, byBounce])
+            queue.removeFirst(stage, releasingRepliesTo: output)
+        }
+        expectEqual(queue.admitsNext(), true)
+        queue.append(.logged, in: .first)
+        expectEqual([queue.admitsNext(), queue.isHeld, queue.hasBounced], [true, false, false])
+    }
+
+    @Test func aWaitHasOnePositionWhateverItWaitsFor() {
+        var queue: RequestQueue = RequestQueue()
+        queue.beginWait(for: .shards)
+        queue.remember(RequestQueue.Call(commandIndex: 7, words: [], takenAt: Instant(nanoseconds: 1)))
+        expectEqual([queue.admitsNext(), queue.awaitsExecution], [false, true])
+        queue.beginWait(for: .dataInShards)
+        expectEqual([queue.count, queue.call?.commandIndex], [1, 7])
+        expectEqual([queue.awaitsExecution, queue.currentShard != nil], [false, false])
+        queue.removeFirst(.waiting, releasingRepliesTo: output)
+        expectEqual([queue.wait == nil, queue.call == nil, queue.admitsNext()], [true, true, true])
+        expectEqual(queue.answeredCount, 1)
+    }
+
+    @Test func aBlockedRequestStaysInItsShardUntilItIsTakenBack() {
+        var queue: RequestQueue = queue(1, .logged)
+        queue.beginWait(for: .data, after: .logged)
+        expectEqual(stages(queue), [.waiting])
+        expectEqual(queue.currentShard, ShardID(1))
+        queue.takeBack(request(1), from: .waiting)
+        expectEqual(stages(queue), [.unrouted])
+        expectEqual([queue.wait == nil, queue.currentShard == nil, queue.answeredCount == 0], [true, true, true])
+    }
+}
