@@ -184,6 +184,7 @@ final class RDBDownloads: NodeComponent {
             responder.endWait(of: connection.id) { clients.replyError($0, "ERR can't send an RDB file: \(reason)") }
         } else {
             // The missing end mark tells the client that the file is incomplete.
+            responder.endWait(of: connection.id) { _ in }
             connection.output.removeAll()
             clients.close(connection, .atOnce)
         }
