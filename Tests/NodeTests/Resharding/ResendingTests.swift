@@ -210,6 +210,8 @@ import Testing
     /// A node sends a setting in this form if it doesn't know yet that the cluster is sharded.
     @Test func bounceOfAWriteWithACompletionEndsItsClientsWait() throws {
         let bench: GuestBench = try GuestBench()
+        // A shard bounces nothing while it has its original slots.
+        try bench.cluster.moveSlot(of: "b", from: 0, to: 1)
         let (client, responder): (ClientConnection, Responder) = (bench.client(), bench.clients.responder)
         client.requests.beginWait(for: .shards)
         bench.clients.own.write(bench.request("KV.SET-PARAMETER volatile-channels c", of: client), of: client) { outcome in
