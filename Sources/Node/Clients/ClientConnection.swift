@@ -17,7 +17,7 @@ final class ClientConnection {
     private var neededInputBytes: Int = 0
     var bytesIn: UInt64 = 0
 
-    var requests: RequestQueue = RequestQueue()
+    let requests: RequestQueue = RequestQueue()
     var recentReply: RecentReplySize = RecentReplySize()
 
     // MARK: settings

@@ -42,7 +42,6 @@ final class LargeCommands: NodeComponent {
     /// The error if a command of this size can't go through the log; otherwise nil. It is checked here because every node must
     /// buffer all fragments before it can check the memory budget.
     func refusal(ofBytes bytes: Int) -> String? {
-        if bytes == 0 { return nil }
         let budget: MemoryBudget = replica.budget
         if bytes <= budget.commandBytesMax { return nil }
         return ErrorText.commandTooLarge(bytes: bytes, limit: budget.commandBytesMax, on: budget.node)

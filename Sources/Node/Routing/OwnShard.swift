@@ -56,11 +56,12 @@ final class OwnShard: ShardEndpoint {
     func refusal(bytes: Int, isWrite: Bool, mayGrow: @autoclosure () -> Bool) -> String? {
         if let outage { return outage }
         guard isWrite else { return nil }
-        return space.refused == .all || space.refused == .growing && mayGrow() ? space.error : large.refusal(ofBytes: bytes)
+        if space.refused == .all || space.refused == .growing && mayGrow() { return space.error }
+        return bytes == 0 ? nil : large.refusal(ofBytes: bytes)
     }
 
     func isCongested(forBytes bytes: Int) -> Bool {
-        isQueueFull || large.isBusy && bytes > context.options.limits.unfragmentedBytesMax
+        isQueueFull || bytes > context.options.limits.unfragmentedBytesMax && large.isBusy
     }
 
     @inline(__always) private var isQueueFull: Bool { proposer.queue.bytes > context.options.limits.proposalBytesMax }
@@ -71,7 +72,11 @@ final class OwnShard: ShardEndpoint {
             if reads.refuses(connection) { throw Refusal(replica.refusal) }
             return hasTooManyReads(connection) ? .wait(.mustWait) : .read
         }
-        if let error = refusal(bytes: 0, isWrite: request.isWrite, mayGrow: request.mayGrow(space)) { throw Refusal(error) }
+        if replica.isRefusingCommands || space.refused != .nothing,
+            let error = refusal(bytes: 0, isWrite: request.isWrite, mayGrow: request.mayGrow(space))
+        {
+            throw Refusal(error)
+        }
         // After the refusals, because a log that takes no writes would hold the reads up.
         if !connection.requests.hasOnly(.logged) && !moveReadsIntoLog(of: connection) {
             markCoverage("writeBehindReads")

@@ -4,32 +4,25 @@ import RESP
 
 /// A command or a MULTI block on its way to the shards. Its arguments are valid only during one call of `Router.submit`.
 struct Request {
-    enum Origin {
-        case command
-        /// The client has just sent EXEC, with these arguments.
-        case block(QueuedTransaction, exec: Arguments)
-        case bounce(StoredRequest)
-    }
-
     /// For a MULTI block, the command that ends it.
     let command: Command
     /// The arguments and the header of its log item.
     let arguments: Arguments
     var item: CommandBatch.Item
-    var origin: Origin = .command
+    /// Set if the client has just sent EXEC.
+    var block: QueuedTransaction?
+    /// Set if it takes the route again.
+    var bounced: StoredRequest?
     /// It must not bypass the log even if it only reads.
     var needsLog: Bool = false
 
     /// Its stage in the connection's queue; nil if it is not there yet.
-    var stage: RequestQueue.Stage? { if case .bounce = origin { .unrouted } else { nil } }
-    var isNew: Bool { stage == nil }
-    var isBlock: Bool { item.kind == .transaction }
-    /// Nil unless it is a new block.
-    var block: QueuedTransaction? { if case .block(let block, _) = origin { block } else { nil } }
-    var bounced: StoredRequest? { if case .bounce(let stored) = origin { stored } else { nil } }
+    var stage: RequestQueue.Stage? { isNew ? nil : .unrouted }
+    var isNew: Bool { bounced == nil }
+    var isBlock: Bool { if case .transaction = item.kind { true } else { false } }
 
     /// The arguments that MONITOR and the slow log show.
-    var clientArguments: Arguments { if case .block(_, let exec) = origin { exec } else { arguments } }
+    var clientArguments: Arguments { block?.execArguments ?? arguments }
     /// The shards in which a block watches keys.
     var watched: [ShardID] { block?.watched ?? bounced?.watched ?? [] }
     var byteCount: Int { block?.byteCount ?? arguments.byteCount }

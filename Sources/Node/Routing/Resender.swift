@@ -135,7 +135,7 @@ final class Resender: NodeComponent {
             }
         guard let command else { throw Refusal(ErrorText.justSharded) }
         stored.watched = watches.replacingRemoved(stored.watched, of: connection)
-        return Request(command: command, arguments: arguments, item: stored.item, origin: .bounce(stored))
+        return Request(command: command, arguments: arguments, item: stored.item, bounced: stored)
     }
 
     private func failFirst(of connection: ClientConnection, _ error: String) {

@@ -11,6 +11,7 @@ final class Router {
     private let recorder: CommandRecorder
     private let blocked: BlockedClients
     private let shards: ShardEndpoints
+    private let own: OwnShard
     private let destinations: Destinations
     private let crossShard: CrossShardCommands
     private let clusterWide: ClusterWideCommands
@@ -31,6 +32,7 @@ final class Router {
         recorder = clients.recorder
         blocked = clients.blocked
         shards = clients.endpoints
+        own = clients.own
         self.destinations = destinations
         self.crossShard = crossShard
         self.clusterWide = clusterWide
@@ -45,7 +47,7 @@ final class Router {
     /// Returns why the request must wait, if it must. It is then submitted again later.
     func submit(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
         if request.isNew { check(connection.login.isAccepted, "only an authenticated client's commands reach a shard") }
-        if !context.topology.isSharded { return try send(request, to: shards.own, of: connection) }
+        if !context.topology.isSharded { return try send(request, to: own, of: connection) }
         if request.isNew, let outcome = takeWithoutShard(request, of: connection) { return outcome }
         let route: Route = destinations.route(of: request, from: connection)
         // Only one shard at a time can keep a connection's requests in order.
@@ -80,13 +82,13 @@ final class Router {
         throws(Refusal) -> Dispatch
     {
         var request: Request = request
-        if request.isNew && request.command.placement == .watch { watches.note(shard.shard, of: connection) }
+        if request.isNew, case .watch = request.command.placement { watches.note(shard.shard, of: connection) }
         sources.remember(route.source)
         sources.supply(route.scripts, to: shard)
         request.needsLog = !route.scripts.isEmpty && sources.isSupplyingOwnShard
         let position: UInt64 = connection.requests.nextPosition
         let outcome: Dispatch = try send(request, to: shard, of: connection, subscribes: route.subscribes)
-        if outcome == .taken && request.isNew && shard !== shards.own {
+        if outcome == .taken && request.isNew && shard !== own {
             interests.noteSent(request, by: connection, at: position, isTransaction: false)
         }
         return outcome
@@ -97,14 +99,14 @@ final class Router {
     {
         let admission: Admission = request.isNew ? try shard.admit(request, of: connection) : try readmit(request, to: shard)
         if case .wait(let wait) = admission { return wait }
-        if request.isNew { noteDispatched(request, isForwarded: shard !== shards.own, of: connection) }
+        if request.isNew { noteDispatched(request, isForwarded: shard !== own, of: connection) }
         if admission == .read {
             recorder.noteBypassedLog()
             shard.read(request, of: connection, options: [], then: nil)
             return .taken
         }
         let command: Command = request.command
-        let mayBlock: Bool = !request.isBlock && command.flags.contains(.blocking) && blocked.mayBlock(command, request.arguments)
+        let mayBlock: Bool = command.flags.contains(.blocking) && !request.isBlock && blocked.mayBlock(command, request.arguments)
         if mayBlock { connection.requests.hold() }
         if mayBlock || !request.isNew { shard.noteState(of: connection) }
         if subscribes || command.changesSubscriptions { shard.noteSubscriber(connection) }
@@ -124,7 +126,7 @@ final class Router {
         } else {
             recorder.noteDispatched(command, request.clientArguments, from: connection)
         }
-        if command.placement == .watch || command.placement == .unwatch { connection.isWatching = command.placement == .watch }
+        if command.categories.contains(.transaction) && !request.isBlock { connection.isWatching = command.kind == .watch }
         if isForwarded { recorder.noteForwarded() }
     }
 
@@ -167,8 +169,8 @@ final class Router {
         if !context.topology.isSharded { return false }
         return switch destinations.of(command, arguments, from: connection) {
         case .refused: true
-        case .shard(let shard): shard != shards.own.shard
-        case .acrossShards(let all): !all.contains(shards.own.shard)
+        case .shard(let shard): shard != own.shard
+        case .acrossShards(let all): !all.contains(own.shard)
         case .anyShard, .allShards, .setting, .subscriptions, .scriptKill: false
         }
     }
@@ -201,6 +203,6 @@ final class Router {
 
     /// Whether the commands that a transaction has so far may run in this shard.
     func mayStayHere(_ transaction: QueuedTransaction) -> Bool {
-        !context.topology.isSharded || transaction.sharding.shards.allSatisfy { $0 == shards.own.shard }
+        !context.topology.isSharded || transaction.sharding.shards.allSatisfy { $0 == own.shard }
     }
 }

@@ -8,7 +8,7 @@ import Database
 ///
 /// A request joins only others of its own stage and shard. One shard keeps those in order, so their replies arrive in order too.
 /// Consecutive requests of one stage are one element, and a pipeline of plain commands needs no allocation.
-struct RequestQueue {
+final class RequestQueue {
     enum Stage: UInt8 {
         /// It is in the log of `shard`, or on its way there.
         case logged
@@ -83,11 +83,11 @@ struct RequestQueue {
     // MARK: entering
 
     /// Makes later commands wait for the requests so far and the next one, whose outcome may change their meaning.
-    mutating func hold() { isHeld = true }
+    func hold() { isHeld = true }
 
     /// Returns whether the next command may be dispatched.
     @inline(__always)
-    mutating func admitsNext() -> Bool {
+    func admitsNext() -> Bool {
         if !isHeld { return true }
         if !isEmpty { return false }
         isHeld = false
@@ -96,7 +96,7 @@ struct RequestQueue {
     }
 
     @inline(__always)
-    mutating func append(_ stage: Stage, in target: ShardID) {
+    func append(_ stage: Stage, in target: ShardID) {
         check(isEmpty || hasOnly(stage) && shard == target, "a request follows only those of its own stage and shard")
         last = Run(stage: stage, count: count + 1)
         count += 1
@@ -104,7 +104,7 @@ struct RequestQueue {
     }
 
     /// Keeps the reply to a command that was answered on arrival, until the requests before it have left.
-    mutating func append(reply: ByteView, _ account: MemoryAccount) {
+    func append(reply: ByteView, _ account: MemoryAccount) {
         check(!isEmpty, "a queued reply follows a request")
         let queue: QueuedReplies = replies ?? QueuedReplies(account)
         queue.append(reply, at: nextPosition)
@@ -112,7 +112,7 @@ struct RequestQueue {
         replyBytes = queue.byteCount
     }
 
-    mutating func dropReplies() {
+    func dropReplies() {
         replies = nil
         replyBytes = 0
     }
@@ -120,14 +120,14 @@ struct RequestQueue {
     // MARK: changing stages
 
     /// Notes that the first requests of one stage have been sent to a shard. A new request has no stage yet.
-    mutating func advance(from old: Stage?, to new: Stage, in target: ShardID, count moved: Int = 1) {
+    func advance(from old: Stage?, to new: Stage, in target: ShardID, count moved: Int = 1) {
         guard let old else { return append(new, in: target) }
         replaceFirst(moved, of: old, with: new)
         shard = target
     }
 
     /// Makes the first request of a stage wait, or a new one. A request that already waits gets the new reason.
-    mutating func beginWait(for reason: Wait, after old: Stage? = nil) {
+    func beginWait(for reason: Wait, after old: Stage? = nil) {
         if wait == nil {
             check(old != nil || isEmpty, "a new request waits only in an empty queue")
             advance(from: old, to: .waiting, in: shard)
@@ -136,13 +136,13 @@ struct RequestQueue {
         hold()
     }
 
-    mutating func remember(_ waiting: Call) {
+    func remember(_ waiting: Call) {
         check(wait != nil, "only a waiting command is remembered")
         call = waiting
     }
 
     /// Takes the first request of a stage back, to be routed again.
-    mutating func takeBack(_ request: StoredRequest, from old: Stage) {
+    func takeBack(_ request: StoredRequest, from old: Stage) {
         let place: Int = earlier.prefix { $0.stage != old }.reduce(0) { $1.stage == .unrouted ? $0 + $1.count : $0 }
         unrouted.insert(request, at: place)
         replaceFirst(1, of: old, with: .unrouted)
@@ -154,7 +154,7 @@ struct RequestQueue {
 
     /// Removes an answered request, and moves the replies that have waited for it to `output`. Only `Responder` calls it.
     @inline(__always)
-    mutating func removeFirst(_ stage: Stage, releasingRepliesTo output: ByteBuffer) {
+    func removeFirst(_ stage: Stage, releasingRepliesTo output: ByteBuffer) {
         if stage != .waiting && stage != .unrouted && !isEmpty && hasOnly(stage) {
             last.count -= 1
         } else {
@@ -165,13 +165,13 @@ struct RequestQueue {
         if replyBytes > 0 { releaseReplies(to: output) }
     }
 
-    private mutating func releaseReplies(to output: ByteBuffer) {
+    private func releaseReplies(to output: ByteBuffer) {
         replies?.release(through: answeredCount, to: output)
         replyBytes = replies?.byteCount ?? 0
     }
 
     @inline(never)
-    private mutating func replaceFirst(_ moved: Int, of old: Stage, with new: Stage?) {
+    private func replaceFirst(_ moved: Int, of old: Stage, with new: Stage?) {
         if old == .unrouted { unrouted.removeFirst(moved) }
         if old == .waiting {
             wait = nil

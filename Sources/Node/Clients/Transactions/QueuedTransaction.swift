@@ -32,7 +32,7 @@ final class QueuedTransaction {
     /// The size of its commands.
     private(set) var byteCount: Int = 0
     /// The next three are set by `close`. Watched keys and KV.ONCE ids are replicated state, so a block with either is no read.
-    private var isClosed: Bool = false
+    private(set) var execArguments: Arguments?
     private(set) var isRead: Bool = false
     private(set) var watched: [ShardID] = []
     /// For `commandArguments`.
@@ -84,10 +84,10 @@ final class QueuedTransaction {
 
     /// Completes the transaction. Afterwards `commandArguments` holds the arguments of the log item. An EXEC that has to wait calls
     /// it again.
-    func close(of connection: ClientConnection, once id: ByteView?) {
+    func close(of connection: ClientConnection, by exec: Arguments, once id: ByteView?) {
         check(!isFailed, "a failed transaction is never executed")
         watched = connection.watchedShards
-        if exchange(&isClosed, with: true) { return }
+        if exchange(&execArguments, with: exec) != nil { return }
         isRead = onlyReads && !connection.isWatching && id == nil
         let start = bytes.count
         let flags = (connection.isWatching ? TransactionItem.watches : 0) | (id == nil ? 0 : TransactionItem.once)

@@ -262,10 +262,10 @@ final class Transactions: NodeComponent {
             drop(connection)
             return responder.reply(to: connection) { $0.array(0) }
         }
-        transaction.close(of: connection, once: id)
+        transaction.close(of: connection, by: arguments, once: id)
         let request: Request = Request(
             command: command, arguments: transaction.commandArguments, item: connection.item(.transaction),
-            origin: .block(transaction, exec: arguments))
+            block: transaction)
         do throws(Refusal) {
             let outcome: Dispatch = try router.submit(request, of: connection)
             if outcome != .taken && outcome != .inFragments { return outcome }

@@ -11,7 +11,7 @@ import Testing
     private let account: MemoryAccount = MemoryAccount()
 
     private func queue(_ count: Int, _ stage: RequestQueue.Stage) -> RequestQueue {
-        var queue: RequestQueue = RequestQueue()
+        let queue: RequestQueue = RequestQueue()
         for _ in 0..<count { queue.append(stage, in: ShardID(1)) }
         return queue
     }
@@ -32,7 +32,7 @@ import Testing
     }
 
     @Test func runsSplitAndMerge() {
-        var queue: RequestQueue = queue(4, .read)
+        let queue: RequestQueue = queue(4, .read)
         expectEqual([queue.hasOnly(.read), queue.awaitsExecution, queue.currentShard != nil], [true, false, false])
         queue.advance(from: .read, to: .logged, in: ShardID(1))
         expectEqual(stages(queue), [.logged, .read, .read, .read])
@@ -48,7 +48,7 @@ import Testing
     }
 
     @Test func aRunThatIsLeftAloneAdmitsMoreOfItsStage() {
-        var queue: RequestQueue = queue(2, .read)
+        let queue: RequestQueue = queue(2, .read)
         queue.advance(from: .read, to: .logged, in: ShardID(1))
         queue.removeFirst(.logged, releasingRepliesTo: output)
         queue.append(.read, in: ShardID(1))
@@ -57,7 +57,7 @@ import Testing
     }
 
     @Test func bouncedRequestsKeepTheirOrderAmongResentOnes() {
-        var queue: RequestQueue = queue(4, .logged)
+        let queue: RequestQueue = queue(4, .logged)
         for name: UInt8 in 1...2 { queue.takeBack(request(name), from: .logged) }
         expectEqual(stages(queue), [.unrouted, .unrouted, .logged, .logged])
         for name: UInt8 in 3...4 { queue.takeBack(request(name), from: .logged) }
@@ -75,7 +75,7 @@ import Testing
     }
 
     @Test func queuedRepliesAreReleasedAtTheirPosition() {
-        var queue: RequestQueue = queue(1, .logged)
+        let queue: RequestQueue = queue(1, .logged)
         for reply in [ByteView("a"), .empty, ByteView("b")] { queue.append(reply: reply, account) }
         for _ in 0..<2 { queue.append(.logged, in: ShardID(1)) }
         queue.append(reply: ByteView("c"), account)
@@ -88,7 +88,7 @@ import Testing
     }
 
     @Test func droppedRepliesAreNeverReleased() {
-        var queue: RequestQueue = queue(1, .logged)
+        let queue: RequestQueue = queue(1, .logged)
         queue.append(reply: ByteView("a"), account)
         queue.dropReplies()
         queue.removeFirst(.logged, releasingRepliesTo: output)
@@ -96,7 +96,7 @@ import Testing
     }
 
     @Test(arguments: [false, true]) func aHoldLastsUntilTheQueueIsEmpty(byBounce: Bool) {
-        var queue: RequestQueue = queue(2, .logged)
+        let queue: RequestQueue = queue(2, .logged)
         expectEqual(queue.admitsNext(), true)
         if byBounce { queue.takeBack(request(1), from: .logged) } else { queue.hold() }
         while let stage = queue.firstStage {
@@ -109,7 +109,7 @@ import Testing
     }
 
     @Test func aWaitHasOnePositionWhateverItWaitsFor() {
-        var queue: RequestQueue = RequestQueue()
+        let queue: RequestQueue = RequestQueue()
         queue.beginWait(for: .shards)
         queue.remember(RequestQueue.Call(commandIndex: 7, words: [], takenAt: Instant(nanoseconds: 1)))
         expectEqual([queue.admitsNext(), queue.awaitsExecution], [false, true])
@@ -122,7 +122,7 @@ import Testing
     }
 
     @Test func aBlockedRequestStaysInItsShardUntilItIsTakenBack() {
-        var queue: RequestQueue = queue(1, .logged)
+        let queue: RequestQueue = queue(1, .logged)
         queue.beginWait(for: .data, after: .logged)
         expectEqual(stages(queue), [.waiting])
         expectEqual(queue.currentShard, ShardID(1))
