@@ -14,7 +14,7 @@ import Storage
 // long scripts, and no result depends on them: `NodeOptions.scriptClock` and `beginBusyKeepalives`.
 //
 // Start reading with `NodeEvent` and `NodeEffects` (the contract) and `NodeComponents` (the parts). A write then passes through `Dispatcher`,
-// `Router`, `OwnShard`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier`, `ClientReplies` and `Responder`. docs/ARCHITECTURE.md has the map.
+// `Router` or `ShortPath`, `OwnShard`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier`, `ClientReplies` and `Responder`. docs/ARCHITECTURE.md has the map.
 
 /// One server without its I/O. It routes each event to one component, and ends turns.
 package final class Node {

@@ -2,8 +2,8 @@ import Base
 
 /// Creates and owns a node's components. A few owners group most of them, and the rest drive a turn or watch the whole node.
 ///
-/// Each one is given only what was created before it, so calls go one way: from the bottom of this list to the top. The two exceptions
-/// are the `ReplySink` and the `PeerTransportDelegate`, which are connected last.
+/// Each one is given only what was created before it, so calls go one way: from the bottom of this list to the top.
+/// docs/ARCHITECTURE.md lists the exceptions, such as the `ReplySink` and the `PeerTransportDelegate`, which are connected last.
 final class NodeComponents {
     let replication: ReplicaComponents
     let clients: ClientComponents

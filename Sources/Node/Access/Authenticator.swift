@@ -164,7 +164,7 @@ final class Authenticator: NodeComponent {
         }
         for connection in closing.ordered(by: { $0.id < $1.id }) {
             // The client may have made this change itself. It runs no other command while it waits, but it could get messages.
-            if connection.requests.wait == .shards && !connection.maySubscribe && !connection.isMonitor {
+            if connection.requests.wait?.mayChangeUsers == true && !connection.maySubscribe && !connection.isMonitor {
                 connection.login.isRevoked = true
             } else {
                 clients.closeAfterReply(connection)

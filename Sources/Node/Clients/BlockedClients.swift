@@ -47,9 +47,7 @@ final class BlockedClients {
 
     func mayBlock(_ command: Command, _ arguments: Arguments) -> Bool {
         if command.kind != .once { return command.mayWait(arguments) }
-        innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
-        guard case .command(let inner) = replica.table.resolve(innerArguments) else { return false }
-        return inner.mayWait(innerArguments)
+        return replica.table.wrappedCommand(arguments, into: innerArguments)?.mayWait(innerArguments) ?? false
     }
 
     /// The shard that has the connection's blocking command.

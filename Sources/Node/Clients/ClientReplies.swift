@@ -200,7 +200,7 @@ final class ClientReplies: ReplySink {
         reads.refuse(batch, error)
     }
 
-    func complete(_ client: ConnectionID, error: String?) {
+    func endWait(of client: ConnectionID, error: String?) {
         responder.endWait(of: client) { if let error { clients.replyError($0, error) } else { $0.writer.ok() } }
     }
 

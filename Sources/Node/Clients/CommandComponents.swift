@@ -6,12 +6,7 @@ struct CommandComponents {
     let readServer: ReadServer
     let runningTransaction: RunningTransaction
     let replies: ClientReplies
-    let busyScript: BusyScriptCommands
-    let clusterPort: ClusterPort
-    let sentinelPort: SentinelPort
     let admission: CommandAdmission
-    let httpFilter: HTTPRequestFilter
-    let shortPath: ShortPath
     let dispatcher: Dispatcher
     let connections: ConnectionEvents
 
@@ -28,17 +23,18 @@ struct CommandComponents {
         readServer = ReadServer(context, replication, clients, snapshots, local)
         runningTransaction = RunningTransaction(context, replication, clients, local)
         replies = ClientReplies(context, replication, clients, readServer, runningTransaction)
-        busyScript = BusyScriptCommands(context, replication, clients, sharding, transactions: transactions, reads: readServer)
-        clusterPort = ClusterPort(
+        let busyScript: BusyScriptCommands = BusyScriptCommands(
+            context, replication, clients, sharding, transactions: transactions, reads: readServer)
+        let clusterPort: ClusterPort = ClusterPort(
             context: context, replica: replication.replica, responder: clients.responder, recorder: clients.recorder,
             pause: clients.pause, subscribers: clients.subscribers, authenticator: clients.authenticator,
             shards: clients.endpoints)
-        sentinelPort = SentinelPort(context: context, responder: clients.responder, recorder: clients.recorder)
+        let sentinelPort: SentinelPort = SentinelPort(context: context, responder: clients.responder, recorder: clients.recorder)
         admission = CommandAdmission(
             context, replication, clients, transactions: transactions, busyScript: busyScript, clusterPort: clusterPort,
             sentinelPort: sentinelPort)
-        httpFilter = HTTPRequestFilter(context, clients.table)
-        shortPath = ShortPath(context, replication, clients)
+        let httpFilter: HTTPRequestFilter = HTTPRequestFilter(context, clients.table)
+        let shortPath: ShortPath = ShortPath(context, replication, clients)
         dispatcher = Dispatcher(
             context, replication, clients, sharding, admission: admission, busyScript: busyScript, httpFilter: httpFilter,
             transactions: transactions, local: local, shortPath: shortPath)

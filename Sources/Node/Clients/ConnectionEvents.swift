@@ -76,7 +76,7 @@ final class ConnectionEvents: NodeComponent {
         halfClosed.append(id)
         guard let connection = clients[id] else { return }
         clients.noteInputEnded(connection)
-        if connection.isBlocked || connection.requests.wait == .dataInShards { blocked.closeHalfClosed(connection) }
+        if connection.requests.wait?.takesData == true { blocked.closeHalfClosed(connection) }
     }
 
     /// The client has closed in an orderly way. A message that was still in flight counts as not received.

@@ -376,8 +376,7 @@ final class ReadServer: NodeComponent {
     private func propose(_ kind: CommandBatch.ItemKind, for connection: ClientConnection, database: Int) {
         var item: CommandBatch.Item = connection.item(kind)
         item.database = database
-        own.propose(item, arguments)
-        connection.requests.advance(from: .read, to: .logged, in: own.shard)
+        own.write(item, arguments, of: connection, from: .read)
         holdReads(of: connection)
     }
 

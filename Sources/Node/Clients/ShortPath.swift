@@ -83,8 +83,7 @@ final class ShortPath {
             return wait
         }
         recorder.notePlainDispatched(command, from: connection)
-        own.propose(connection.item(.command), arguments)
-        connection.requests.append(.logged, in: own.shard)
+        own.write(connection.item(.command), arguments, of: connection, from: nil)
         return .taken
     }
 

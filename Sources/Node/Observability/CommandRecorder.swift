@@ -46,18 +46,14 @@ final class CommandRecorder: NodeComponent {
     func noteDispatched(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) {
         notePlainDispatched(command, from: connection)
         connection.tracking?.noteCommand()
-        if !monitors.isActive { return }
-        monitors.show(command, arguments, from: connection)
-        // Monitors see a script's calls when it executes, and the connection's next command must not precede them.
-        if command.runsScript || command.kind == .once { connection.requests.hold() }
+        if monitors.isActive { monitors.show(command, arguments, from: connection) }
     }
 
-    /// Counts an EXEC. Monitors see it when the transaction executes, so the connection's next command waits for that.
+    /// Counts an EXEC. Monitors see it when the transaction executes.
     @inline(__always)
     func noteTransactionDispatched(_ exec: Command, from connection: ClientConnection) {
         notePlainDispatched(exec, from: connection)
         connection.tracking?.noteCommand()
-        if monitors.isActive { connection.requests.hold() }
     }
 
     /// The part of `noteDispatched` that applies without monitors and tracking.

@@ -30,7 +30,7 @@ protocol ReplySink: AnyObject {
     /// Answers the rest of a batch with an error.
     func refuse(_ batch: ReadQueue.Batch, _ error: String)
     /// Answers a local command that waited for the replica (SAVE, SCRIPT KILL, DEBUG RELOAD): with OK, or with the error.
-    func complete(_ client: ConnectionID, error: String?)
+    func endWait(of client: ConnectionID, error: String?)
 
     func isConnected(_ client: ConnectionID) -> Bool
     var hasBlockedClients: Bool { get }

@@ -125,9 +125,9 @@ final class ScriptSupervisor: NodeComponent {
             if script == running && !machine.scriptHasWritten {
                 if replica.sink.isConnected(client) { killRequests.append((client, script)) }
             } else if script == running {
-                replica.sink.complete(client, error: ScriptSupervisor.hasWrittenError)
+                replica.sink.endWait(of: client, error: ScriptSupervisor.hasWrittenError)
             } else {
-                replica.sink.complete(client, error: machine.hasEnded(script) ? nil : ScriptSupervisor.notBusyError)
+                replica.sink.endWait(of: client, error: machine.hasEnded(script) ? nil : ScriptSupervisor.notBusyError)
             }
         }
     }

@@ -219,8 +219,7 @@ final class DiskSpace: NodeComponent {
     func mayGrow(_ command: Command, _ arguments: Arguments) -> Bool {
         var (command, arguments) = (command, arguments)
         if command.kind == .once {
-            innerArguments.take(arguments.views, from: 2, count: arguments.count - 2)
-            guard case .command(let inner) = replica.table.resolve(innerArguments) else { return false }
+            guard let inner = replica.table.wrappedCommand(arguments, into: innerArguments) else { return false }
             (command, arguments) = (inner, innerArguments)
         }
         if command.drains { return false }

@@ -53,7 +53,8 @@ final class BouncedCommands {
         item.connection = id.rawValue
         let watches: Bool = item.kind == .transaction && (bounce.words.last?.first ?? 0) & TransactionItem.watches != 0
         let request: StoredRequest = StoredRequest(
-            item, bounce.words, watched: watches ? [shard.shard] : [], from: shard.shard, error: bounce.error)
+            item, bounce.words, watched: watches ? [shard.shard] : [], from: shard.shard,
+            error: bounce.error.isEmpty ? nil : bounce.error)
         let attempts: Attempts = takeBack(request, from: bounce.wasBlocked ? .waiting : .logged, of: connection)
         attempts.hasFailed = true
         if bounce.wasBlocked { attempts.position = nil } else { attempts.bouncingShard = shard }
@@ -65,7 +66,7 @@ final class BouncedCommands {
     }
 
     /// Has a waiting request routed as the given command. It has not been bounced, so it needs no pause.
-    func route(_ request: StoredRequest, of connection: ClientConnection) {
+    func submitAttempt(_ request: StoredRequest, of connection: ClientConnection) {
         let attempts: Attempts = takeBack(request, from: .waiting, of: connection)
         attempts.position = nil
         attempts.notBefore = context.now.instant

@@ -83,6 +83,7 @@ final class CallbackWrites: NodeComponent {
             if applied < write.entry {
                 executed.append(write)
             } else if !write.reply.isEmpty {
+                // The first execution of a transaction's request writes nothing.
                 withExtendedLifetime(write) { complete(write.number, with: .reply(write.reply.view)) }
             }
         }

@@ -85,14 +85,12 @@ final class Destinations {
     /// The command inside KV.ONCE and its arguments, or else the command itself. Nil if the inner one is malformed.
     func unwrapped(_ command: Command, _ arguments: Arguments) -> (command: Command, arguments: Arguments)? {
         if command.kind != .once { return (command, arguments) }
-        inner.take(arguments.views, from: 2, count: arguments.count - 2)
-        return replica.table.command(for: inner.views).map { ($0.takeUnretainedValue(), inner) }
+        return replica.table.wrappedCommand(arguments, into: inner).map { ($0, inner) }
     }
 
     /// The id is stored where the command runs, so a retry through any node must go to the same shard.
     private func ofWrapped(_ arguments: Arguments, _ connection: ClientConnection) -> Destination {
-        inner.take(arguments.views, from: 2, count: arguments.count - 2)
-        guard let command = replica.table.command(for: inner.views)?.takeUnretainedValue() else { return .anyShard }
+        guard let command = replica.table.wrappedCommand(arguments, into: inner) else { return .anyShard }
         switch command.placement {
         case .setting: return .refused(ErrorText.wrappedSetting)
         // KV.ONCE refuses these.

@@ -197,11 +197,11 @@ final class OwnShard: ShardEndpoint {
             callbacks.add(number: proposer.lastNumber, completion)
             return .taken
         }
-        connection.requests.advance(from: request.stage, to: .logged, in: shard)
         if !item.needsFragments(request.arguments, context.options.limits) {
-            propose(item, request.arguments)
+            write(item, request.arguments, of: connection, from: request.stage)
             return .taken
         }
+        connection.requests.advance(from: request.stage, to: .logged, in: shard)
         proposer.announceReadTime()
         item.tracksAccess = tracksAccess(item)
         large.begin(item, request.arguments, in: request.block?.bytes ?? connection.input, of: connection)
@@ -212,13 +212,21 @@ final class OwnShard: ShardEndpoint {
     func write(_ kind: CommandBatch.ItemKind, words: [[UInt8]], for connection: ClientConnection) {
         check(connection.isIdle || connection.requests.wait != nil, "a local command goes into the log only when it is the first")
         scratch.replace(with: words)
-        propose(connection.item(kind), scratch)
-        connection.requests.advance(from: connection.requests.firstStage, to: .logged, in: shard)
+        write(connection.item(kind), scratch, of: connection, from: connection.requests.firstStage)
+    }
+
+    /// Puts a new request into the log, or the first one of a stage.
+    @inline(__always)
+    func write(
+        _ item: CommandBatch.Item, _ arguments: Arguments, of connection: ClientConnection, from stage: RequestQueue.Stage?
+    ) {
+        propose(item, arguments)
+        connection.requests.advance(from: stage, to: .logged, in: shard)
     }
 
     /// Adds an item to this turn's batch.
     @inline(__always)
-    func propose(_ item: CommandBatch.Item, _ arguments: Arguments) {
+    private func propose(_ item: CommandBatch.Item, _ arguments: Arguments) {
         proposer.announceReadTime()
         proposer.queue.unretainedOpenBuffer._withUnsafeGuaranteedRef {
             CommandBatch.appendItem(

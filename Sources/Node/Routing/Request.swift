@@ -43,10 +43,10 @@ final class StoredRequest {
     var watched: [ShardID]
     /// The shard that has sent it back. A request that needs no particular shard returns there.
     let shard: ShardID
-    /// If it is not empty, the shard has refused the request with this error, and only its place among the replies matters.
-    let error: String
+    /// If it is set, the shard has refused the request with this error, and only its place among the replies matters.
+    let error: String?
 
-    init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String = "") {
+    init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String? = nil) {
         self.item = item
         self.words = words
         self.watched = watched
@@ -68,5 +68,13 @@ struct Refusal: Error {
     init(_ text: String, isRejection: Bool = false) {
         self.text = text
         self.isRejection = isRejection
+    }
+}
+
+extension CommandTable {
+    /// The command inside a KV.ONCE; nil if it is malformed. `inner` gets its arguments.
+    func wrappedCommand(_ arguments: Arguments, into inner: Arguments) -> Command? {
+        inner.take(arguments.views, from: 2, count: arguments.count - 2)
+        return command(for: inner.views)?.takeUnretainedValue()
     }
 }

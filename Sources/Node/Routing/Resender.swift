@@ -125,7 +125,7 @@ final class Resender: NodeComponent {
     }
 
     private func request(_ stored: StoredRequest, of connection: ClientConnection) throws(Refusal) -> Request {
-        if !stored.error.isEmpty { throw Refusal(stored.error) }
+        if let error = stored.error { throw Refusal(error) }
         arguments.replace(with: stored.words)
         let command: Command? =
             switch stored.item.kind {

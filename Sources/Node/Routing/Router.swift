@@ -21,6 +21,7 @@ final class Router {
     private let watches: ShardWatches
     private let sources: ScriptSources
     private let interests: RemoteInterests
+    private let monitors: MonitorFeed
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, destinations: Destinations,
@@ -33,6 +34,7 @@ final class Router {
         blocked = clients.blocked
         shards = clients.endpoints
         own = clients.own
+        monitors = clients.monitors
         self.destinations = destinations
         self.crossShard = crossShard
         self.clusterWide = clusterWide
@@ -121,11 +123,14 @@ final class Router {
 
     private func noteDispatched(_ request: Request, isForwarded: Bool, of connection: ClientConnection) {
         let command: Command = request.command
-        if request.isBlock && !isForwarded {
+        let isOwnBlock: Bool = request.isBlock && !isForwarded
+        if isOwnBlock {
             recorder.noteTransactionDispatched(command, from: connection)
         } else {
             recorder.noteDispatched(command, request.clientArguments, from: connection)
         }
+        // Monitors see the commands of a block or script when it executes, and the connection's next command must not precede them.
+        if monitors.isActive && (isOwnBlock || command.runsScript || command.kind == .once) { connection.requests.hold() }
         if command.categories.contains(.transaction) && !request.isBlock { connection.isWatching = command.kind == .watch }
         if isForwarded { recorder.noteForwarded() }
     }

@@ -10,7 +10,7 @@ final class Forwarder: NodeComponent {
     private let clients: ClientTable
     private let replies: ForwardedReplies
     private let shards: ShardEndpoints
-    /// `ShardLinks.changes` and `ShardState.directoryChanges`, when the shards.sessions last followed them.
+    /// `ShardLinks.changes` and `ShardState.directoryChanges`, when the sessions last followed them.
     private var followed: (links: UInt64, directory: UInt64, generation: UInt64) = (0, 0, 0)
     private var timersDue: Instant = Instant(nanoseconds: 0)
     private var hasEndedIncarnation: Bool = false
@@ -49,7 +49,7 @@ final class Forwarder: NodeComponent {
 
     func receiveFeed(_ payload: ByteView, from shard: ShardID, on link: PeerLink) -> Bool {
         guard let session = shards.session(of: shard), session.attachment?.link === link else { return true }
-        let wasFull: Bool = session.bytes > context.options.limits.proposalBytesMax / 2
+        let wasFull: Bool = session.isHalfFull
         // A transaction waits until all its shards have answered.
         if session.unavailableSince != nil { clients.capacityIsFree() }
         defer { noteProgress(of: session, wasFull: wasFull) }
@@ -58,7 +58,7 @@ final class Forwarder: NodeComponent {
 
     func receiveReplies(_ payload: ByteView, from shard: ShardID, on link: PeerLink) -> Bool {
         guard let session = shards.session(of: shard), session.attachment?.link === link else { return true }
-        let wasFull: Bool = session.bytes > context.options.limits.proposalBytesMax / 2
+        let wasFull: Bool = session.isHalfFull
         defer { noteProgress(of: session, wasFull: wasFull) }
         return replies.takeReadReplies(payload, of: session)
     }
@@ -69,7 +69,7 @@ final class Forwarder: NodeComponent {
             session.holdsCommands = false
             clients.capacityIsFree()
         }
-        if wasFull && session.bytes <= context.options.limits.proposalBytesMax / 2 { clients.capacityIsFree() }
+        if wasFull && !session.isHalfFull { clients.capacityIsFree() }
     }
 
     // MARK: the end of a turn

@@ -164,7 +164,7 @@ final class GuestReads: NodeComponent {
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
             return query.answer(arguments, for: guest, machine, writer)
         }
-        // No bytes stand for `ShardReply.locked`.
+        // An empty reply is the encoding of `ShardReply.locked`.
         if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
         if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }
         if options.contains(.stampOnly) { return }

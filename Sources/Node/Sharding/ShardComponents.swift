@@ -9,12 +9,10 @@ final class ShardComponents {
     private let guestReads: GuestReads
     private let callbacks: CallbackWrites
     let directory: ShardDirectory
-    let replies: ForwardedReplies
     let forwarder: Forwarder
     let host: GuestHost
     let outbox: OutboxSender
-    let mover: SlotMover
-    let rounds: ShardRounds
+    private let mover: SlotMover
     let clusterWide: ClusterWideCommands
     let channels: SubscriptionRequests
     let sources: ScriptSources
@@ -22,11 +20,8 @@ final class ShardComponents {
     let guestInterests: GuestInterests
     let remoteInterests: RemoteInterests
     let waits: CrossShardWaits
-    let reads: CrossShardReads
-    let crossShard: CrossShardCommands
     let killSender: ScriptKillSender
     let killReceiver: ScriptKillReceiver
-    let destinations: Destinations
     let router: Router
     let resender: Resender
     let frames: ShardFrameRouter
@@ -41,12 +36,12 @@ final class ShardComponents {
         guestReads = clients.guestReads
         callbacks = clients.callbacks
         directory = ShardDirectory(context, replication)
-        replies = ForwardedReplies(context, clients)
+        let replies: ForwardedReplies = ForwardedReplies(context, clients)
         forwarder = Forwarder(context, replication, clients, replies)
         host = GuestHost(context, replication, clients, directory)
         outbox = OutboxSender(context, replication, clients, directory)
         mover = SlotMover(context, replication.replica, replication.proposer, directory, clients.endpoints)
-        rounds = ShardRounds(context, clients.table, clients.responder, clients.endpoints)
+        let rounds: ShardRounds = ShardRounds(context, clients.table, clients.responder, clients.endpoints)
         clusterWide = ClusterWideCommands(context, replication, clients, rounds)
         channels = SubscriptionRequests(context, replication, clients)
         sources = ScriptSources(context, replication.replica, clients.own)
@@ -54,12 +49,12 @@ final class ShardComponents {
         guestInterests = GuestInterests(context, replication.replica, replication.shardLinks, clients.tracker)
         remoteInterests = RemoteInterests(context, replication, clients)
         waits = CrossShardWaits(context, replication, clients, remoteInterests)
-        reads = CrossShardReads(context, replication.replica, clients.responder, clients.endpoints, rounds)
-        crossShard = CrossShardCommands(
+        let reads: CrossShardReads = CrossShardReads(context, replication.replica, clients.responder, clients.endpoints, rounds)
+        let crossShard: CrossShardCommands = CrossShardCommands(
             context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits)
         killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
         killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)
-        destinations = Destinations(context, replication.replica, clients.table, replication.shardLinks)
+        let destinations: Destinations = Destinations(context, replication.replica, clients.table, replication.shardLinks)
         router = Router(
             context, replication, clients, destinations: destinations, crossShard: crossShard, clusterWide: clusterWide,
             channels: channels, kills: killSender, waits: waits, watches: watches, sources: sources, interests: remoteInterests)

@@ -88,6 +88,7 @@ final class ShardWatches {
     /// Makes the connection's next transaction abort, if it checks the watches in that shard.
     func breakWatch(in shard: ShardID, of connection: ClientConnection) {
         shards[shard].noteState(of: connection)
+        // The second argument asks the shard to mark the watch as broken instead of removing it.
         shards[shard].propose(.unwatched, [connection.id.rawValue, 1])
     }
 

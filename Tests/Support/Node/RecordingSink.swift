@@ -34,7 +34,7 @@ final class RecordingSink: ReplySink {
     func willApplyEntries() {}
     func didApplyEntries() {}
     func proposalQueueShrank() {}
-    func complete(_ client: ConnectionID, error: String?) {}
+    func endWait(of client: ConnectionID, error: String?) {}
     func isConnected(_ client: ConnectionID) -> Bool { true }
     func scriptWasDropped() {}
     func stateMachineReplaced(_ old: StateMachine) {}

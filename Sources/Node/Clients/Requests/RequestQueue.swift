@@ -16,7 +16,7 @@ final class RequestQueue {
         case read
         /// The leader of `shard` serves it without its log.
         case forwardedRead
-        /// A shard has sent it back, and `Resender` routes it again.
+        /// `Resender` routes it again, usually because a shard has sent it back.
         case unrouted
         /// It waits for what `wait` names. Only the first request can.
         case waiting
@@ -120,6 +120,7 @@ final class RequestQueue {
     // MARK: changing stages
 
     /// Notes that the first requests of one stage have been sent to a shard. A new request has no stage yet.
+    @inline(__always)
     func advance(from old: Stage?, to new: Stage, in target: ShardID, count moved: Int = 1) {
         guard let old else { return append(new, in: target) }
         replaceFirst(moved, of: old, with: new)

@@ -1,6 +1,6 @@
 /// What a connection's first request waits for. `RequestQueue.beginWait` begins a wait, and `Responder.endWait` answers the request.
 ///
-/// Timeouts, flow control, CLIENT PAUSE and shutdown ask only for the traits, so a new kind of wait needs one line in each list here.
+/// Only the component that begins a wait knows its kind. The others ask for traits, so a new kind needs only a case and its traits.
 enum Wait {
     /// Work of this node that ends by itself, such as a timer, a file or SAVE.
     case node
@@ -24,6 +24,8 @@ enum Wait {
         static let executes: Traits = Traits(rawValue: 2)
         static let inShard: Traits = Traits(rawValue: 4)
         static let needsOwnLog: Traits = Traits(rawValue: 8)
+        static let takesData: Traits = Traits(rawValue: 16)
+        static let mayChangeUsers: Traits = Traits(rawValue: 32)
     }
 
     private var traits: Traits {
@@ -31,9 +33,9 @@ enum Wait {
         case .node: []
         case .scriptKill: .needsOwnLog
         case .replicas: .blocks
-        case .shards: .executes
-        case .data: [.blocks, .inShard]
-        case .dataInShards: .blocks
+        case .shards: [.executes, .mayChangeUsers]
+        case .data: [.blocks, .takesData, .inShard]
+        case .dataInShards: [.blocks, .takesData]
         case .claim: [.executes, .inShard]
         }
     }
@@ -46,4 +48,8 @@ enum Wait {
     var isInShard: Bool { traits.contains(.inShard) }
     /// It can't end while this node's shard has no leader.
     var needsOwnLog: Bool { traits.contains(.needsOwnLog) }
+    /// It may end with a popped element, which a client that is gone would lose.
+    var takesData: Bool { traits.contains(.takesData) }
+    /// The command itself may delete the connection's user before it is answered.
+    var mayChangeUsers: Bool { traits.contains(.mayChangeUsers) }
 }

@@ -153,6 +153,6 @@ final class ReloadVerifier: NodeComponent {
         let client: ConnectionID? = running?.selfCheck?.client ?? pending?.client
         if let operation = running?.pendingReadID { abandonedReads.append(operation) }
         (running, pending) = (nil, nil)
-        if let client { replica.sink.complete(client, error: error) }
+        if let client { replica.sink.endWait(of: client, error: error) }
     }
 }

@@ -236,7 +236,7 @@ final class StateFileSaver: NodeComponent {
     private func answerClients(error: String?) {
         let waiting: [ConnectionID] = waitingClients
         waitingClients.removeAll()
-        for client in waiting { replica.sink.complete(client, error: error) }
+        for client in waiting { replica.sink.endWait(of: client, error: error) }
     }
 
     var leak: String? {

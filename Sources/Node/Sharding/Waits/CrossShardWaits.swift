@@ -116,6 +116,7 @@ final class CrossShardWaits: NodeComponent {
 
     // MARK: probing
 
+    /// Unlike a round of `ShardRounds`, the first key with data does not wait for the probes of later keys.
     private func probe(_ wait: CrossShardWait, _ connection: ClientConnection) {
         let keys: [[UInt8]] = Array(wait.command.keys)
         let owners: [ShardID] = keys.map { $0.withView { context.topology.slots.owner(of: $0) } }
@@ -170,7 +171,8 @@ final class CrossShardWaits: NodeComponent {
         wait.phase = .attempting
         wait.attempted.formUnion(positions.filter { wait.findings[$0] == .unknown })
         attempting.append(wait)
-        bounced.route(StoredRequest(wait.item, wait.command.attempt(at: positions), from: shards.own.shard), of: connection)
+        bounced.submitAttempt(
+            StoredRequest(wait.item, wait.command.attempt(at: positions), from: shards.own.shard), of: connection)
         guard case .data(let count) = wait.findings[positions[0]], count > 1 else { return }
         let key: [UInt8] = wait.command.keys[wait.command.keys.startIndex + positions[0]]
         for other in lines.first(min(count, CrossShardWaits.burstMax), for: key, like: wait) where other.phase == .sleeping {

@@ -22,6 +22,7 @@ extension ShardSession: ShardEndpoint {
     // MARK: admission
 
     var isFull: Bool { bytes > context.options.limits.proposalBytesMax }
+    var isHalfFull: Bool { bytes > context.options.limits.proposalBytesMax / 2 }
 
     func isCongested(forBytes bytes: Int) -> Bool { unavailableSince != nil || isFull }
 
