@@ -21,9 +21,9 @@ import Testing
             CommandBatch.Item(kind: .command, database: 0, connection: 1, version: .two, user: 0), [[name]], from: .first)
     }
 
-    /// The stage of each request, in order.
-    private func stages(_ original: RequestQueue) -> [RequestQueue.Stage] {
-        var (queue, found): (RequestQueue, [RequestQueue.Stage]) = (original, [])
+    /// Empties the queue, and returns the stage of each request.
+    private func drain(_ queue: RequestQueue) -> [RequestQueue.Stage] {
+        var found: [RequestQueue.Stage] = []
         while let stage = queue.firstStage {
             found.append(stage)
             queue.removeFirst(stage, releasingRepliesTo: output)
@@ -31,11 +31,21 @@ import Testing
         return found
     }
 
+    @Test func onlyTheFirstRequestsOfAStageLeaveIt() {
+        let reads: RequestQueue = queue(4, .read)
+        reads.advance(from: .read, to: .logged, in: ShardID(1))
+        expectEqual(drain(reads), [.logged, .read, .read, .read])
+        let writes: RequestQueue = queue(4, .logged)
+        for name: UInt8 in 1...4 { writes.takeBack(request(name), from: .logged) }
+        for _ in 0..<2 { writes.advance(from: .unrouted, to: .logged, in: ShardID(2)) }
+        writes.takeBack(request(1), from: .logged)
+        expectEqual(drain(writes), [.unrouted, .logged, .unrouted, .unrouted])
+    }
+
     @Test func runsSplitAndMerge() {
         let queue: RequestQueue = queue(4, .read)
         expectEqual([queue.hasOnly(.read), queue.awaitsExecution, queue.currentShard != nil], [true, false, false])
         queue.advance(from: .read, to: .logged, in: ShardID(1))
-        expectEqual(stages(queue), [.logged, .read, .read, .read])
         expectEqual([queue.hasOnly(.read), queue.hasOnly(.logged), queue.awaitsExecution], [false, false, true])
         expectEqual(queue.currentShard, ShardID(1))
         queue.advance(from: .read, to: .logged, in: ShardID(1), count: 2)
@@ -52,20 +62,19 @@ import Testing
         queue.advance(from: .read, to: .logged, in: ShardID(1))
         queue.removeFirst(.logged, releasingRepliesTo: output)
         queue.append(.read, in: ShardID(1))
-        expectEqual(stages(queue), [.read, .read])
         expectEqual([queue.answeredCount, queue.nextPosition], [1, 3])
+        expectEqual(drain(queue), [.read, .read])
     }
 
     @Test func bouncedRequestsKeepTheirOrderAmongResentOnes() {
         let queue: RequestQueue = queue(4, .logged)
         for name: UInt8 in 1...2 { queue.takeBack(request(name), from: .logged) }
-        expectEqual(stages(queue), [.unrouted, .unrouted, .logged, .logged])
+        expectEqual([queue.count(before: .logged), queue.count(.unrouted), queue.count(.logged)], [2, 2, 2])
         for name: UInt8 in 3...4 { queue.takeBack(request(name), from: .logged) }
         expectEqual(queue.currentShard, nil)
         for _ in 0..<2 { queue.advance(from: .unrouted, to: .logged, in: ShardID(2)) }
         expectEqual(queue.currentShard, ShardID(2))
         queue.takeBack(request(1), from: .logged)
-        expectEqual(stages(queue), [.unrouted, .logged, .unrouted, .unrouted])
         queue.takeBack(request(2), from: .logged)
         for name: UInt8 in 1...4 {
             expectEqual(queue.firstUnrouted?.words, [[name]])
@@ -124,10 +133,10 @@ import Testing
     @Test func aBlockedRequestStaysInItsShardUntilItIsTakenBack() {
         let queue: RequestQueue = queue(1, .logged)
         queue.beginWait(for: .data, after: .logged)
-        expectEqual(stages(queue), [.waiting])
+        expectEqual(queue.firstStage, .waiting)
         expectEqual(queue.currentShard, ShardID(1))
         queue.takeBack(request(1), from: .waiting)
-        expectEqual(stages(queue), [.unrouted])
         expectEqual([queue.wait == nil, queue.currentShard == nil, queue.answeredCount == 0], [true, true, true])
+        expectEqual(drain(queue), [.unrouted])
     }
 }
