@@ -89,6 +89,8 @@ final class ShortPath {
 
     /// Whether this shard owns the key, and has the connection's unanswered requests.
     private func staysHere(_ key: ByteView, _ connection: ClientConnection) -> Bool {
-        (connection.isIdle || connection.requests.shard == own.shard) && context.topology.slots.owner(of: key) == own.shard
+        let shard: Int = own.shard.rawValue
+        return (connection.isIdle || connection.requests.shard.rawValue == shard)
+            && context.topology.slots.owner(of: key).rawValue == shard
     }
 }

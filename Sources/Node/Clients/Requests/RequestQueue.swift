@@ -97,7 +97,10 @@ final class RequestQueue {
 
     @inline(__always)
     func append(_ stage: Stage, in target: ShardID) {
-        check(isEmpty || hasOnly(stage) && shard == target, "a request follows only those of its own stage and shard")
+        // Comparing two `ShardID`s would be a generic call into another module.
+        check(
+            isEmpty || hasOnly(stage) && shard.rawValue == target.rawValue,
+            "a request follows only those of its own stage and shard")
         last = Run(stage: stage, count: count + 1)
         count += 1
         shard = target
