@@ -24,8 +24,7 @@ extension DataDirectory {
         defer { Glibc.close(descriptor) }
         do throws(StorageError) {
             let reader = DirectoryReader(directory: descriptor, path: path)
-            guard try hasIdentity(among: try reader.list().filter { !$0.text.hasSuffix(FileSteps.unfinishedSuffix) }, path: path)
-            else { return false }
+            guard try hasIdentity(among: try reader.list(), path: path) else { return false }
             let buffer = ByteBuffer(capacity: 4096)
             try reader.read(NodeIdentity.fileName, offset: 0, count: 4096, into: buffer)
             try require(try NodeIdentity.decode(buffer.view), clusterID: clusterID, nodeID: nodeID, path: path)

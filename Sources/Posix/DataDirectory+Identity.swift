@@ -3,10 +3,17 @@ import Storage
 
 /// The cluster and node that a directory belongs to.
 extension DataDirectory {
-    /// Reads the identity, or writes it if the directory is new, and checks that it matches this cluster and node.
+    /// Reads the identity, or writes it if the directory is new, and checks that it matches this cluster and node. Only then
+    /// does it remove the unfinished files of an earlier process, because a refused directory must stay as it is.
     ///
     /// - Throws: `identity` if it does not match, is damaged, or is missing although there is data.
     package func identity(clusterID: ClusterID, nodeID: NodeID) throws(PosixError) -> NodeIdentity {
+        let identity: NodeIdentity = try checkedIdentity(clusterID: clusterID, nodeID: nodeID)
+        try removeUnfinished()
+        return identity
+    }
+
+    private func checkedIdentity(clusterID: ClusterID, nodeID: NodeID) throws(PosixError) -> NodeIdentity {
         do throws(StorageError) {
             guard try DataDirectory.hasIdentity(among: try list(), path: path) else {
                 return try writeIdentity(NodeIdentity(clusterID: clusterID, nodeID: nodeID, salt: SystemClock.entropy()))
@@ -19,10 +26,10 @@ extension DataDirectory {
         }
     }
 
-    /// False for an empty directory. Any other directory must have an identity.
+    /// False for a directory without finished files. Any other directory must have an identity.
     static func hasIdentity(among names: [FileName], path: String) throws(StorageError) -> Bool {
         if names.contains(NodeIdentity.fileName) { return true }
-        if !names.isEmpty {
+        if names.contains(where: { !$0.text.hasSuffix(FileSteps.unfinishedSuffix) }) {
             throw .wrongIdentity(
                 file: path,
                 reason: "it is not empty, but its identity file \"\(NodeIdentity.fileName.text)\" is missing; "

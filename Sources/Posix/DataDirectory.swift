@@ -12,8 +12,7 @@ package final class DataDirectory: RecoverySource {
     private let lock: Int32
     private let reader: DirectoryReader
 
-    /// Creates the directory and its ancestors if necessary, opens and locks it, and removes unfinished files left by an earlier
-    /// process.
+    /// Creates the directory and its ancestors if necessary, and opens and locks it.
     ///
     /// - Throws: `directory`, `directoryInUse`.
     package init(path: String) throws(PosixError) {
@@ -32,7 +31,6 @@ package final class DataDirectory: RecoverySource {
         self.descriptor = descriptor
         steps = FileSteps(directory: descriptor, path: path)
         reader = DirectoryReader(directory: descriptor, path: path)
-        try removeUnfinished()
     }
 
     /// Whether the directory has been deleted.
@@ -118,7 +116,7 @@ package final class DataDirectory: RecoverySource {
         return found.flatMap { $0.0 > 0 ? $0.0 : nil }
     }
 
-    private func removeUnfinished() throws(PosixError) {
+    func removeUnfinished() throws(PosixError) {
         do throws(DiskFailure) {
             for name in try reader.names() where name.text.hasSuffix(FileSteps.unfinishedSuffix) { try steps.remove(name) }
         } catch {

@@ -68,6 +68,7 @@ def test_a_node_starts_without_any_peer_or_client(new_cluster):
 def test_the_directory_of_another_cluster_or_node_is_refused(node):
     node.ask("SET", "key", "value")
     assert node.stop() == 0
+    (node.data / "state-1.unfinished").touch()
     files = sorted(node.data.iterdir())
     check_says(run_kvd(node.data), node.cluster.id, CLUSTER_ID, "belongs to cluster", "another directory with --data")
     refused = run_kvd(node.data, "--cluster-id", node.cluster.id, "--id", 2)

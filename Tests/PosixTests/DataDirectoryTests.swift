@@ -94,13 +94,17 @@ import Testing
         expectEqual(error?.description.contains("--data"), true)
     }
 
-    @Test func unfinishedFilesAreRemovedAtStartUp() throws {
+    @Test func unfinishedFilesAreRemovedOnlyByTheDirectorysOwnNode() throws {
         let temporary = try TemporaryDirectory()
-        let left = "log-1" + FileSteps.unfinishedSuffix
-        temporary.put("\(left)", Data(count: 100))
-        temporary.put("log-1", Data(count: 100))
+        let (left, cluster) = ("log-1" + FileSteps.unfinishedSuffix, ClusterID(high: 1, low: 2))
+        temporary.put(NodeIdentity.fileName.text + FileSteps.unfinishedSuffix, Data(count: 100))
+        _ = try DataDirectory(path: temporary.path).identity(clusterID: cluster, nodeID: NodeID(1))
+        for name in [left, "log-1"] { temporary.put(name, Data(count: 100)) }
         let directory = try DataDirectory(path: temporary.path)
-        try expectEqual(directory.list(), [FileName("log-1")])
+        #expect(throws: PosixError.self) { try directory.identity(clusterID: cluster, nodeID: NodeID(2)) }
+        expectEqual(temporary.files(), ["identity", "lock", "log-1", left])
+        _ = try directory.identity(clusterID: cluster, nodeID: NodeID(1))
+        expectEqual(temporary.files(), ["identity", "lock", "log-1"])
     }
 
     @Test func recoveryCanListSizeAndReadFiles() throws {
