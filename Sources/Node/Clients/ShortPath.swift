@@ -6,7 +6,7 @@ import RESP
 ///
 /// Those checks depend on the connection (permissions, MULTI, tracking, subscriptions, CLIENT REPLY), on the node (pause, monitors, a
 /// busy script, refusals) or on the kind of command. A plain command changes none of them, so `beginRun` decides once for a run of such
-/// commands, and `CommandTraits.Route` has decided for each kind. Only backpressure remains, in the methods of `OwnShard` that the general
+/// commands, and `CommandTraits.Route` has decided for each kind. Only backpressure remains, in the methods of the endpoints that the general
 /// path also ends in. A new check in `Dispatcher.dispatch` or `Router.submit` needs its condition here too.
 final class ShortPath {
     /// Consecutive commands from one connection's input.
@@ -25,6 +25,7 @@ final class ShortPath {
     private let pause: ClientPause
     private let recorder: CommandRecorder
     private let own: OwnShard
+    private let shards: ShardEndpoints
 
     init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents) {
         self.context = context
@@ -36,6 +37,7 @@ final class ShortPath {
         pause = clients.pause
         recorder = clients.recorder
         own = clients.own
+        shards = clients.endpoints
     }
 
     /// Decides for the connection's next commands. The decision holds until one of them takes the general path.
@@ -52,9 +54,9 @@ final class ShortPath {
         switch context.traits.route(command) {
         case .general: return nil
         case .write: break
-        case .writeOfKey: if !staysHere(arguments[1], connection) { return nil }
+        case .writeOfKey: if !staysHere(arguments[1], connection) { return forward(command, arguments, from: connection) }
         case .readOfKey:
-            if !staysHere(arguments[1], connection) { return nil }
+            if !staysHere(arguments[1], connection) { return forward(command, arguments, from: connection) }
             fallthrough
         case .read:
             if connection.requests.hasOnly(.read) {
@@ -84,6 +86,24 @@ final class ShortPath {
         }
         recorder.notePlainDispatched(command, from: connection)
         own.write(connection.item(.command), arguments, of: connection, from: nil)
+        return .taken
+    }
+
+    /// Sends a command to another shard. The general path redirects it, refuses it, or makes it wait for a different shard.
+    @inline(never)
+    private func forward(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
+        guard connection.listener != .cluster, let session = shards.session(of: context.topology.slots.owner(of: arguments[1])),
+            connection.isIdle || connection.requests.shard.rawValue == session.shard.rawValue
+        else { return nil }
+        let request: Request = Request(command: command, arguments: arguments, item: connection.item(.command))
+        switch try? session.admit(request, of: connection) {
+        case nil: return nil
+        case .wait(let wait): return wait
+        case .read: session.read(request, of: connection, options: [], then: nil)
+        case .write: session.write(request, of: connection, then: nil)
+        }
+        recorder.notePlainDispatched(command, from: connection)
+        recorder.noteForwarded()
         return .taken
     }
 

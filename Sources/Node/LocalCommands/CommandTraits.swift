@@ -7,7 +7,7 @@ final class CommandTraits {
     /// How `ShortPath` takes a command.
     enum Route: UInt8 {
         case read, write
-        /// The same in a sharded cluster, if this shard owns the command's only key.
+        /// The same in a sharded cluster, for a command with one key.
         case readOfKey, writeOfKey
         /// The command needs decisions of its own.
         case general
