@@ -14,9 +14,9 @@ import Testing
     ]
 
     /// The replies to a seeded pipeline, and the counts of its commands. A monitor closes the short path for all clients.
-    private func outcome(seed: UInt64, isMonitored: Bool) throws -> (replies: String, counts: [String]) {
-        let cluster = try MiniCluster(1)
-        try #require(cluster.elect() == 0)
+    private func outcome(seed: UInt64, shards: Int, isMonitored: Bool) throws -> (replies: String, counts: [String]) {
+        let cluster = shards == 1 ? try MiniCluster(1) : try .serving(shards: shards)
+        if shards == 1 { try #require(cluster.elect() == 0) }
         let machine = cluster.machines[0]
         let (monitor, client) = (cluster.connect(machine), cluster.connect(machine))
         cluster.send(isMonitored ? "MONITOR\r\n" : "ECHO x\r\n", monitor, machine)
@@ -36,8 +36,10 @@ import Testing
         return (cluster.take(client, machine), counts.map { "\($0.name) \($0.calls) \($0.rejected) \($0.failed)" })
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func repliesAndCountsAreThoseOfTheGeneralPath(seed: UInt64) throws {
-        let (short, general) = (try outcome(seed: seed, isMonitored: false), try outcome(seed: seed, isMonitored: true))
+    @Test(arguments: 1...6 as ClosedRange<UInt64>, [1, 2])
+    func repliesAndCountsAreThoseOfTheGeneralPath(seed: UInt64, shards: Int) throws {
+        let short = try outcome(seed: seed, shards: shards, isMonitored: false)
+        let general = try outcome(seed: seed, shards: shards, isMonitored: true)
         #expect(short.replies.utf8.count > 500)
         expectEqual(short.replies, general.replies)
         expectEqual(short.counts, general.counts)
