@@ -232,7 +232,7 @@ final class ScriptHost {
         case .ping: arguments.count > 1 ? writer.bulk(arguments[1]) : writer.simple("PONG")
         case .echo: writer.bulk(arguments[1])
         case .wait: return wait(writer)
-        case .keySlot: writer.integer(KeySlot.of(arguments[2]))
+        case .keySlot: writer.integer(execution.rules.slot(of: arguments[2]))
         case .clusterConnectionMode:
             if execution.clusterVersion < .third { return Execution.nodeSpecificError }
             writer.ok()

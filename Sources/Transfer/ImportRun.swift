@@ -131,7 +131,7 @@ struct ImportRun {
         while let record = try next(&reader) {
             switch record {
             case .function(let source?) where shard == .first: try send(library: source)
-            case .key(let key) where slots.shardCount == 1 || slots.owner(of: key.name) == shard: try send(key)
+            case .key(let key) where slots.shardCount == 1 || slots.owner(of: key.name, PlacementRules()) == shard: try send(key)
             default: break
             }
             bar.show(

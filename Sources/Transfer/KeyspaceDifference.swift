@@ -88,7 +88,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
         let seed = before.seed
         for database in 0..<Execution.databases {
             before.forEachEntry(database) { old in
-                if !slots.contains(key: old.key) { return }
+                if !slots.contains(old.key, before.execution.rules) { return }
                 guard let new = after.entry(of: old.key, database) else {
                     removed.add(KeyspaceDifference.key(database, old, nil), limit: limit)
                     return
@@ -100,7 +100,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
                 }
             }
             after.forEachEntry(database) { new in
-                if slots.contains(key: new.key) && before.entry(of: new.key, database) == nil {
+                if slots.contains(new.key, after.execution.rules) && before.entry(of: new.key, database) == nil {
                     added.add(KeyspaceDifference.key(database, nil, new), limit: limit)
                 }
             }

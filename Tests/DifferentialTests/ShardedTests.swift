@@ -14,7 +14,9 @@ import Testing
 
     private func shards(of step: Step) -> Int {
         let slots = SlotMap(shardCount: 3)
-        return Set(step.commands.flatMap(ShardedSteps.keys(of:)).map { key in key.withView { slots.owner(of: $0) } }).count
+        return Set(
+            step.commands.flatMap(ShardedSteps.keys(of:)).map { key in key.withView { slots.owner(of: $0, PlacementRules()) } }
+        ).count
     }
 
     @Test(arguments: ["mset", "mget", "del", "rename", "lmove", "sunionstore", "zunionstore", "eval", "watch", "transaction"])

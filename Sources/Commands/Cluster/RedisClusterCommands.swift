@@ -117,7 +117,9 @@ enum RedisClusterCommands {
     private static func forEachKey(_ execution: Execution, in slot: Int, _ body: (ByteView) -> Bool) {
         var wantsMore = true
         _ = execution.keyspace.scan(from: 0, count: Int.max) { entry in
-            if wantsMore && execution.isListed(entry) && KeySlot.of(entry.key) == slot { wantsMore = body(entry.key) }
+            if wantsMore && execution.isListed(entry) && execution.rules.slot(of: entry.key) == slot {
+                wantsMore = body(entry.key)
+            }
         }
     }
 }

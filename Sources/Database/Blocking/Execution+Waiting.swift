@@ -131,7 +131,7 @@ extension Execution {
             unreachable("a blocked command's system key can be decoded")
         }
         // The state may be loading, or become a shard while the command is blocked.
-        if head.once != nil { head.once?.slot = ItemSlots(arguments, isMulti: false, table).slots.first }
+        if head.once != nil { head.once?.slot = ItemSlots(arguments, isMulti: false, self).slots.first }
         let group = head.unblocksOnDelete ? Execution.group(in: arguments, before: head.keys.lowerBound) : nil
         let waiter = Waiter(head, group: group, sequence: sequence, expiryTime: expiryTime, byteCount: record.count)
         waiters.add(waiter, keys: head.keys.map { arguments[$0] })

@@ -147,7 +147,7 @@ extension Execution {
     private func slot(ofStoredCommand reader: ByteReader) -> Int? {
         var reader: ByteReader = reader
         guard StoredArguments.read(&reader, into: indexes.storedArguments) else { return nil }
-        return ItemSlots(indexes.storedArguments, isMulti: false, table).slots.first
+        return ItemSlots(indexes.storedArguments, isMulti: false, self).slots.first
     }
 
     /// Undoes a pop of the key's earlier shard.

@@ -11,6 +11,7 @@ import Structures
     private(set) var memory: MemoryParameters = MemoryParameters()
     private(set) var reads: ReadParameters = ReadParameters()
     private(set) var crossShard: CrossShardParameters = CrossShardParameters()
+    private(set) var rules: PlacementRules = PlacementRules()
     /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package private(set) var removesExpiredKeys: Bool = true
     /// Whether a live import keeps user keys and hash fields from expiring (`ImportState`).
@@ -46,6 +47,7 @@ import Structures
     package mutating func setActiveExpiry(_ isOn: Bool) { removesExpiredKeys = isOn }
     mutating func setExpirySuspended(_ isSuspended: Bool) { isExpirySuspended = isSuspended }
     mutating func setVolatilePatterns(_ patterns: [[UInt8]]) { volatilePatterns = patterns }
+    mutating func setRules(_ rules: PlacementRules) { self.rules = rules }
     mutating func setSentinelNames(_ names: [String]) { sentinelNames = names }
 }
 
@@ -59,6 +61,7 @@ extension Execution {
     @inlinable @inline(__always) package var notified: KeyspaceEventKinds { configuration.notified }
     @inline(__always) package var scriptLimits: ScriptLimits { configuration.scripts }
     @inline(__always) package var historyLimits: HistoryLimits { configuration.history }
+    @inline(__always) package var rules: PlacementRules { configuration.rules }
     /// `maxmemory` and the eviction policy.
     @inline(__always) package var memory: MemoryParameters { configuration.memory }
 }

@@ -4,10 +4,11 @@ import Base
 package enum KeySlot {
     package static let count = 16_384
 
-    package static func of(_ key: ByteView) -> Int { checksum(tag(of: key)) }
+    /// The slot that Redis Cluster and its clients compute. In this store, ask `PlacementRules`.
+    package static func of(_ key: ByteView) -> Int { of(tag: tag(of: key)) }
 
     /// The part of a key that decides its slot: its first `{tag}` if that is not empty, otherwise the whole key.
-    static func tag(of key: ByteView) -> ByteView {
+    package static func tag(of key: ByteView) -> ByteView {
         guard let open = key.firstIndex(of: UInt8(ascii: "{")) else { return key }
         let rest = key.dropFirst(open + 1)
         guard let end = rest.firstIndex(of: UInt8(ascii: "}")), end > 0 else { return key }
@@ -15,7 +16,7 @@ package enum KeySlot {
     }
 
     /// CRC16/XMODEM (polynomial 0x1021, initial value 0), reduced to 14 bits.
-    private static func checksum(_ bytes: ByteView) -> Int {
+    package static func of(tag bytes: ByteView) -> Int {
         var crc: UInt16 = 0
         table.withUnsafeBufferPointer { table in
             // The four lookups of a step don't depend on each other, so the CPU overlaps them.

@@ -43,5 +43,5 @@ extension StateMachine {
 
 extension Execution {
     /// False for a key that a transaction has locked, or whose slot is frozen or in another shard.
-    func mayEvict(_ key: ByteView) -> Bool { !isLocked(key) && shard?.serves(KeySlot.of(key)) != false }
+    func mayEvict(_ key: ByteView) -> Bool { !isLocked(key) && shard?.serves(rules.slot(of: key)) != false }
 }

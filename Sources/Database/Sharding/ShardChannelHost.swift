@@ -14,7 +14,7 @@ struct ShardChannelHost {
             execution.deliveries.notify(client, of: SubscriptionEvent(kind: kind, number: item.number, bytes: Array(error.utf8)))
         }
         defer { execution.endCommand() }
-        let slots: [Int] = request.channels.map { $0.withView(KeySlot.of) }
+        let slots: [Int] = request.channels.map { $0.withView(execution.rules.slot) }
         if !slots.allSatisfy(shard.owns) { return answer(.notOwner) }
         if request.kind == .unsubscribe {
             for channel in request.channels { channel.withView { _ = execution.removeSubscription(.shard, $0, client) } }
@@ -60,7 +60,7 @@ struct ShardChannelHost {
     /// Call on the source of a move, at its commit point.
     func endSubscriptions(in slots: SlotSet, epoch: UInt64) {
         let names: [[UInt8]] = execution.pubSub.subscriptions.names(.shard, matching: nil).filter {
-            $0.withView(slots.contains(key:))
+            $0.withView { slots.contains($0, execution.rules) }
         }
         for name in names.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             name.withView { channel in

@@ -37,7 +37,8 @@ package struct SlotMap: Equatable, Sendable {
     package var epoch: UInt64 { runs.reduce(0) { max($0, $1.epoch) } }
 
     @inline(__always) package func owner(ofSlot slot: Int) -> ShardID { run(at: slot).owner }
-    @inline(__always) package func owner(of key: ByteView) -> ShardID { owner(ofSlot: KeySlot.of(key)) }
+    @inline(__always)
+    package func owner(of key: ByteView, _ rules: PlacementRules) -> ShardID { owner(ofSlot: rules.slot(of: key)) }
 
     package func slots(of shard: ShardID) -> SlotSet {
         SlotSet(

@@ -49,7 +49,7 @@ package struct SlotSet: Equatable, Sendable, CustomStringConvertible {
         return low < ranges.count && ranges[low].lowerBound <= slot
     }
 
-    package func contains(key: ByteView) -> Bool { contains(KeySlot.of(key)) }
+    package func contains(_ key: ByteView, _ rules: PlacementRules) -> Bool { contains(rules.slot(of: key)) }
 
     /// A checksum that adds up: those of several sets have the sum `SlotSet.all.coverage` if they hold each slot exactly once.
     package var coverage: UInt64 {

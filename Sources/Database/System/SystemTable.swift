@@ -107,6 +107,7 @@ enum SystemTables {
         let changes: UInt64
         let table: CommandTable
         var shard: ShardRecord?
+        var rules: PlacementRules = PlacementRules()
         /// Scratch space for the arguments of stored commands.
         let arguments = Arguments()
 

@@ -94,7 +94,7 @@ extension Execution {
     }
 
     func firstSlot(of arguments: Arguments, isMulti: Bool) -> Int? {
-        isSharded ? ItemSlots(arguments, isMulti: isMulti, table).slots.first : nil
+        isSharded ? ItemSlots(arguments, isMulti: isMulti, self).slots.first : nil
     }
 
     /// The error for an invalid id; nil if it is valid.

@@ -92,7 +92,7 @@ final class ShortPath {
     /// Sends a command to another shard. The general path redirects it, refuses it, or makes it wait for a different shard.
     @inline(never)
     private func forward(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Dispatch? {
-        guard connection.listener != .cluster, let session = shards.session(of: context.topology.slots.owner(of: arguments[1])),
+        guard connection.listener != .cluster, let session = shards.session(of: context.topology.owner(of: arguments[1])),
             connection.isIdle || connection.requests.shard.rawValue == session.shard.rawValue
         else { return nil }
         let request: Request = Request(command: command, arguments: arguments, item: connection.item(.command))
@@ -111,6 +111,6 @@ final class ShortPath {
     private func staysHere(_ key: ByteView, _ connection: ClientConnection) -> Bool {
         let shard: Int = own.shard.rawValue
         return (connection.isIdle || connection.requests.shard.rawValue == shard)
-            && context.topology.slots.owner(of: key).rawValue == shard
+            && context.topology.owner(of: key).rawValue == shard
     }
 }

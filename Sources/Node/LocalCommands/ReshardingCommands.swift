@@ -123,7 +123,7 @@ struct ReshardingCommands: LocalCommandFamily {
         var slots: [Int: (keys: Int, bytes: Int)] = [:]
         var large: [(database: Int, key: [UInt8], bytes: Int)] = []
         machine.measureKeys(from: &cursor, count: ReshardingCommands.measuredKeysMax) { key, database, bytes in
-            let slot: Int = KeySlot.of(key)
+            let slot: Int = machine.execution.rules.slot(of: key)
             slots[slot] = ((slots[slot]?.keys ?? 0) + 1, (slots[slot]?.bytes ?? 0) + bytes)
             if bytes >= ReshardingCommands.largeKeyBytes {
                 large.append((database, key.slice(0, min(key.count, 1024)).array, bytes))

@@ -51,7 +51,7 @@ final class Destinations {
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
         let isClusterPort: Bool = connection.listener == .cluster
         switch command.placement {
-        case .firstKey: return ofSlot(KeySlot.of(arguments[1]), connection)
+        case .firstKey: return ofSlot(context.topology.rules.slot(of: arguments[1]), connection)
         case .keys, .watch: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
         case .shardChannels:
             let destination: Destination = ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
@@ -104,12 +104,12 @@ final class Destinations {
 
     private func ofKeys(_ indexes: [Int], in arguments: Arguments, _ connection: ClientConnection) -> Destination {
         guard let first = indexes.first else { return .anyShard }
-        let slot: Int = KeySlot.of(arguments[first])
+        let slot: Int = context.topology.rules.slot(of: arguments[first])
         let destination: Destination = ofSlot(slot, connection)
         guard case .shard(let owner) = destination,
-            indexes.dropFirst().contains(where: { slots.owner(of: arguments[$0]) != owner })
+            indexes.dropFirst().contains(where: { context.topology.owner(of: arguments[$0]) != owner })
         else { return destination }
-        return .acrossShards(Set(indexes.map { slots.owner(of: arguments[$0]) }).ordered())
+        return .acrossShards(Set(indexes.map { context.topology.owner(of: arguments[$0]) }).ordered())
     }
 
     private func ofSlot(_ slot: Int, _ connection: ClientConnection) -> Destination {

@@ -63,7 +63,7 @@ final class CrossShardCommands {
         guard request.isNew, request.command.scope == .read, request.arguments.count <= CrossShardParameters.keysMax + 1 else {
             return nil
         }
-        return CommandSplit(request.command, request.arguments, context.topology.slots)
+        return CommandSplit(request.command, request.arguments, context.topology.slots, context.topology.rules)
     }
 
     private func refusal(of request: Request, by all: [ShardID], needsLocks: Bool) -> String? {
@@ -92,7 +92,7 @@ final class CrossShardCommands {
         }
         let plan: TransactionPlan
         do throws(TransactionPlan.Refusal) {
-            plan = try TransactionPlan(decoded, database: request.item.database, replica.table)
+            plan = try TransactionPlan(decoded, database: request.item.database, replica.table, context.topology.rules)
         } catch {
             watches.release(request.watched, of: id)
             return responder.endShardWait(of: id) {
@@ -134,7 +134,7 @@ final class CrossShardCommands {
         arguments.replace(
             with: TransactionRequest.words(
                 request.item.kind, arguments, connection: request.item.connection, watched: request.watched,
-                context.topology.slots, replica.table, limit: limit))
+                context.topology.slots, replica.table, context.topology.rules, limit: limit))
     }
 
     /// Nil unless one of the shards is short of memory, and all can read the limit.

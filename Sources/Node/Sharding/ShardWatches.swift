@@ -35,7 +35,7 @@ final class ShardWatches {
         if shards.isCongested(all) { return .noCapacity }
         responder.beginWait(for: request, of: connection)
         let words: [[UInt8]] = request.arguments.copies
-        let owners: [ShardID] = (1..<words.count).map { context.topology.slots.owner(of: request.arguments[$0]) }
+        let owners: [ShardID] = (1..<words.count).map { context.topology.owner(of: request.arguments[$0]) }
         var parts: [ShardRounds.Part] = all.map { shard in
             ShardRounds.Part(
                 shard: shard, words: [words[0]] + owners.indices.filter { owners[$0] == shard }.map { words[$0 + 1] })

@@ -6,11 +6,12 @@ import Database
 final class Topology {
     /// In an unsharded cluster it has one shard.
     private(set) var slots: SlotMap
+    private(set) var rules: PlacementRules = PlacementRules()
     /// Whether commands are routed by their keys.
     private(set) var isSharded: Bool
     /// Whether the node takes links from other shards. Once true, it stays so.
     private(set) var hasLinks: Bool
-    /// Counts the changes of `slots` and `isSharded`.
+    /// Counts the changes of `slots`, `rules` and `isSharded`.
     private(set) var changes: UInt64 = 0
     /// When the node last took newer owners from another shard. Its own state may still have an old copy of a returned slot.
     private(set) var learnedAt: Instant?
@@ -21,6 +22,8 @@ final class Topology {
     init(_ options: NodeOptions) {
         (slots, isSharded, hasLinks) = (options.slots ?? SlotMap(shardCount: 1), options.slots != nil, options.slots != nil)
     }
+
+    @inline(__always) func owner(of key: ByteView) -> ShardID { slots.owner(of: key, rules) }
 
     /// - Parameter generation: `Replica.generation`.
     @inline(__always)
@@ -36,7 +39,8 @@ final class Topology {
         let (wasSharded, map): (Bool, SlotMap) = (isSharded, machine.shard?.record.slots.merging(slots) ?? SlotMap(shardCount: 1))
         isSharded = machine.shard != nil
         hasLinks = hasLinks || isSharded
-        if map != slots || wasSharded != isSharded { changes += 1 }
+        if map != slots || wasSharded != isSharded || rules != machine.execution.rules { changes += 1 }
+        rules = machine.execution.rules
         slots = map
         didChange(wasSharded)
     }

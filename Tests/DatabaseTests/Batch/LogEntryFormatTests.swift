@@ -118,7 +118,8 @@ import Testing
     @Test func aCommandAcrossShardsIsListedAndFoundAsTheClientSentIt() {
         var words: [[UInt8]] = []
         withArguments(LogDriver.words("mset a 1 b 2")) {
-            words = TransactionRequest.words(.command, $0, connection: 7, watched: [], SlotMap(shardCount: 3), .standard)
+            words = TransactionRequest.words(
+                .command, $0, connection: 7, watched: [], SlotMap(shardCount: 3), .standard, PlacementRules())
         }
         let entry = payload(batch(item(words, first: 0x50)))
         for (key, lines) in ["b": ["mset a 1 b 2"], "c": []] {

@@ -158,7 +158,8 @@ import Testing
     @Test func storedTransactionNeedsItsRequestAndProgress() throws {
         func request(_ text: String) -> [UInt8] {
             let words = TransactionRequest.words(
-                .command, arguments(LogDriver.words(text)), connection: 1, watched: [], SlotMap(shardCount: 3), .standard)
+                .command, arguments(LogDriver.words(text)), connection: 1, watched: [], SlotMap(shardCount: 3), .standard,
+                PlacementRules())
             return OpenTransaction.encode(
                 StateMachine.Item(kind: .internalCommand, owner: NodeID(1), incarnation: Incarnation(1)), arguments(words),
                 once: Digest())
@@ -176,7 +177,7 @@ import Testing
         for keys in [[stored], [both[1]], both + [(key(2).bytes, [])], [(stored.0, request("del a b")), both[1]]] {
             #expect(!loads(.transaction, keys))
         }
-        let open = try #require(try stored.1.withView { try OpenTransaction(id: 9, request: $0, .standard) })
+        let open = try #require(try stored.1.withView { try OpenTransaction(id: 9, request: $0, .standard, PlacementRules()) })
         expectEqual(open.progress, wire.u64(0).byte(0, 0, 0).bytes)
         for bit in 0..<4 {
             let bytes = wire.u64(7).byte(1 << bit, 4, 2).bytes

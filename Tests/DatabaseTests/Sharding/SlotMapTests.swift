@@ -43,7 +43,7 @@ import Testing
         let map: SlotMap = SlotMap(shardCount: 3)
         expectEqual(map.shards.flatMap { map.slots(of: $0).ranges }, [0..<5_462, 5_462..<10_923, 10_923..<16_384])
         let keys: [StaticString] = ["b", "c", "a", "{b}a", "x{c}"]
-        expectEqual(keys.map { map.owner(of: ByteView($0)).rawValue }, [0, 1, 2, 0, 1])
+        expectEqual(keys.map { map.owner(of: ByteView($0), PlacementRules()).rawValue }, [0, 1, 2, 0, 1])
     }
 
     @Test func nodeIDNamesItsShard() {

@@ -12,6 +12,7 @@ final class ThreeShards {
     private let reloads: Bool
     /// The map by which commands are routed.
     var slots: SlotMap = SlotMap(shardCount: 3)
+    var rules: PlacementRules { shards[0].execution.rules }
     /// What the origin announces.
     var limit: AnnouncedLimit?
     private var replies: [String] = []
@@ -28,7 +29,7 @@ final class ThreeShards {
 
     subscript(shard: Int) -> ShardDriver { shards[shard] }
 
-    private func owner(of key: [UInt8]) -> ShardDriver { shards[key.withView { slots.owner(of: $0) }.rawValue] }
+    private func owner(of key: [UInt8]) -> ShardDriver { shards[key.withView { slots.owner(of: $0, rules) }.rawValue] }
 
     /// The replies since the last call. That of a transaction begins with the selected database, such as `:0|`.
     func takeReplies() -> [String] { exchange(&replies, with: []) }
@@ -59,12 +60,12 @@ final class ThreeShards {
         withArguments(words) {
             request = TransactionRequest.words(
                 kind, $0, connection: connection ?? nextConnection, watched: watched.map(ShardID.init), slots,
-                shards[0].execution.table, limit: limit)
+                shards[0].execution.table, rules, limit: limit)
         }
         withArguments(request) { arguments in
             let table = shards[0].execution.table
             home =
-                (try? TransactionPlan(TransactionRequest(arguments, table)!, database: 0, table))?.home
+                (try? TransactionPlan(TransactionRequest(arguments, table)!, database: 0, table, rules))?.home
                 ?? .first
         }
         let shard = shards[home.rawValue]

@@ -16,7 +16,7 @@ package struct CommandSplit {
     private var owners: [ShardID] = []
 
     /// Nil if the command can't be split.
-    package init?(_ command: Command, _ arguments: Arguments, _ slots: SlotMap) {
+    package init?(_ command: Command, _ arguments: Arguments, _ slots: SlotMap, _ rules: PlacementRules) {
         self.command = command
         switch command.definition.sharding {
         case .placed, .gathered: return nil
@@ -28,7 +28,7 @@ package struct CommandSplit {
         guard let step = command.definition.keys[0].stepThroughAllArguments, (arguments.count - 1) % step == 0 else { return nil }
         var indexes: [[Int]] = Array(repeating: [], count: slots.shardCount)
         for key in stride(from: 1, to: arguments.count, by: step) {
-            let owner: ShardID = slots.owner(of: arguments[key])
+            let owner: ShardID = slots.owner(of: arguments[key], rules)
             owners.append(owner)
             indexes[owner.rawValue] += key..<key + step
         }

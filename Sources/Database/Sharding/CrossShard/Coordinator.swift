@@ -38,7 +38,7 @@ final class Coordinator {
         let encoded: [UInt8] = OpenTransaction.encode(item, arguments, once: once?.digest ?? Digest())
         let opened: Result<OpenTransaction?, TransactionPlan.Refusal> = encoded.withView { value in
             Result { () throws(TransactionPlan.Refusal) in
-                try OpenTransaction(id: execution.changes + 1, request: value, execution.table)
+                try OpenTransaction(id: execution.changes + 1, request: value, execution.table, execution.rules)
             }
         }
         if case .failure(let refusal) = opened { return .refused(Coordinator.error(refusal.text, for: request)) }

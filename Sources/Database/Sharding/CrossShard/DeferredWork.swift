@@ -20,7 +20,7 @@ final class DeferredWork {
 
     /// Whether the clients that are blocked on a key must be skipped, because the key is locked.
     func skips(_ line: KeyWaitList, _ execution: Execution) -> Bool {
-        guard line.key.withView({ locks.isHeld(LockSet.tag(of: $0, seed: execution.seed)) }) else { return false }
+        guard line.key.withView({ locks.isHeld(LockSet.tag(of: $0, execution)) }) else { return false }
         noteSkipped(line, execution)
         return true
     }

@@ -13,7 +13,9 @@ struct LockSet: Equatable {
 
     var isEmpty: Bool { tags.isEmpty && !isWholeShard }
 
-    static func tag(of key: ByteView, seed: UInt64) -> UInt64 { hash(KeySlot.tag(of: key), seed: seed) }
+    static func tag(of key: ByteView, _ execution: Execution) -> UInt64 {
+        hash(execution.rules.tag(of: key), seed: execution.seed)
+    }
 
     /// The tag under which a KV.ONCE id is locked while its transaction is open.
     static func tag(ofID id: ByteView, user: UInt64, seed: UInt64) -> UInt64 { hash(id, seed: ~seed &+ user) }
@@ -21,7 +23,7 @@ struct LockSet: Equatable {
     mutating func add(_ command: Command, _ arguments: Arguments, _ execution: Execution) {
         switch command.placement {
         case .firstKey, .keys, .watch:
-            tags += command.routingKeys(in: arguments).map { LockSet.tag(of: arguments[$0], seed: execution.seed) }
+            tags += command.routingKeys(in: arguments).map { LockSet.tag(of: arguments[$0], execution) }
         case .allShards: if command.scope == .write { isWholeShard = true }
         case .wrapped:
             let inner: Arguments = Arguments()
@@ -46,7 +48,7 @@ struct LockSet: Equatable {
 
     mutating func add(watchesOf client: ClientReference, _ execution: Execution) {
         for key in execution.indexes.watches.watcher(client)?.keys ?? [] {
-            tags.append(key.name.withView { LockSet.tag(of: $0, seed: execution.seed) })
+            tags.append(key.name.withView { LockSet.tag(of: $0, execution) })
         }
     }
 

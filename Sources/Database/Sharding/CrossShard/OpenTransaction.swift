@@ -55,7 +55,7 @@ final class OpenTransaction {
     }
 
     /// Nil if the request is malformed. Throws if it can't run across shards.
-    init?(id: UInt64, request value: ByteView, _ table: CommandTable) throws(TransactionPlan.Refusal) {
+    init?(id: UInt64, request value: ByteView, _ table: CommandTable, _ rules: PlacementRules) throws(TransactionPlan.Refusal) {
         encoded = ByteBuffer(capacity: value.count)
         encoded.append(value)
         var reader: ByteReader = ByteReader(encoded.view)
@@ -66,7 +66,7 @@ final class OpenTransaction {
             let request = TransactionRequest(arguments, table), request.onceID.flatMap(Execution.rejectionReason) == nil
         else { return nil }
         (self.id, self.item, self.request) = (id, item, request)
-        let plan: TransactionPlan = try TransactionPlan(request, database: item.database, table)
+        let plan: TransactionPlan = try TransactionPlan(request, database: item.database, table, rules)
         self.plan = plan
         once = request.onceID.map {
             OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user, slot: plan.firstSlot)
@@ -190,7 +190,7 @@ struct TransactionSystemTable: SystemTable {
         guard key.count == 9, let shard = state.shard, let id = state.sequence(key.slice(0, 8)) else { return false }
         switch key[8] {
         case OpenTransaction.requestField:
-            transactions[id] = try? OpenTransaction(id: id, request: value, state.table)
+            transactions[id] = try? OpenTransaction(id: id, request: value, state.table, state.rules)
             return transactions[id]?.plan.home == shard.shard
         case OpenTransaction.progressField:
             progress[id] = value.array

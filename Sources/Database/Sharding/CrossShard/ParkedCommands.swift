@@ -91,7 +91,7 @@ final class ParkedCommands {
         -> LockSet?
     {
         if let command, command.placement == .firstKey {
-            let tag: UInt64 = LockSet.tag(of: arguments[1], seed: execution.seed)
+            let tag: UInt64 = LockSet.tag(of: arguments[1], execution)
             return locks.isHeld(tag) ? LockSet(tags: [tag]) : nil
         }
         // A retry waits only for its id. In the queues of its keys it would hold up the first attempt, which has that id.

@@ -101,7 +101,7 @@ final class Participant {
     }
 
     private func refusal(of share: Share, _ execution: Execution) -> TransactionMessage.Kind? {
-        if let state = execution.shard, state.mayBounce || share.coverage != 0, !share.isServed(by: state, execution.table) {
+        if let state = execution.shard, state.mayBounce || share.coverage != 0, !share.isServed(by: state, execution) {
             return .moved
         }
         return share.watches && !execution.hasIntactWatches(share.client) ? .lostWatch : nil

@@ -58,7 +58,7 @@ struct Share {
     }
 
     func locks(_ execution: Execution) -> LockSet {
-        var locks: LockSet = LockSet(tags: gatheredKeys.map { $0.withView { LockSet.tag(of: $0, seed: execution.seed) } })
+        var locks: LockSet = LockSet(tags: gatheredKeys.map { $0.withView { LockSet.tag(of: $0, execution) } })
         forEachCommand(execution.table) { locks.add($0, $1, execution) }
         if watches { locks.add(watchesOf: client, execution) }
         locks.normalize()
@@ -66,15 +66,16 @@ struct Share {
     }
 
     /// Whether the shard has the slots that the origin expected, and may change them.
-    func isServed(by shard: ShardState, _ table: CommandTable) -> Bool {
-        var needs: ItemSlots = ItemSlots()
-        forEachCommand(table) { needs.add($0, $1, table) }
+    func isServed(by shard: ShardState, _ execution: Execution) -> Bool {
+        var needs: ItemSlots = ItemSlots(execution)
+        forEachCommand(execution.table) { needs.add($0, $1) }
+        for key in gatheredKeys { key.withView { needs.add(key: $0) } }
         if needs.usesAllKeys
             && (shard.moves.move.isPromised || coverage != shard.record.slots.slots(of: shard.record.shard).coverage)
         {
             return false
         }
-        return (needs.slots + gatheredKeys.map { $0.withView(KeySlot.of) }).allSatisfy(shard.serves)
+        return needs.slots.allSatisfy(shard.serves)
     }
 
     /// The error if the memory budget does not admit the commands.

@@ -92,15 +92,15 @@ extension StateMachine {
     package func isLocked(_ command: Command?, _ arguments: Arguments) -> Bool {
         if let shard, shard.mayBounce, !isOwned(command, arguments, shard) { return true }
         guard let locks = execution.heldLocks else { return false }
-        if command?.placement == .firstKey { return locks.isHeld(LockSet.tag(of: arguments[1], seed: seed)) }
+        if command?.placement == .firstKey { return locks.isHeld(LockSet.tag(of: arguments[1], execution)) }
         var wanted: LockSet = LockSet()
         if let command { wanted.add(command, arguments, execution) } else { wanted.add(transaction: arguments, execution) }
         return locks.isHeld(wanted)
     }
 
     private func isOwned(_ command: Command?, _ arguments: Arguments, _ shard: ShardState) -> Bool {
-        if command?.placement == .firstKey { return shard.owns(KeySlot.of(arguments[1])) }
-        return ItemSlots(arguments, isMulti: command == nil, table).slots.allSatisfy(shard.owns)
+        if command?.placement == .firstKey { return shard.owns(execution.rules.slot(of: arguments[1])) }
+        return ItemSlots(arguments, isMulti: command == nil, execution).slots.allSatisfy(shard.owns)
     }
 
     /// A value that is the same at two times only if the keys did not change in between. It is not replicated, and only values of
@@ -148,7 +148,7 @@ extension Execution {
         shard.flatMap { $0.transactions.locks.hasHolders ? $0.transactions.locks : nil }
     }
 
-    func isLocked(_ key: ByteView) -> Bool { heldLocks?.isHeld(LockSet.tag(of: key, seed: seed)) ?? false }
+    func isLocked(_ key: ByteView) -> Bool { heldLocks?.isHeld(LockSet.tag(of: key, self)) ?? false }
 
     /// How many locked keys expiry passes, and how many locked hashes with expired fields.
     private static let skippedKeysMax: Int = 64

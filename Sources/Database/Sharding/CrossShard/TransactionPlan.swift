@@ -39,9 +39,11 @@ package struct TransactionPlan {
     private(set) var gatheredKeys: [(index: Int, owner: ShardID)] = []
     /// The connection's database afterwards.
     private(set) var database: Int
+    private let rules: PlacementRules
 
-    package init(_ request: TransactionRequest, database: Int, _ table: CommandTable) throws(Refusal) {
+    package init(_ request: TransactionRequest, database: Int, _ table: CommandTable, _ rules: PlacementRules) throws(Refusal) {
         self.database = database
+        self.rules = rules
         let slots: SlotMap = request.slots
         let arguments: Arguments = Arguments()
         for range in request.commands {
@@ -50,7 +52,7 @@ package struct TransactionPlan {
                 throw Refusal("the shard of the first key does not know one of the commands")
             }
             var step: Step = Step(command: command, range: range, database: self.database)
-            try TransactionPlan.place(&step, arguments, table, slots)
+            try place(&step, arguments, table, slots)
             steps.append(step)
             if command.kind == .select,
                 let number = StateMachine.database(selectedBy: arguments[1], ReplyWriter(ByteBuffer(), discards: true))
@@ -67,18 +69,17 @@ package struct TransactionPlan {
         try gather(request.arguments, slots)
     }
 
-    private static func place(_ step: inout Step, _ arguments: Arguments, _ table: CommandTable, _ slots: SlotMap) throws(Refusal)
-    {
+    private func place(_ step: inout Step, _ arguments: Arguments, _ table: CommandTable, _ slots: SlotMap) throws(Refusal) {
         let command: Command = step.command
         var refusal: Refusal { Refusal("'\(command.fullName)' can't be part of this transaction across shards") }
         if command.isNodeSpecific { throw refusal }
         switch command.placement {
         case .firstKey, .keys, .allShards:
             let keys: [Int] = command.routingKeys(in: arguments)
-            let owners: [ShardID] = keys.map { slots.owner(of: arguments[$0]) }
+            let owners: [ShardID] = keys.map { slots.owner(of: arguments[$0], rules) }
             step.keys = keys.map { $0 + step.range.lowerBound }
             if command.placement == .allShards || owners.contains(where: { $0 != owners[0] }) {
-                step.place = CommandSplit(command, arguments, slots).map(Place.split) ?? .gathered
+                step.place = CommandSplit(command, arguments, slots, rules).map(Place.split) ?? .gathered
             } else {
                 step.place = owners.first.map(Place.shard)
             }
@@ -105,10 +106,10 @@ package struct TransactionPlan {
                 switch step.place {
                 case .shard(let shard): [shard]
                 case .split(let split) where step.keys.isEmpty: split.parts.map(\.shard)
-                default: step.keys.map { slots.owner(of: request.arguments[$0]) }
+                default: step.keys.map { slots.owner(of: request.arguments[$0], rules) }
                 }
             involved.formUnion(owners)
-            firstSlot = firstSlot ?? step.keys.first.map { KeySlot.of(request.arguments[$0]) }
+            firstSlot = firstSlot ?? step.keys.first.map { rules.slot(of: request.arguments[$0]) }
         }
         // A retry need not watch anything, and must find its id.
         home = firstSlot.map(slots.owner(ofSlot:)) ?? (request.onceID == nil ? involved.min() : nil) ?? .first
@@ -129,7 +130,7 @@ package struct TransactionPlan {
             if step.command.placement == .allShards {
                 throw Refusal("'\(step.command.fullName)' can't be in a transaction that moves values between shards")
             }
-            for key in step.keys { users[KeySlot.tag(of: arguments[key]).array, default: []].append(position) }
+            for key in step.keys { users[rules.tag(of: arguments[key]).array, default: []].append(position) }
         }
         var names: Set<[UInt8]> = []
         while let position = open.popLast() {
@@ -137,8 +138,8 @@ package struct TransactionPlan {
                 throw Refusal("KV.ONCE within MULTI can't use a key whose value moves between shards")
             }
             for key in steps[position].keys where names.insert(arguments[key].array).inserted {
-                gatheredKeys.append((key, slots.owner(of: arguments[key])))
-                for user in users.removeValue(forKey: KeySlot.tag(of: arguments[key]).array) ?? [] where !steps[user].isGathered {
+                gatheredKeys.append((key, slots.owner(of: arguments[key], rules)))
+                for user in users.removeValue(forKey: rules.tag(of: arguments[key]).array) ?? [] where !steps[user].isGathered {
                     steps[user].place = .gathered
                     open.append(user)
                 }

@@ -23,9 +23,9 @@ package struct TransactionRequest {
 
     package static func words(
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID], _ slots: SlotMap,
-        _ table: CommandTable, limit: AnnouncedLimit? = nil
+        _ table: CommandTable, _ rules: PlacementRules, limit: AnnouncedLimit? = nil
     ) -> [[UInt8]] {
-        let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, table)
+        let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, table, rules)
         let header: [UInt8] = ByteBuffer.bytes { header in
             header.append(byte: kind.rawValue | (limit?.exponent ?? 0) << 3)
             header.append(integer: connection)

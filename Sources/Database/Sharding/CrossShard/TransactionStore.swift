@@ -107,7 +107,7 @@ final class TransactionStore {
         execution.forEachSystemKey(.transaction) { key, value, _ in
             if key[8] != OpenTransaction.requestField { return }
             let id: UInt64 = key.integer(at: 0, as: UInt64.self).bigEndian
-            guard let transaction = try? OpenTransaction(id: id, request: value, execution.table),
+            guard let transaction = try? OpenTransaction(id: id, request: value, execution.table, execution.rules),
                 let progress = payload(OpenTransaction.progressField, of: transaction, execution),
                 transaction.restore(progress: progress)
             else { unreachable("a stored transaction can be decoded") }

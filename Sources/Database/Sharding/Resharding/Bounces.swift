@@ -30,11 +30,11 @@ final class Bounces {
         -> Bool
     {
         let shard: ShardState = execution.shardState
-        if let command, command.placement == .firstKey { return !shard.serves(KeySlot.of(arguments[1])) }
+        if let command, command.placement == .firstKey { return !shard.serves(execution.rules.slot(of: arguments[1])) }
         // A node that doesn't know yet that the cluster is sharded would change a setting in this shard alone.
         let hasOthers: Bool = shard.record.slots.shardCount > 1
         if kind == .internalCommand { return hasOthers && arguments[0].array == [InternalCommand.usersLoaded.rawValue] }
-        let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution.table)
+        let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution)
         return !needs.slots.allSatisfy(shard.serves) || needs.changesSetting && hasOthers
             || needs.changesAllKeys && shard.moves.move.isPromised
     }
@@ -59,7 +59,7 @@ final class Bounces {
             guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments) else {
                 unreachable("a blocked command's system key can be decoded")
             }
-            if !ItemSlots(arguments, isMulti: false, execution.table).slots.contains(where: slots.contains) { continue }
+            if !ItemSlots(arguments, isMulti: false, execution).slots.contains(where: slots.contains) { continue }
             var words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
             if let once = waiter.once {
                 // Other arguments would make it another command.

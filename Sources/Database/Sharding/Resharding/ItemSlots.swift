@@ -10,21 +10,40 @@ package struct ItemSlots {
     private(set) var changesAllKeys: Bool = false
     private(set) var changesSetting: Bool = false
 
-    init() {}
+    private let table: CommandTable
+    private let rules: PlacementRules
+
+    init(_ execution: Execution) {
+        table = execution.table
+        rules = execution.rules
+    }
 
     /// - Parameter isMulti: whether the arguments are a `TransactionItem`.
-    package init(_ arguments: Arguments, isMulti: Bool, _ table: CommandTable) {
+    package init(_ arguments: Arguments, isMulti: Bool, _ execution: Execution) {
+        self.init(execution)
+        add(arguments, isMulti: isMulti)
+    }
+
+    init(_ arguments: Arguments, isMulti: Bool, _ table: CommandTable, _ rules: PlacementRules) {
+        self.table = table
+        self.rules = rules
+        add(arguments, isMulti: isMulti)
+    }
+
+    mutating func add(key: ByteView) { slots.append(rules.slot(of: key)) }
+
+    private mutating func add(_ arguments: Arguments, isMulti: Bool) {
         let inner: Arguments = Arguments()
         for range in isMulti ? TransactionItem.Reader(arguments)?.ranges ?? [] : [0..<arguments.count] {
             inner.take(arguments.views, from: range.lowerBound, count: range.count)
-            if let command = table.command(for: inner.views) { add(command.takeUnretainedValue(), inner, table) }
+            if let command = table.command(for: inner.views) { add(command.takeUnretainedValue(), inner) }
         }
     }
 
-    mutating func add(_ command: Command, _ arguments: Arguments, _ table: CommandTable) {
+    mutating func add(_ command: Command, _ arguments: Arguments) {
         switch command.placement {
         case .shardChannels where command.kind != .shardSubscribe: return
-        case .firstKey, .keys, .shardChannels: slots += command.routingKeys(in: arguments).map { KeySlot.of(arguments[$0]) }
+        case .firstKey, .keys, .shardChannels: for index in command.routingKeys(in: arguments) { add(key: arguments[index]) }
         case .allShards: (usesAllKeys, changesAllKeys) = (true, changesAllKeys || command.scope == .write)
         case .setting: changesSetting = true
         case .wrapped:
@@ -32,7 +51,7 @@ package struct ItemSlots {
             inner.take(arguments.views, from: 2, count: arguments.count - 2)
             // KV.ONCE refuses to wrap itself.
             if let wrapped = table.command(for: inner.views)?.takeUnretainedValue(), wrapped.kind != .once {
-                add(wrapped, inner, table)
+                add(wrapped, inner)
             }
         default: return
         }

@@ -85,7 +85,7 @@ final class MoveSource {
         let slots: SlotSet = store.move.slots
         cursor.advance(in: execution) { entry, database in
             let isUserKey: Bool = database < Execution.databases
-            if isUserKey ? slots.contains(key: entry.key) : OnceReplyStore.travels(entry, with: slots) {
+            if isUserKey ? slots.contains(entry.key, execution.rules) : OnceReplyStore.travels(entry, with: slots) {
                 execution.keyspaces[database].moving?.count += 1
                 chunk.add(entry.key, entry, in: database)
             }
@@ -115,7 +115,7 @@ final class MoveSource {
     private func freeze(_ execution: Execution) {
         let slots: SlotSet = store.move.slots
         (store.move.phase, store.move.time) = (.frozen, execution.now.microseconds)
-        execution.indexes.watches.changedAny { $0.name.withView(slots.contains(key:)) }
+        execution.indexes.watches.changedAny { $0.name.withView { slots.contains($0, execution.rules) } }
         execution.shardState.bounces.bounceWaiters(in: slots, execution)
     }
 
@@ -178,7 +178,7 @@ final class MoveSource {
         for keyspace in execution.databases {
             var keys: [[UInt8]] = []
             _ = keyspace.heap.countDue(by: time) { entry in
-                if store.move.slots.contains(key: entry.key) { keys.append(entry.key.array) }
+                if store.move.slots.contains(entry.key, execution.rules) { keys.append(entry.key.array) }
                 return true
             }
             // The layout of the heap differs between replicas.

@@ -22,7 +22,7 @@ final class MoveStore {
 
     func begin(_ move: SlotMove, _ execution: Execution) {
         self.move = move
-        for keyspace in execution.databases { keyspace.moving = MovingKeys(move.slots, extent: 0) }
+        for keyspace in execution.databases { keyspace.moving = MovingKeys(move.slots, execution.rules) }
         save(execution)
     }
 
@@ -60,7 +60,7 @@ final class MoveStore {
     func load(_ execution: Execution) {
         guard let stored = execution.systemValue(.slotMove, .empty).flatMap(SlotMove.init) else { return }
         move = stored
-        for keyspace in execution.databases { keyspace.moving = MovingKeys(move.slots, extent: 0) }
+        for keyspace in execution.databases { keyspace.moving = MovingKeys(move.slots, execution.rules) }
         follow(execution)
         for keyspace in execution.databases {
             guard let moving = keyspace.moving else { continue }

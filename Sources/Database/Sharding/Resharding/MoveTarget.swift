@@ -65,7 +65,7 @@ final class MoveTarget {
             count += 1
             if record.database == Execution.databases {
                 execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)
-            } else if slots.contains(key: record.key) {
+            } else if slots.contains(record.key, execution.rules) {
                 execution.replaceHidden(record.key, in: record.database, with: record.value)
                 large.setExpiry(nil, of: record.key, in: record.database, execution)
             }

@@ -13,7 +13,7 @@ struct MovedSubscribers {
 
     /// Call on the source, before it ends the subscriptions.
     init(leaving slots: SlotSet, _ execution: Execution) {
-        positions = execution.indexes.namedSubscribers.takePositions(execution) { slots.contains(key: $0) }
+        positions = execution.indexes.namedSubscribers.takePositions(execution) { slots.contains($0, execution.rules) }
     }
 
     init?(_ encoded: ByteView) {
@@ -41,7 +41,7 @@ struct MovedSubscribers {
         let subscribers: NamedSubscribers = execution.indexes.namedSubscribers
         let before: UInt64 = execution.changes
         // If this shard has owned a slot before, its old messages must not seem to lead up to the new ones.
-        let stale: [ChannelHistory] = execution.pubSub.history.channels(.shard) { slots.contains(key: $0) }
+        let stale: [ChannelHistory] = execution.pubSub.history.channels(.shard) { slots.contains($0, execution.rules) }
         let interrupted: Set<[UInt8]> = Set(stale.map(\.name) + positions.filter(\.hasGap).map(\.channel))
         for channel in Array(interrupted).ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             channel.withView { execution.appendToHistory(.shard, $0, nil) }

@@ -3,27 +3,34 @@ import Base
 /// Counts one database's keys in the slots of a move. The keyspace has no index by slot, and DBSIZE must leave these keys out while
 /// another shard owns them.
 final class MovingKeys {
-    let slots: SlotSet
+    private let slots: SlotSet
+    /// They can't change during a move.
+    private let rules: PlacementRules
     /// Only the keys before this position are counted.
-    var extent: UInt64
+    var extent: UInt64 = 0
     var count: Int = 0
     /// Whether another shard owns the slots.
     var areHidden: Bool = false
     /// Whether the other shard reports their expiry.
     var areMuted: Bool = false
 
-    init(_ slots: SlotSet, extent: UInt64) { (self.slots, self.extent) = (slots, extent) }
+    init(_ slots: SlotSet, _ rules: PlacementRules) {
+        self.slots = slots
+        self.rules = rules
+    }
+
+    func contains(_ key: ByteView) -> Bool { slots.contains(key, rules) }
 
     @inline(never)
     func note(_ key: ByteView, hash: UInt64, change: Int) {
-        if Keyspace.position(hash) < extent && slots.contains(key: key) { count += change }
+        if Keyspace.position(hash) < extent && contains(key) { count += change }
     }
 }
 
 extension Keyspace {
     /// Whether the key's slot belongs to another shard, although keys of that slot may be here.
     @inline(__always)
-    package func hides(_ key: ByteView) -> Bool { moving.map { $0.areHidden && $0.slots.contains(key: key) } ?? false }
+    package func hides(_ key: ByteView) -> Bool { moving.map { $0.areHidden && $0.contains(key) } ?? false }
 
     var hiddenCount: Int { moving.map { $0.areHidden ? $0.count : 0 } ?? 0 }
 }

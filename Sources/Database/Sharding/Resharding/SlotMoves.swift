@@ -39,7 +39,9 @@ package final class SlotMoves {
     // MARK: changes
 
     func noteChange(_ key: ByteView, in database: Int, _ execution: Execution) {
-        if store.move.isSource && store.move.slots.contains(key: key) { source.noteChange(key, in: database, execution) }
+        if store.move.isSource && store.move.slots.contains(key, execution.rules) {
+            source.noteChange(key, in: database, execution)
+        }
     }
 
     /// Call just before the one change that writes `range` of a string, or that sets a key's TTL.
@@ -147,7 +149,9 @@ extension StateMachine {
         for (database, keyspace) in execution.databases.enumerated() {
             keyspace.moving = nil
             var foreign: [[UInt8]] = []
-            forEachEntry(database) { if slots.owner(of: $0.key) != shard.record.shard { foreign.append($0.key.array) } }
+            forEachEntry(database) {
+                if slots.owner(of: $0.key, execution.rules) != shard.record.shard { foreign.append($0.key.array) }
+            }
             for key in foreign { key.withView { execution.replaceHidden($0, in: database, with: nil) } }
         }
     }

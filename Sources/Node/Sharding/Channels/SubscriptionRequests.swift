@@ -121,7 +121,7 @@ final class SubscriptionRequests: NodeComponent {
         if case .shard(let shard) = channels[channel] { return shard } else { return nil }
     }
 
-    private func owner(of channel: [UInt8]) -> ShardID { channel.withView { context.topology.slots.owner(of: $0) } }
+    private func owner(of channel: [UInt8]) -> ShardID { channel.withView { context.topology.owner(of: $0) } }
 
     // MARK: requests
 

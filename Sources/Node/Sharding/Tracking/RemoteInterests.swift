@@ -100,7 +100,7 @@ final class RemoteInterests: NodeComponent {
 
     /// Nil for a key of this node's shard.
     private func add(_ key: ByteView) -> Interests? {
-        guard let session = endpoints.session(of: context.topology.slots.owner(of: key)) else { return nil }
+        guard let session = endpoints.session(of: context.topology.owner(of: key)) else { return nil }
         let interests: Interests = self.interests(in: session)
         if interests.unsentKeys.count > KeyNotice.namesBytesMax { sendKeys(interests) }
         if interests.unsentKeys.isEmpty { unsent.append(interests) }

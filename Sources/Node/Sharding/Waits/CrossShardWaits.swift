@@ -119,7 +119,7 @@ final class CrossShardWaits: NodeComponent {
     /// Unlike a round of `ShardRounds`, the first key with data does not wait for the probes of later keys.
     private func probe(_ wait: CrossShardWait, _ connection: ClientConnection) {
         let keys: [[UInt8]] = Array(wait.command.keys)
-        let owners: [ShardID] = keys.map { $0.withView { context.topology.slots.owner(of: $0) } }
+        let owners: [ShardID] = keys.map { $0.withView { context.topology.owner(of: $0) } }
         (wait.phase, wait.isOutdated, wait.round) = (.probing, false, wait.round + 1)
         if wait.isBlocked && context.lifecycle.isStopping { return sleep(wait, connection) }
         if let error = shards.refusal(by: Set(owners).ordered(), isWrite: false) {

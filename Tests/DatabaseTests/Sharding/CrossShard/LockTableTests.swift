@@ -53,7 +53,7 @@ import Testing
             shard.run("hset \(key) x 1")
             shard.run(areFields ? "hpexpire \(key) \(life) fields 1 x" : "pexpire \(key) \(life)")
         }
-        shard.state.transactions.locks.acquire(LockSet(tags: [LockSet.tag(of: ByteView("b"), seed: shard.execution.seed)]))
+        shard.state.transactions.locks.acquire(LockSet(tags: [LockSet.tag(of: ByteView("b"), shard.execution)]))
         let now = shard.now.milliseconds
         let found: [Int64?] = [now + 9, now + 10].map {
             shard.execution.nextUnlockedExpiry(in: shard.execution.keyspaces[0], time: $0).map { $0.time - now }

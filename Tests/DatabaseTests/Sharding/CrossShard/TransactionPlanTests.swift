@@ -15,10 +15,11 @@ import Testing
         arguments.replace(with: all.flatMap { $0 } + [table.bytes])
         arguments.replace(
             with: TransactionRequest.words(
-                .transaction, arguments, connection: 1, watched: watched.map(ShardID.init), SlotMap(shardCount: 3), .standard))
+                .transaction, arguments, connection: 1, watched: watched.map(ShardID.init), SlotMap(shardCount: 3), .standard,
+                PlacementRules()))
         defer { withExtendedLifetime(arguments) {} }
         do {
-            let plan = try TransactionPlan(TransactionRequest(arguments, .standard)!, database: 0, .standard)
+            let plan = try TransactionPlan(TransactionRequest(arguments, .standard)!, database: 0, .standard, PlacementRules())
             return
                 "\(plan.home) of \(plan.shards): \(plan.steps.map { step in plan.shards.filter { step.indexes(in: $0) != nil } })"
         } catch { return error.text }
@@ -54,7 +55,9 @@ import Testing
         ]
         for (command, replies, merged) in rows {
             let output = ByteBuffer()
-            let split = LogDriver().resolve(LogDriver.words(command)) { CommandSplit($0, $1, SlotMap(shardCount: 3)) }
+            let split = LogDriver().resolve(LogDriver.words(command)) {
+                CommandSplit($0, $1, SlotMap(shardCount: 3), PlacementRules())
+            }
             split??.merge(
                 replies.map { Array($0.replacing("|", with: "\r\n").utf8) }, shard.execution, random: 3, to: ReplyWriter(output))
             expectEqual(output.view.text.replacing("\r\n", with: "|"), merged)

@@ -41,7 +41,9 @@ import Testing
         #expect(cluster.shards.allSatisfy { $0.state.moves.isIdle })
     }
 
-    private func owners() -> [Int] { cluster.shards.map { $0.state.record.slots.owner(of: ByteView("a")).rawValue } }
+    private func owners() -> [Int] {
+        cluster.shards.map { $0.state.record.slots.owner(of: ByteView("a"), $0.execution.rules).rawValue }
+    }
 
     @Test func changesAfterTheCopyArrive() {
         for command in ["set a 1", "set d 1", "xadd {a}s 1-1 x 1", "xgroup create {a}s g 0", "kv.once id incr {a}n"] {

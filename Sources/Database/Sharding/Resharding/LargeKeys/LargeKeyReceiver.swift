@@ -20,7 +20,7 @@ final class LargeKeyReceiver {
         var reader: ByteReader = ByteReader(payload)
         var count: UInt64 = 0
         while reader.remaining > 0 {
-            guard let head = EditedKey(&reader), slots.contains(key: head.key) else { throw .malformed }
+            guard let head = EditedKey(&reader), slots.contains(head.key, execution.rules) else { throw .malformed }
             let editor: ValueEditor = ValueEditor(head, execution)
             do throws(Failure) {
                 while true {

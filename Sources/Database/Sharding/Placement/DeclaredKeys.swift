@@ -9,16 +9,16 @@ struct DeclaredKeys {
     private var tag: UInt64?
 
     /// - Parameter allowsTag: false if the keys are copies from other shards, where the rest of their tag has stayed.
-    mutating func set(_ arguments: Arguments.Views, _ range: Range<Int>, allowsTag: Bool, seed: UInt64) {
+    mutating func set(_ arguments: Arguments.Views, _ range: Range<Int>, allowsTag: Bool, _ execution: Execution) {
         names.removeAll(keepingCapacity: true)
-        tag = range.isEmpty || !allowsTag ? nil : LockSet.tag(of: arguments[range.lowerBound], seed: seed)
-        if tag != nil && range.dropFirst().allSatisfy({ LockSet.tag(of: arguments[$0], seed: seed) == tag }) { return }
-        (names, tag) = (range.map { hash(arguments[$0], seed: seed) }.ordered(), nil)
+        tag = range.isEmpty || !allowsTag ? nil : LockSet.tag(of: arguments[range.lowerBound], execution)
+        if tag != nil && range.dropFirst().allSatisfy({ LockSet.tag(of: arguments[$0], execution) == tag }) { return }
+        (names, tag) = (range.map { hash(arguments[$0], seed: execution.seed) }.ordered(), nil)
     }
 
-    func contains(_ key: ByteView, seed: UInt64) -> Bool {
-        if let tag { return LockSet.tag(of: key, seed: seed) == tag }
-        let name: UInt64 = hash(key, seed: seed)
+    func contains(_ key: ByteView, _ execution: Execution) -> Bool {
+        if let tag { return LockSet.tag(of: key, execution) == tag }
+        let name: UInt64 = hash(key, seed: execution.seed)
         var (low, high): (Int, Int) = (0, names.count)
         while low < high {
             let middle: Int = (low + high) / 2
@@ -33,7 +33,7 @@ extension Execution {
     /// Call when a script begins, with the number of keys that follow its count in `arguments`.
     package func noteDeclaredKeys(_ count: Int) {
         guard let shard else { return }
-        shard.declaredKeys.set(arguments, 3..<3 + count, allowsTag: shard.gathering == nil, seed: seed)
+        shard.declaredKeys.set(arguments, 3..<3 + count, allowsTag: shard.gathering == nil, self)
     }
 
     /// The error if the running script may not make this call in a sharded cluster; otherwise nil.
@@ -45,8 +45,8 @@ extension Execution {
             return "ERR a script with keys in several shards can't call SPUBLISH"
         case .firstKey, .keys:
             let isAllowed: Bool = command.routingKeys(in: arguments).allSatisfy {
-                shard.declaredKeys.contains(arguments[$0], seed: seed)
-                    && (shard.gathering != nil || shard.record.slots.owner(of: arguments[$0]) == shard.record.shard)
+                shard.declaredKeys.contains(arguments[$0], self)
+                    && (shard.gathering != nil || shard.record.slots.owner(of: arguments[$0], rules) == shard.record.shard)
             }
             if isAllowed { return nil }
             if shard.gathering != nil {
@@ -71,7 +71,7 @@ extension Execution {
             reply.error(text: "ERR in a sharded cluster, the \(option) pattern of SORT needs the key's hash tag before its '*'")
             return true
         }
-        if record.slots.owner(of: arguments[1]) == record.shard { return false }
+        if record.slots.owner(of: arguments[1], rules) == record.shard { return false }
         reply.error(text: "ERR across shards, SORT with a \(option) pattern must sort the first key of its transaction or script")
         return true
     }

@@ -1,0 +1,63 @@
+import Base
+
+/// Gives the keys that match a pattern a hash tag without renaming them, or says that they are hashed as usual.
+package struct PlacementRule: Equatable, Sendable {
+    package static let bytesMax: Int = 256
+
+    /// A prefix followed by `*`, or else an exact name. No other byte is special.
+    package let pattern: [UInt8]
+    /// Nil if the keys are spread.
+    package let tag: [UInt8]?
+
+    package init(pattern: [UInt8], tag: [UInt8]?) {
+        self.pattern = pattern
+        self.tag = tag
+    }
+
+    var isPrefix: Bool { pattern.last == UInt8(ascii: "*") }
+    /// The prefix, or the exact name.
+    var name: [UInt8] { isPrefix ? Array(pattern.dropLast()) : pattern }
+
+    /// Why it can't be a rule; nil if it can.
+    package var problem: String? {
+        if pattern.count > PlacementRule.bytesMax { return "a pattern has at most \(PlacementRule.bytesMax) bytes" }
+        if name.contains(UInt8(ascii: "*")) { return "a pattern is a key's name, or a prefix with one '*' at its end" }
+        guard let tag else { return nil }
+        if tag.isEmpty || tag.count > PlacementRule.bytesMax { return "a tag has 1 to \(PlacementRule.bytesMax) bytes" }
+        return tag.contains(UInt8(ascii: "{")) || tag.contains(UInt8(ascii: "}")) ? "a tag is written without braces" : nil
+    }
+
+    /// The pattern that a key probably shares with the other keys of its application: up to its first separator, or else its name.
+    package static func pattern(for key: ByteView) -> [UInt8] {
+        let head: [UInt8] = Array(key.slice(0, min(key.count, 64)).array.prefix { $0 != UInt8(ascii: "*") })
+        // Django's keys begin with a colon.
+        let end: Int? =
+            head.dropFirst().firstIndex(of: UInt8(ascii: ":")) ?? head.dropFirst().firstIndex { "./|".utf8.contains($0) }
+        if end == nil && head.count == key.count { return head }
+        return head.prefix(end.map { $0 + 1 } ?? head.count) + [UInt8(ascii: "*")]
+    }
+
+    /// A tag that is named after a pattern.
+    package static func tag(for pattern: [UInt8]) -> [UInt8] {
+        let name: [UInt8] = pattern.filter { !"*:./|{}".utf8.contains($0) && (0x21...0x7E).contains($0) }
+        return name.isEmpty ? Array("main".utf8) : name
+    }
+
+    /// The command line of `kvctl` that pins the patterns.
+    package static func command(pinning patterns: [[UInt8]], to tag: [UInt8]) -> String {
+        (["kvctl shard pin"] + ([tag] + patterns).map(shellWord)).joined(separator: " ")
+    }
+
+    package static func shellWord(_ bytes: [UInt8]) -> String {
+        let isPlain: Bool = bytes.allSatisfy { (0x61...0x7A).contains($0 | 0x20) || "0123456789_".utf8.contains($0) }
+        if isPlain && !bytes.isEmpty { return String(decoding: bytes, as: UTF8.self) }
+        if let text = String(validating: bytes, as: UTF8.self), bytes.allSatisfy({ $0 >= 0x20 && $0 != 0x27 && $0 != 0x7F }) {
+            return "'\(text)'"
+        }
+        let escaped: [String] = bytes.map { byte in
+            (0x20...0x7E).contains(byte) && byte != 0x27 && byte != 0x5C
+                ? String(UnicodeScalar(byte)) : "\\x" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
+        }
+        return "$'\(escaped.joined())'"
+    }
+}
