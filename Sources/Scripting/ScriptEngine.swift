@@ -284,7 +284,13 @@ final class ScriptEngine {
                 return
             }
             willReply()
-            if host.needsLog { wasAbandoned = true } else { finish(progress) }
+            if let slot = host.neededSlot {
+                execution.bounceScript(to: slot)
+            } else if host.needsLog {
+                wasAbandoned = true
+            } else {
+                finish(progress)
+            }
             return end(execution)
         }
     }

@@ -16,6 +16,8 @@ final class ScriptHost {
     /// through the log.
     private var isTentative: Bool = false
     private(set) var needsLog: Bool = false
+    /// Set if the script has ended at its first key, and must start again in the shard of this slot.
+    private(set) var neededSlot: Int?
     private(set) var isRunning = false
     /// Whether the running script has executed a command with the flag `write`. PUBLISH doesn't have that flag.
     private(set) var hasWritten = false
@@ -67,6 +69,7 @@ final class ScriptHost {
         self.isReadOnly = isReadOnly
         self.isTentative = isTentative
         needsLog = false
+        neededSlot = nil
     }
 
     func end() {
@@ -248,8 +251,19 @@ final class ScriptHost {
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
         if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
-        if execution.isSharded, let error = execution.refusalInShard(ofCall: command, arguments) {
-            return count(command, .rejected, error: error)
+        if execution.isSharded {
+            switch KeyScope(execution)?.verdict(onCall: command, arguments) ?? .allowed {
+            case .allowed: break
+            case .refused(let error, nil): return count(command, .rejected, error: error)
+            case .refused(let error, let advice?):
+                writers.two.error(text: "\(error)\(advice)")
+                return count(command, .rejected)
+            case .elsewhere(let slot):
+                // Only the log can bounce a command.
+                needsLog = true
+                neededSlot = execution.isRead ? nil : slot
+                return "ERR the script must start again"
+            }
         }
         if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite(command) }
         if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) {

@@ -71,7 +71,9 @@ enum ClusterCommands {
             "kv.shard", arity: -2, [], group: .coracle, since: "0.4.0", complexity: "Depends on the subcommand.",
             summary: "Moves slots, and adds and removes shards. It acts on the shard of this node.", version: .fifth,
             subcommands: [
-                shard("abort", arity: 2, summary: "Aborts the move that this shard is in."),
+                shard(
+                    "abort", arity: 2,
+                    summary: "Aborts the move that this shard is in, or in shard 0, a change of the placement rules."),
                 shard("add", "shard:i", arity: 3, summary: "In shard 0: adds a shard whose nodes were started with --new-shard."),
                 shard("enable", arity: 2, summary: "Makes an unsharded cluster shard 0 of one, permanently."),
                 CommandDefinition(
@@ -80,7 +82,13 @@ enum ClusterCommands {
                 shard(
                     "move", "slots target:i [RATE bytes-per-second:i] [MAXPAUSE milliseconds:i]", arity: -4,
                     summary: "Starts moving slots, such as 0-99,512, to another shard, and returns the move's ID."),
+                shard(
+                    "place", "(PIN pattern tag | SPREAD pattern | REMOVE pattern)...", arity: -4, complexity: "O(N) for N rules",
+                    summary: "In shard 0: starts changing the placement rules, and returns the change's ID.", version: .sixth),
                 shard("remove", arity: 2, summary: "Removes this shard, which must be the last one and own no slots."),
+                shard(
+                    "rules", arity: 2, complexity: "O(N) for N rules",
+                    summary: "Returns the placement rules, and their current or last change.", version: .sixth),
                 shard(
                     "sizes", "cursor:i", arity: 3, complexity: "O(1) for each call, and O(N) for all N keys",
                     summary: "Returns the number and size of the next keys by slot, and the large keys among them."),
@@ -99,10 +107,11 @@ enum ClusterCommands {
     ]
 
     private static func shard(
-        _ name: String, _ syntax: String = "", arity: Int, complexity: String = "O(1)", summary: String
+        _ name: String, _ syntax: String = "", arity: Int, complexity: String = "O(1)", summary: String,
+        version: ClusterVersion = .fifth
     ) -> CommandDefinition {
         CommandDefinition(
-            name, syntax, arity: arity, [.admin, .noScript], group: .coracle, since: "0.4.0", complexity: complexity,
-            summary: summary, version: .fifth)
+            name, syntax, arity: arity, [.admin, .noScript], group: .coracle, since: version == .fifth ? "0.4.0" : "0.5.0",
+            complexity: complexity, summary: summary, version: version)
     }
 }

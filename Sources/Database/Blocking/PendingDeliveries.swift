@@ -144,10 +144,10 @@ extension Execution {
         }
     }
 
-    private func slot(ofStoredCommand reader: ByteReader) -> Int? {
+    private func slots(ofStoredCommand reader: ByteReader) -> ItemSlots? {
         var reader: ByteReader = reader
         guard StoredArguments.read(&reader, into: indexes.storedArguments) else { return nil }
-        return ItemSlots(indexes.storedArguments, isMulti: false, self).slots.first
+        return ItemSlots(indexes.storedArguments, isMulti: false, self)
     }
 
     /// Undoes a pop of the key's earlier shard.
@@ -192,9 +192,11 @@ extension Execution {
         let copy: ByteBuffer = systemKeys.emptyBuffer(for: .pendingDelivery)
         indexes.pendingDeliveries.remove(sequence, of: client)
         var first: ByteReader = reader
-        let slot: Int? = commands > 0 && shard?.mayBounce == true ? slot(ofStoredCommand: reader) : nil
+        let needs: ItemSlots? = commands > 0 && shard?.mayBounce == true ? slots(ofStoredCommand: reader) : nil
+        let slot: Int? = needs?.slots.first
         if let deferred = shard?.transactions.deferred,
             heldLocks != nil && deferred.isLocked(&first, self) || slot.flatMap({ shard?.moves.isSwitching($0) }) == true
+                || needs?.isHeld(in: shardState) == true
         {
             deferred.requeuer.append(to: copy)
             copy.append(record.dropFirst(ClientReference.byteCount))

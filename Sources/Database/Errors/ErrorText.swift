@@ -143,6 +143,10 @@ package enum ErrorText {
         text(.tryAgain, "node \(node) has no link to a leader of shard \(number): \(reason)")
     }
 
+    package static func rulesNeedLeader(of shard: ShardID) -> String {
+        text(.tryAgain, "shard \(shard) has no known leader, and all shards must agree to a change of the placement rules")
+    }
+
     package static var justSharded: String { text(.tryAgain, "the cluster has just been sharded; the command was not executed") }
 
     package static func noQuorum(usable: Int) -> String {

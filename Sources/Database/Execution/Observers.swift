@@ -12,6 +12,8 @@ struct Observers: OptionSet {
     static let audit = Observers(rawValue: 8)
     /// A move of slots (`SlotMoves`).
     static let moves: Observers = Observers(rawValue: 16)
+    /// A change of the placement rules (`RuleChanger`).
+    static let ruleChange: Observers = Observers(rawValue: 32)
     /// `caches` also gets changes to consumer groups, for `kvctl export --follow`. Not replicated.
     static let groups = Observers(rawValue: 128)
 }

@@ -6,7 +6,7 @@ struct ShardChannelHost {
     let execution: Execution
 
     func execute(_ arguments: Arguments, users: Users) {
-        guard let shard = execution.shard, let request = SubscriptionRequest(arguments) else { return }
+        guard execution.isSharded, let request = SubscriptionRequest(arguments) else { return }
         let item: StateMachine.Item = execution.item
         let client: ClientReference = ClientReference(
             owner: item.owner, incarnation: item.incarnation, connection: request.connection)
@@ -15,7 +15,7 @@ struct ShardChannelHost {
         }
         defer { execution.endCommand() }
         let slots: [Int] = request.channels.map { $0.withView(execution.rules.slot) }
-        if !slots.allSatisfy(shard.owns) { return answer(.notOwner) }
+        if !request.channels.allSatisfy({ $0.withView(execution.owns) }) { return answer(.notOwner) }
         if request.kind == .unsubscribe {
             for channel in request.channels { channel.withView { _ = execution.removeSubscription(.shard, $0, client) } }
             return answer(.done)

@@ -61,7 +61,7 @@ package final class ShardState {
     private var directory: [ShardMembers?] = []
     /// Whether all other shards are in the directory, and this one is in the cluster. The shard serves clients only then.
     package private(set) var knowsAllShards: Bool = false
-    /// Changes with every change of the directory, the slot map or the status. Not replicated.
+    /// Changes with every change of the directory, the slot map, the rules or the status. Not replicated.
     package private(set) var directoryChanges: UInt64 = 0
     /// Counts SCRIPT FLUSH since the state was loaded. Not replicated.
     package internal(set) var scriptFlushes: UInt64 = 0
@@ -71,6 +71,11 @@ package final class ShardState {
     let bounces: Bounces = Bounces()
     /// Whether no node can have another idea of this shard's slots.
     private var hasInitialSlots: Bool = true
+    private(set) var ownsAllSlots: Bool = false
+    /// The id of the last `RuleChange`, and its phase.
+    private var ruleChange: (id: UInt64, phase: RuleChange.Phase) = (0, .finished)
+    /// The rules that other shards may have taken already. No transaction may begin on a key whose tag they change.
+    private(set) var proposedRules: PlacementRules?
     /// The keys that the running script may use.
     var declaredKeys: DeclaredKeys = DeclaredKeys()
     /// Whether the running command belongs to a transaction across shards, whose replies are replicated.
@@ -85,7 +90,7 @@ package final class ShardState {
     }
 
     /// False if every command that arrives here can be executed here.
-    @inline(__always) var mayBounce: Bool { !hasInitialSlots || !moves.isIdle || !bounces.clients.isEmpty }
+    @inline(__always) var mayBounce: Bool { !hasInitialSlots || ruleChange.id != 0 || !moves.isIdle || !bounces.clients.isEmpty }
 
     /// Whether the shard has the slot's current data.
     @inline(__always) func owns(_ slot: Int) -> Bool { record.slots.owner(ofSlot: slot) == record.shard }
@@ -94,8 +99,10 @@ package final class ShardState {
     @inline(__always)
     func serves(_ slot: Int) -> Bool { owns(slot) && !(moves.store.move.isFrozen && moves.store.move.slots.contains(slot)) }
 
-    /// Whether a move is under way, or the shard is being removed.
-    package var isChanging: Bool { !moves.isIdle || record.status == .leaving }
+    @inline(__always) package var isChangingRules: Bool { ruleChange.phase != .finished }
+
+    /// Whether a move or a change of the rules is under way, or the shard is being removed.
+    package var isChanging: Bool { !moves.isIdle || isChangingRules || record.status == .leaving }
 
     package func members(of shard: ShardID) -> ShardMembers? {
         shard.rawValue < directory.count ? directory[shard.rawValue] : nil
@@ -107,10 +114,18 @@ package final class ShardState {
         if hasChanged { followRecord() }
     }
 
+    func follow(_ change: RuleChange) {
+        if ruleChange == (change.id, change.phase) { return }
+        ruleChange = (change.id, change.phase)
+        proposedRules = change.holdsKeys ? change.proposed : nil
+        directoryChanges += 1
+    }
+
     private func followRecord() {
         directory = record.slots.shards.map(members)
         outboxes.resize(to: record.slots.shardCount)
         hasInitialSlots = record.initialCount > 1 && record.slots.epoch == 0
+        ownsAllSlots = record.slots.owners == [record.shard]
         noteDirectoryChange()
     }
 

@@ -69,6 +69,11 @@ extension StateMachine {
     private func endReply(to item: Item, at start: Int, in feed: GuestFeed, limit: Int, _ subscriptionsBefore: SubscriptionCounts)
     {
         let output: ByteBuffer = feed.bytes
+        if hasBouncedItem {
+            _ = output.endLimit()
+            output.truncate(to: start)
+            return feeds?.endReply() ?? ()
+        }
         if output.endLimit() || output.count - start > UInt32.max {
             output.truncate(to: start + FeedRecord.headerBytes)
             ReplyWriter(output).error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: true))

@@ -300,7 +300,10 @@ import RESP
         check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
         removeExpiredAndSettle()
         execution.trimHistory()
-        if execution.isSharded { execution.shard?.moves.saveChanges(execution) }
+        if let shard = execution.shard {
+            shard.moves.saveChanges(execution)
+            if shard.isChangingRules { RuleChanger(execution).saveFailure() }
+        }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
         feeds?.endEntry(entry.index, self)

@@ -96,6 +96,8 @@ package enum InternalCommand: UInt8, Sendable {
     case clientResumed = 203
     /// Changes the subscriptions to shard channels of one of the sender's clients (`SubscriptionRequest`).
     case subscriptionRequest = 204
+    /// Continues the check of a `RuleChange`. Arguments: its id, and the number of keys to look at. Since cluster version 6.
+    case ruleStep = 205
 
     /// The name that operators see in a listing of the log. Scripts may match it, so it doesn't follow the case's name.
     var listedName: String {
@@ -173,6 +175,8 @@ extension StateMachine {
             (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
             budget.wholeBytesMax = numbers.count == 4 ? Int(min(numbers[3], 16 << 20)) : nil
             shard?.moves.step(of: numbers[0], budget, execution)
+        case .ruleStep where numbers.count == 2:
+            RuleChanger(execution).step(of: numbers[0], visits: Int(min(numbers[1], 1 << 20)))
         case .claimDelivery where numbers.count == 2:
             execution.deliveries.claimed(by: client(numbers[1]), execution.isPendingDelivery(numbers[0], to: client(numbers[1])))
         case .nodeAbsent where numbers.count == 4:
@@ -208,7 +212,7 @@ extension StateMachine {
             .contactLost,
             .subscribersCaughtUp, .nodeRemoved, .clusterVersion, .firstUsers, .usersLoaded, .cacheScript, .scriptUsed, .evict,
             .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed, .transactionRequested,
-            .transactionMessage, .shardRequest, .shardMessage, .moveStep, .clientResumed, .subscriptionRequest:
+            .transactionMessage, .shardRequest, .shardMessage, .moveStep, .clientResumed, .subscriptionRequest, .ruleStep:
             return
         }
     }

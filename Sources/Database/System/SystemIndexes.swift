@@ -7,6 +7,7 @@ struct SystemIndexes {
     let pendingDeliveries: PendingDeliveries = PendingDeliveries()
     let watches: WatchTable
     let onceReplies: OnceReplyStore = OnceReplyStore()
+    let placement: PlacementStore = PlacementStore()
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
     let sizes: SystemMemory = SystemMemory()
     let replyAllowances: ReplyAllowances = ReplyAllowances()

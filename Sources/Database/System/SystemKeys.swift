@@ -58,6 +58,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case arrivingKey = 35
     /// The stored data that one entry may return to the clients of a node. Since cluster version 6.
     case replyAllowance = 42
+    /// The placement rules, and their current or last change. Since cluster version 6.
+    case placement = 43
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

@@ -68,6 +68,7 @@ enum SystemTables {
         UserSystemTable.self,
         ImportSystemTable.self,
         ShardSystemTable.self,
+        PlacementSystemTable.self,
         OutboxSystemTable.self,
         ParkedCommandSystemTable.self,
         ShareSystemTable.self,
@@ -132,9 +133,12 @@ extension Execution {
     /// Whether all system keys of a loaded state are well-formed and consistent.
     func validateSystemKeys() -> Bool {
         if system.count == 0 { return true }
+        func stored(_ kind: SystemKeyKind) -> ByteView? {
+            systemEntry(kind, .empty).flatMap { $0.isString && $0.integer == nil ? $0.bytes : nil }
+        }
         let state = SystemTables.LoadedState(
-            changes: changes, table: table,
-            shard: systemEntry(.shard, .empty).flatMap { $0.isString && $0.integer == nil ? ShardRecord($0.bytes) : nil })
+            changes: changes, table: table, shard: stored(.shard).flatMap(ShardRecord.init),
+            rules: stored(.placement).flatMap(PlacementStore.rules) ?? PlacementRules())
         var tables = SystemTables.all.map { $0.init() }
         var isSound = true
         system.forEachSubtable { subtable in

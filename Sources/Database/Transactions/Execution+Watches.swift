@@ -21,7 +21,7 @@ extension Execution {
         let watcher = indexes.watches.watcher(client)
         // The transaction will abort anyway.
         if watcher?.isBroken ?? false { return reply.ok() }
-        if let shard, shard.mayBounce, !(1..<arguments.count).allSatisfy({ shard.serves(rules.slot(of: arguments[$0])) }) {
+        if let shard, shard.mayBounce, !(1..<arguments.count).allSatisfy({ serves(arguments[$0]) }) {
             breakWatch(of: client)
             return reply.ok()
         }

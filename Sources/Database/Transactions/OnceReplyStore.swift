@@ -118,11 +118,13 @@ final class OnceReplyStore {
 
     static func withoutSlot(_ value: ByteView) -> ByteView { hasSlot(value) ? value.slice(0, value.count - 2) : value }
 
-    /// Whether a system key is a reply that the new owner of the slots needs. One from before sharding may belong to any slot.
-    static func travels(_ entry: StoredKey, with slots: SlotSet) -> Bool {
+    /// Whether a system key is a reply that the new owner of the slots needs. One from before sharding, or from before a change
+    /// of the rules, may belong to any slot.
+    static func travels(_ entry: StoredKey, with slots: SlotSet, _ execution: Execution) -> Bool {
         guard entry.key[0] == SystemKeyKind.userOnceReply.rawValue || entry.key[0] == SystemKeyKind.onceReply.rawValue else {
             return false
         }
+        if entry.expiryTime ?? .max <= execution.indexes.placement.staleRepliesExpiry { return true }
         return !hasSlot(entry.bytes) || slots.contains(Int(entry.bytes.integer(at: entry.bytes.count - 2, as: UInt16.self)))
     }
 

@@ -103,6 +103,7 @@ final class ClientReplies: ReplySink {
         }
         let index: Int? = machine.commandIndex
         let taken: Instant? = index == nil ? nil : takenAt(item, connection, machine)
+        if machine.execution.isSharded && machine.hasBouncedItem { return }
         if machine.isWaiting { return blocked.block(connection, index, machine.arguments) }
         if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }

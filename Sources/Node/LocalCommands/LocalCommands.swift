@@ -79,6 +79,7 @@ final class LocalCommands: ScriptNode {
         case .kvShards: ShardCommands(call: call).run()
         case .shardAbort, .shardAdd, .shardEnable, .shardHelp, .shardMove, .shardRemove, .shardSizes, .shardStatus:
             ReshardingCommands(call: call, own: clients.own).run(local)
+        case .shardPlace, .shardRules: PlacementCommands(call: call, own: clients.own).run(local)
         case .info: InfoCommand(call: call, recorder: clients.recorder).info()
         case .replconf where rdbDownloads.configure(arguments, connection): break
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break

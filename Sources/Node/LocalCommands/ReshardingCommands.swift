@@ -55,6 +55,11 @@ struct ReshardingCommands: LocalCommandFamily {
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")
         }
+        if machine.execution.ruleChange.id != 0 && status.role.clusterVersion < .sixth {
+            let reason: String =
+                "the cluster has placement rules, so all nodes of the new shard must run a release with cluster version 6"
+            return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
+        }
         propose(.add(members))
     }
 
@@ -145,12 +150,15 @@ struct ReshardingCommands: LocalCommandFamily {
     }
 
     private static let help: [String] = [
-        "ABORT", "    Abort the move that this shard is in.",
+        "ABORT", "    Abort the move that this shard is in, or on a node of shard 0, a change of the placement rules.",
         "ADD <shard>", "    On a node of shard 0: add a shard whose nodes were started with --new-shard.",
         "ENABLE", "    Make an unsharded cluster shard 0 of one, permanently.",
         "MOVE <slots> <target> [RATE <bytes-per-second>] [MAXPAUSE <milliseconds>]",
         "    Start moving slots of this shard, such as 0-99,512, and return the move's ID.",
+        "PLACE (PIN <pattern> <tag> | SPREAD <pattern> | REMOVE <pattern>) ...",
+        "    On a node of shard 0: start changing the placement rules, and return the change's ID.",
         "REMOVE", "    Remove this shard, which must be the last one and own no slots.",
+        "RULES", "    Return the placement rules, and their current or last change.",
         "SIZES <cursor>", "    Return the number and size of the next keys by slot, and the large keys among them.",
         "STATUS", "    Return this shard's slots, and its current or last move.",
     ]

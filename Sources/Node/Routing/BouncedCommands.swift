@@ -55,6 +55,8 @@ final class BouncedCommands {
         let request: StoredRequest = StoredRequest(
             item, bounce.words, watched: watches ? [shard.shard] : [], from: shard.shard,
             error: bounce.error.isEmpty ? nil : bounce.error)
+        request.slot = bounce.slot
+        if let slot = bounce.slot { connection.shardRouting.scriptSlot = slot }
         let attempts: Attempts = takeBack(request, from: bounce.wasBlocked ? .waiting : .logged, of: connection)
         attempts.hasFailed = true
         if bounce.wasBlocked { attempts.position = nil } else { attempts.bouncingShard = shard }

@@ -51,7 +51,7 @@ final class Destinations {
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
         let isClusterPort: Bool = connection.listener == .cluster
         switch command.placement {
-        case .firstKey: return ofSlot(context.topology.rules.slot(of: arguments[1]), connection)
+        case .firstKey: return ofKey(arguments[1], connection)
         case .keys, .watch: return ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
         case .shardChannels:
             let destination: Destination = ofKeys(command.routingKeys(in: arguments), in: arguments, connection)
@@ -104,18 +104,35 @@ final class Destinations {
 
     private func ofKeys(_ indexes: [Int], in arguments: Arguments, _ connection: ClientConnection) -> Destination {
         guard let first = indexes.first else { return .anyShard }
-        let slot: Int = context.topology.rules.slot(of: arguments[first])
-        let destination: Destination = ofSlot(slot, connection)
+        let destination: Destination = ofKey(arguments[first], connection)
         guard case .shard(let owner) = destination,
             indexes.dropFirst().contains(where: { context.topology.owner(of: arguments[$0]) != owner })
         else { return destination }
         return .acrossShards(Set(indexes.map { context.topology.owner(of: arguments[$0]) }).ordered())
     }
 
-    private func ofSlot(_ slot: Int, _ connection: ClientConnection) -> Destination {
+    /// A Cluster client computes another slot for a pinned key, so MOVED would not help it.
+    private func ofKey(_ key: ByteView, _ connection: ClientConnection) -> Destination {
+        let slot: Int = context.topology.rules.slot(of: key)
         let owner: ShardID = slots.owner(ofSlot: slot)
-        return owner == own || connection.listener != .cluster
+        return owner == own || connection.listener != .cluster || isPinned(key)
             ? .shard(owner) : .refused(redirection(slot, to: owner, connection))
+    }
+
+    func isPinned(_ key: ByteView) -> Bool { context.topology.rules.pinnedTag(of: key) != nil }
+
+    func owner(ofSlot slot: Int) -> ShardID { slots.owner(ofSlot: slot) }
+
+    /// For a script without declared keys: any slot if one shard has them all, or else that of the first of its arguments that is
+    /// pinned. Nil if there is none.
+    func likelySlot(ofScript arguments: Arguments) -> Int? {
+        if owners.count == 1 { return 0 }
+        let rules: PlacementRules = context.topology.rules
+        if rules.isEmpty { return nil }
+        let tag: ByteView? =
+            rules.tag(ofPrefix: .empty)
+            ?? (3..<min(arguments.count, 19)).lazy.compactMap { rules.pinnedTag(of: arguments[$0]) }.first
+        return tag.map(KeySlot.of(tag:))
     }
 
     /// A Cluster client asks every master. It would miss a shard whose slots this node announces as its own (`ClusterMap`).

@@ -45,6 +45,8 @@ final class StoredRequest {
     let shard: ShardID
     /// If it is set, the shard has refused the request with this error, and only its place among the replies matters.
     let error: String?
+    /// The slot that a script without declared keys has turned out to need.
+    var slot: Int?
 
     init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String? = nil) {
         self.item = item

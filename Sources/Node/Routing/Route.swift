@@ -11,6 +11,8 @@ struct Route {
     var scripts: [[UInt8]] = []
     /// It is a MULTI block that changes subscriptions.
     var subscribes: Bool = false
+    /// It is a script without declared keys, which any shard may send back.
+    var isGuess: Bool = false
 }
 
 extension Destinations {
@@ -21,6 +23,11 @@ extension Destinations {
     private func route(ofCommand request: Request, _ connection: ClientConnection) -> Route {
         let command: Command = request.command
         var route: Route = Route(destination: destination(ofCommand: request, connection))
+        if route.destination == .anyShard && command.runsScript {
+            let slot: Int? = request.bounced?.slot ?? likelySlot(ofScript: request.arguments) ?? connection.routing?.scriptSlot
+            route.destination = slot.map { .shard(owner(ofSlot: $0)) } ?? .anyShard
+            route.isGuess = true
+        }
         if route.destination == .anyShard { route.destination = .shard(defaultShard(of: request)) }
         if command.placement != .firstKey {
             (route.source, route.scripts) = scripts(of: command, request.arguments, from: connection)
@@ -34,6 +41,10 @@ extension Destinations {
         if connection.listener != .cluster {
             if command.placement == .shardChannels { return .subscriptions }
             if request.isNew && (command.kind == .scriptKill || command.kind == .functionKill) { return .scriptKill }
+        } else if command.placement == .shardChannels {
+            // It can't know the shard of a pinned channel.
+            let hasPinned: Bool = (1..<request.arguments.count).contains { isPinned(request.arguments[$0]) }
+            if hasPinned || connection.routing?.channels != nil { return .subscriptions }
         }
         if request.isNew { return of(command, request.arguments, from: connection) }
         // The connection's other watches or subscriptions are in the shard that has bounced it. If the key has moved, the watch
@@ -56,7 +67,8 @@ extension Destinations {
         if reader.id != nil && needs.shards.isEmpty { needs.add([.first]) }
         needs.add(request.watched)
         return Route(
-            destination: destination(of: needs, otherwise: defaultShard(of: request)), scripts: needs.orderedScripts,
+            destination: destination(of: needs, otherwise: needs.scriptSlot.map(owner(ofSlot:)) ?? defaultShard(of: request)),
+            scripts: needs.orderedScripts,
             subscribes: needs.subscribes)
     }
 

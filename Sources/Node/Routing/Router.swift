@@ -53,8 +53,10 @@ final class Router {
         if request.isNew, let outcome = takeWithoutShard(request, of: connection) { return outcome }
         let route: Route = destinations.route(of: request, from: connection)
         // Only one shard at a time can keep a connection's requests in order.
+        // A guess that is sent again goes alone, or each wrong one would bounce all the others once more.
         let mayOvertake: Bool =
-            connection.requests.count(before: request.stage) > 0 && route.destination != .shard(connection.requests.shard)
+            connection.requests.count(before: request.stage) > 0
+            && (route.destination != .shard(connection.requests.shard) || route.isGuess && !request.isNew)
         switch route.destination {
         case .refused where route.destination.lacksClusterPort && shards.isStarting: return .noCapacity
         case .refused(let error): throw Refusal(error, isRejection: true)

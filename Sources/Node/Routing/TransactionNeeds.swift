@@ -18,6 +18,8 @@ struct TransactionNeeds {
     fileprivate(set) var localCommand: String?
     /// A command that the cluster port confines to this shard, such as FLUSHALL.
     fileprivate var commandForOwnKeyspace: String?
+    /// The slot that its first script without declared keys probably needs.
+    fileprivate(set) var scriptSlot: Int?
     /// The hashes of the cached scripts that it names.
     fileprivate var scripts: Set<[UInt8]> = []
 
@@ -51,6 +53,9 @@ extension Destinations {
     {
         var destination: Destination = of(command, arguments, from: connection)
         let inner: Command? = unwrapped(command, arguments)?.command
+        if destination == .anyShard && command.runsScript {
+            needs.scriptSlot = needs.scriptSlot ?? likelySlot(ofScript: arguments)
+        }
         if destination == .allShards { destination = .acrossShards(owners) }
         if destination == .setting { destination = .refused(ErrorText.wrappedSetting) }
         switch destination {

@@ -4,6 +4,8 @@ import Database
 /// What a client connection has in other shards.
 final class ConnectionRouting {
     var attempts: Attempts?
+    /// The slot for which its last script without declared keys was bounced. The next one probably needs it too.
+    var scriptSlot: Int?
     var window: ForwardingWindow = ForwardingWindow()
     /// The shards that may hold a blocked command, watches or subscriptions of the connection.
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []

@@ -61,8 +61,7 @@ struct MovePacer {
     /// Returns the budget of a step that is proposed now.
     mutating func step(_ move: SlotMove, now: Instant) -> MoveBudget {
         if move.phase == .copying { noteProgress(of: move, now: now) }
-        let elapsed: Nanoseconds = max(now - exchange(&lastStep, with: now), MovePacer.intervalMin)
-        interval = min(elapsed, Nanoseconds(interval.rawValue + interval.rawValue / 32))
+        noteStep(now: now)
         var budget: MoveBudget = limit
         // These keys are busy. Once one has gone in fragments, only its changes follow.
         if move.phase == .catchingUp { budget.wholeBytesMax = limit.wholeBytesMax.map { $0 / 16 } }
@@ -75,6 +74,20 @@ struct MovePacer {
             budget.bytes = min(budget.bytes, Int(min(move.rate, 1 << 40) * microseconds / 1_000_000))
         }
         return budget
+    }
+
+    /// When the check for a change of the rules may take its next step.
+    var nextCheck: Instant { lastStep + MovePacer.intervalMin }
+
+    /// Returns the number of keys for such a step that is proposed now.
+    mutating func check(now: Instant) -> Int {
+        noteStep(now: now)
+        return min(limit.visits, Int(interval.rawValue / MovePacer.copyingNanoseconds))
+    }
+
+    private mutating func noteStep(now: Instant) {
+        let elapsed: Nanoseconds = max(now - exchange(&lastStep, with: now), MovePacer.intervalMin)
+        interval = min(elapsed, Nanoseconds(interval.rawValue + interval.rawValue / 32))
     }
 
     private mutating func noteProgress(of move: SlotMove, now: Instant) {

@@ -1,7 +1,8 @@
 import Base
 import Database
 
-/// On a leader: proposes the steps of its shard's move. The state machine does the work, so any leader can continue it.
+/// On a leader: proposes the steps of its shard's move, and of the check before a change of the rules. The state machine does the work, so
+/// any leader can continue it.
 final class SlotMover: NodeComponent {
     private let context: NodeContext
     private let replica: Replica
@@ -24,7 +25,9 @@ final class SlotMover: NodeComponent {
 
     func beforeProposing() {
         guard activeDeadline <= context.now.instant, let move = replica.machine.shard?.moves.move else { return }
-        if let reason = obstacle(to: move) {
+        if isChecking {
+            proposer.propose(.ruleStep, [replica.machine.execution.ruleChange.id, UInt64(pacer.check(now: context.now.instant))])
+        } else if let reason = obstacle(to: move) {
             proposer.propose(words: ShardRequest.abort(id: move.id, reason: reason).words)
         } else {
             let budget: MoveBudget = pacer.step(move, now: context.now.instant)
@@ -38,9 +41,11 @@ final class SlotMover: NodeComponent {
     }
 
     var activeDeadline: Instant {
-        guard directory.role.leads, let shard = replica.machine.shard, !shard.moves.isIdle, replica.resync == nil,
-            replica.machine.wantsMoveStep, proposer.queue.appliedThrough >= lastProposal
+        guard directory.role.leads, let shard = replica.machine.shard, shard.isChanging, replica.resync == nil,
+            proposer.queue.appliedThrough >= lastProposal
         else { return .never }
+        if isChecking { return pacer.nextCheck }
+        if !replica.machine.wantsMoveStep { return .never }
         let move: SlotMove = shard.moves.move
         if obstacle(to: move) != nil { return context.now.instant }
         // A step that doesn't know the target's version would send a large key in one piece.
@@ -48,6 +53,8 @@ final class SlotMover: NodeComponent {
         let applied: UInt64 = max(shard.outboxes[move.peer].acknowledged, endpoints.session(of: move.peer)?.appliedMessages ?? 0)
         return pacer.nextStep(of: move, applied: applied, now: context.now.instant)
     }
+
+    private var isChecking: Bool { replica.machine.execution.ruleChange.phase == .checking }
 
     /// The cluster version that both shards have; nil while the other has no known leader.
     private func commonVersion(with shard: ShardID) -> ClusterVersion? {
@@ -64,6 +71,6 @@ final class SlotMover: NodeComponent {
     }
 
     var leak: String? {
-        replica.machine.shard?.isChanging == true ? "a move or the removal of this shard" : nil
+        replica.machine.shard?.isChanging == true ? "a move, a change of the rules or the removal of this shard" : nil
     }
 }

@@ -28,6 +28,10 @@ final class Coordinator {
         if let error = refusal(of: request, execution) { return .refused(Coordinator.error(error, for: request)) }
         execution.select(item.database)
         let once: OnceID? = request.onceID.flatMap { onceID($0, of: request, execution) }
+        if execution.shardState.proposedRules != nil, ItemSlots(request.arguments, isMulti: request.isMulti, execution).hasHeldKey
+        {
+            return .moved
+        }
         // The id may have moved with its slot.
         if once?.slot.flatMap({ execution.shard?.serves($0) }) == false { return .moved }
         if let reply = immediateReply(to: request, once, execution) { return .executed(reply: reply, database: item.database) }
@@ -42,7 +46,9 @@ final class Coordinator {
             }
         }
         if case .failure(let refusal) = opened { return .refused(Coordinator.error(refusal.text, for: request)) }
-        guard let transaction = try? opened.get(), transaction.plan.home == shard else { return .refused(Coordinator.unreadable) }
+        guard let transaction = try? opened.get() else { return .refused(Coordinator.unreadable) }
+        // The origin may have made its map by other rules.
+        if transaction.plan.home != shard { return execution.ruleChange.id != 0 ? .moved : .refused(Coordinator.unreadable) }
         guard let record = execution.shard?.record, record.status == .member,
             transaction.plan.shards.allSatisfy({ $0.rawValue < record.slots.shardCount })
         else { return .moved }

@@ -29,6 +29,11 @@ package final class CrossShardTransactions {
         openCount == 0 && participant.count == 0 && parked.count == 0 && deferred.isEmpty(execution)
     }
 
+    /// Whether a transaction or a share is left that began by this value of `Execution.changes`.
+    func hasAny(begunBy changes: UInt64) -> Bool {
+        participant.hasShares(addedBy: changes) || coordinator.store.all.first?.id ?? .max <= changes
+    }
+
     /// False if no item can have to wait.
     @inline(__always) var mayPark: Bool { locks.hasHolders || locks.idCount > 0 || parked.count > 0 }
     @inline(__always) var hasWork: Bool { locks.hasCandidates || mail.hasLocal }

@@ -7,7 +7,7 @@ import Base
 final class LockTable {
     private var held: NumberMap<Bool> = NumberMap()
     private(set) var isWholeShardHeld: Bool = false
-    private var holderCount: Int = 0
+    private(set) var holderCount: Int = 0
     /// How many of the held tags are KV.ONCE ids. A lock on the whole shard doesn't wait for those, because their
     /// transactions may be waiting for it.
     private(set) var idCount: Int = 0

@@ -52,6 +52,9 @@ final class Participant {
     /// Whether a share still holds locks that it took at or before a time in µs.
     func hasLocks(takenBy time: Int64) -> Bool { records.values.contains { $0.isLocked && $0.time <= time } }
 
+    /// Whether a share is left that arrived by this value of `Execution.changes`.
+    func hasShares(addedBy changes: UInt64) -> Bool { records.values.contains { $0.sequence <= changes } }
+
     /// When this shard locked the keys of a transaction that it coordinates.
     func lockTime(of id: UInt64) -> WallTime? { records[Name(home: shard, id: id)].map { WallTime(microseconds: $0.time) } }
 

@@ -75,7 +75,7 @@ struct Share {
         {
             return false
         }
-        return needs.slots.allSatisfy(shard.serves)
+        return !needs.hasHeldKey && needs.slots.allSatisfy(shard.serves)
     }
 
     /// The error if the memory budget does not admit the commands.

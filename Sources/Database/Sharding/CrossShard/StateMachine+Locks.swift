@@ -14,6 +14,7 @@ extension StateMachine {
         if transactions.locks.takeUnlock() { removeExpiredAndSettle() }
         while true {
             resumed = nil
+            shard.bounces.hasBouncedCurrentItem = false
             if transactions.hasWork, let item = transactions.nextResumedItem(execution) {
                 resume(item)
             } else if nextLoggedItem() {
@@ -26,6 +27,7 @@ extension StateMachine {
                 resume(item)
             } else {
                 if !shard.moves.isIdle { shard.moves.advance(execution) }
+                if shard.isChangingRules { RuleChanger(execution).advance() }
                 ShardLayout(self).advance()
                 return false
             }
@@ -55,6 +57,9 @@ extension StateMachine {
 
     /// Whether the current item was applied earlier, and has waited since.
     package var isResumed: Bool { resumed != nil }
+
+    /// Whether the current item was bounced while it was being executed, and so has no reply.
+    package var hasBouncedItem: Bool { shard?.bounces.hasBouncedCurrentItem ?? false }
 
     private var outcome: ResumedItem.Outcome {
         let outcome: ResumedItem.Outcome = resumed?.outcome ?? .execute
@@ -99,8 +104,9 @@ extension StateMachine {
     }
 
     private func isOwned(_ command: Command?, _ arguments: Arguments, _ shard: ShardState) -> Bool {
-        if command?.placement == .firstKey { return shard.owns(execution.rules.slot(of: arguments[1])) }
-        return ItemSlots(arguments, isMulti: command == nil, execution).slots.allSatisfy(shard.owns)
+        if command?.placement == .firstKey { return execution.owns(arguments[1]) }
+        let needs: ItemSlots = ItemSlots(arguments, isMulti: command == nil, execution)
+        return needs.slots.allSatisfy(shard.owns) && !needs.isHeld(in: shard)
     }
 
     /// A value that is the same at two times only if the keys did not change in between. It is not replicated, and only values of

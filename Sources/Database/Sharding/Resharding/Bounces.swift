@@ -7,6 +7,7 @@ import RESP
 /// `InternalCommand.clientResumed`. Meanwhile the connection has a system key of kind `bouncedClient`.
 final class Bounces {
     private(set) var clients: Set<ClientReference> = []
+    var hasBouncedCurrentItem: Bool = false
 
     /// Bounces the item if it must not be executed here.
     ///
@@ -19,30 +20,45 @@ final class Bounces {
         if item.connection == 0 { return false }
         if clients.isEmpty || !clients.contains(item.client) {
             if error != nil || !isMisrouted(item.kind, command, arguments, execution) { return false }
-            clients.insert(item.client)
-            execution.setSystemKey(.bouncedClient, execution.systemKeys.client(item.client), .empty)
+            add(item.client, execution)
         }
         send(item, arguments, wasBlocked: false, error: error ?? "", execution)
         return true
+    }
+
+    /// Bounces a script that has turned out to need another shard, or a key that it must wait for.
+    func bounceExecuting(_ item: StateMachine.Item, _ arguments: Arguments, to slot: Int, _ execution: Execution) {
+        hasBouncedCurrentItem = true
+        add(item.client, execution)
+        send(item, arguments, wasBlocked: false, slot: slot, error: "", execution)
+    }
+
+    private func add(_ client: ClientReference, _ execution: Execution) {
+        clients.insert(client)
+        execution.setSystemKey(.bouncedClient, execution.systemKeys.client(client), .empty)
     }
 
     private func isMisrouted(_ kind: CommandBatch.ItemKind, _ command: Command?, _ arguments: Arguments, _ execution: Execution)
         -> Bool
     {
         let shard: ShardState = execution.shardState
-        if let command, command.placement == .firstKey { return !shard.serves(execution.rules.slot(of: arguments[1])) }
+        if let command, command.placement == .firstKey { return !execution.serves(arguments[1]) }
         // A node that doesn't know yet that the cluster is sharded would change a setting in this shard alone.
         let hasOthers: Bool = shard.record.slots.shardCount > 1
         if kind == .internalCommand { return hasOthers && arguments[0].array == [InternalCommand.usersLoaded.rawValue] }
         let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution)
-        return !needs.slots.allSatisfy(shard.serves) || needs.changesSetting && hasOthers
+        return !needs.slots.allSatisfy(shard.serves) || needs.isHeld(in: shard) || needs.changesSetting && hasOthers
             || needs.changesAllKeys && shard.moves.move.isPromised
     }
 
-    private func send(_ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, error: String, _ execution: Execution)
-    {
+    private func send(
+        _ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, slot: Int? = nil, error: String,
+        _ execution: Execution
+    ) {
         execution.statistics.commandsBounced += 1
-        execution.deliveries.bounce(item) { Bounce.append(item, arguments, wasBlocked: wasBlocked, error: error, to: $0) }
+        execution.deliveries.bounce(item) {
+            Bounce.append(item, arguments, wasBlocked: wasBlocked, slot: slot, error: error, to: $0)
+        }
     }
 
     func resume(_ client: ClientReference, _ execution: Execution) {
@@ -51,15 +67,15 @@ final class Bounces {
 
     // MARK: clients that wait
 
-    /// Bounces the blocked commands that name a key of the slots.
-    func bounceWaiters(in slots: SlotSet, _ execution: Execution) {
+    /// Bounces the blocked commands whose keys are about to leave.
+    func bounceWaiters(_ execution: Execution, where isLeaving: (ItemSlots) -> Bool) {
         let arguments: Arguments = Arguments()
         for waiter in execution.waiters.inOrder {
             var reader: ByteReader = ByteReader(execution.systemValue(.waiter, execution.sequenceKey(waiter.sequence)) ?? .empty)
             guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments) else {
                 unreachable("a blocked command's system key can be decoded")
             }
-            if !ItemSlots(arguments, isMulti: false, execution).slots.contains(where: slots.contains) { continue }
+            if !isLeaving(ItemSlots(arguments, isMulti: false, execution)) { continue }
             var words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
             if let once = waiter.once {
                 // Other arguments would make it another command.

@@ -10,12 +10,16 @@ package struct ItemSlots {
     private(set) var changesAllKeys: Bool = false
     private(set) var changesSetting: Bool = false
 
+    /// A change of the rules holds one of its keys (`ShardState.proposedRules`).
+    private(set) var hasHeldKey: Bool = false
     private let table: CommandTable
     private let rules: PlacementRules
+    private var proposedRules: PlacementRules?
 
     init(_ execution: Execution) {
         table = execution.table
         rules = execution.rules
+        proposedRules = execution.shard?.proposedRules
     }
 
     /// - Parameter isMulti: whether the arguments are a `TransactionItem`.
@@ -30,7 +34,13 @@ package struct ItemSlots {
         add(arguments, isMulti: isMulti)
     }
 
-    mutating func add(key: ByteView) { slots.append(rules.slot(of: key)) }
+    mutating func add(key: ByteView) {
+        slots.append(rules.slot(of: key))
+        if proposedRules?.differs(from: rules, for: key) == true { hasHeldKey = true }
+    }
+
+    /// Whether a command in this shard alone must wait for a change of the rules.
+    func isHeld(in shard: ShardState) -> Bool { hasHeldKey && !shard.ownsAllSlots }
 
     private mutating func add(_ arguments: Arguments, isMulti: Bool) {
         let inner: Arguments = Arguments()

@@ -85,7 +85,7 @@ final class MoveSource {
         let slots: SlotSet = store.move.slots
         cursor.advance(in: execution) { entry, database in
             let isUserKey: Bool = database < Execution.databases
-            if isUserKey ? slots.contains(entry.key, execution.rules) : OnceReplyStore.travels(entry, with: slots) {
+            if isUserKey ? slots.contains(entry.key, execution.rules) : OnceReplyStore.travels(entry, with: slots, execution) {
                 execution.keyspaces[database].moving?.count += 1
                 chunk.add(entry.key, entry, in: database)
             }
@@ -116,7 +116,7 @@ final class MoveSource {
         let slots: SlotSet = store.move.slots
         (store.move.phase, store.move.time) = (.frozen, execution.now.microseconds)
         execution.indexes.watches.changedAny { $0.name.withView { slots.contains($0, execution.rules) } }
-        execution.shardState.bounces.bounceWaiters(in: slots, execution)
+        execution.shardState.bounces.bounceWaiters(execution) { $0.slots.contains(where: slots.contains) }
     }
 
     /// When the move must be aborted, in µs.

@@ -16,6 +16,7 @@ final class MoveStore {
     func obstacle(_ execution: Execution) -> String? {
         let shard: ShardState = execution.shardState
         if move.phase != .finished { return "shard \(shard.record.shard) is in another move" }
+        if shard.isChangingRules { return "the placement rules are being changed" }
         if shard.transactions.locks.isWholeShardHeld { return "FLUSHALL, FLUSHDB or SWAPDB is running" }
         return nil
     }

@@ -16,6 +16,8 @@ struct SettingsCopy {
         case library = 5
         case volatileChannels = 6
         case sentinelNames = 7
+        /// The value is that of the system key. Since cluster version 6.
+        case placement = 8
     }
 
     private let machine: StateMachine
@@ -46,6 +48,7 @@ struct SettingsCopy {
         }
         for (_, value) in stored(.volatileChannels) { send(.volatileChannels, .empty, value) }
         for (_, value) in stored(.sentinelNames) { send(.sentinelNames, .empty, value) }
+        for (_, value) in stored(.placement) { send(.placement, .empty, value) }
     }
 
     private func stored(_ kind: SystemKeyKind) -> [(key: [UInt8], value: [UInt8])] {
@@ -72,6 +75,7 @@ struct SettingsCopy {
         case .library: call(["function", "load", "replace"], value)
         case .volatileChannels: call(["kv.set-parameter", Execution.volatileChannelsParameter.description], value)
         case .sentinelNames: execution.setSentinelNames(value)
+        case .placement: execution.indexes.placement.copy(value, execution)
         }
     }
 

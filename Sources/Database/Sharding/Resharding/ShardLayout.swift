@@ -24,6 +24,7 @@ struct ShardLayout {
     func add(_ members: ShardMembers) -> String? {
         guard let shard = machine.shard, shard.record.shard == .first else { return "only a node of shard 0 can add a shard" }
         if shard.members(of: members.shard)?.identity == members.identity { return nil }
+        if shard.isChangingRules { return "the placement rules are being changed" }
         let (count, generation): (Int, UInt64) = (shard.record.slots.shardCount, shard.record.settingsVersion + 2)
         if members.shard.rawValue != count || count == ShardID.countMax { return "the next shard must have the number \(count)" }
         let message: ShardMessage = ShardMessage(kind: .added, number: generation, payload: ByteBuffer.bytes(members.encode))
@@ -132,6 +133,7 @@ struct ShardLayout {
         record.settingsVersion += 1
         execution.setShardRecord(record)
         if record.shard != .first { return }
+        RuleChanger(execution).abort("shard \(removed) was removed")
         for other in slots.shards.dropFirst() {
             execution.send(ShardMessage(kind: .removed, number: UInt64(removed.rawValue), payload: payload.array), to: other)
         }

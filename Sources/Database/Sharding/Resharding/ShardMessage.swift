@@ -50,6 +50,16 @@ struct ShardMessage {
         /// The receiver is a member now. The number is its generation. The payload is the settings version and the last user id
         /// (UInt64 each), and the `SlotMap`.
         case joined = 14
+
+        // About the `RuleChange` whose id is the number, since cluster version 6. Votes go to shard 0, and the others come from it.
+
+        /// The payload is the `PlacementRules`.
+        case rulesProposed = 16
+        /// All shards have checked their keys.
+        case rulesHeld = 17
+        /// For these two, the payload is the reason why the change fails, or empty.
+        case rulesVote = 18
+        case rulesDecided = 19
     }
 
     let kind: Kind

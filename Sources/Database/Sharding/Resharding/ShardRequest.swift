@@ -10,8 +10,10 @@ package enum ShardRequest {
     /// Removes this shard.
     case remove
     case move(SlotSet, to: ShardID, rate: UInt64, pauseLimit: UInt64)
-    /// Aborts the move with this id, or any if it is 0.
+    /// Aborts the move with this id, or if that is 0, any move or else a change of the rules.
     case abort(id: UInt64, reason: String)
+    /// In shard 0, or in an unsharded cluster: adds or replaces placement rules, and removes those with the given patterns.
+    case place(PlacementRules, removing: [[UInt8]])
 
     package var words: [[UInt8]] {
         var number: UInt8 = 0
@@ -32,6 +34,11 @@ package enum ShardRequest {
                 number = 5
                 payload.append(integer: id)
                 payload.append(text: reason)
+            case .place(let rules, let removed):
+                number = 6
+                rules.append(to: payload)
+                payload.append(variable: UInt64(removed.count))
+                for pattern in removed { pattern.withView { StoredArguments.append($0, to: payload) } }
             }
         }
         return [[InternalCommand.shardRequest.rawValue], [number], payload]
@@ -57,16 +64,20 @@ package enum ShardRequest {
         case 5:
             guard let id = reader.integer(UInt64.self) else { return nil }
             self = .abort(id: id, reason: arguments[2].dropFirst(8).text)
+        case 6:
+            guard let rules = PlacementRules(&reader), let removed = reader.words() else { return nil }
+            self = .place(rules, removing: removed)
         default: return nil
         }
     }
 }
 
 extension StateMachine {
-    /// The reply is OK, an error, or the id of the move that has begun.
+    /// The reply is OK, an error, or the id of the move or the change of rules that has begun.
     func executeShardRequest(_ reply: ReplyWriter) {
         guard let request = ShardRequest(arguments) else { return reply.error("ERR the request can't be read") }
         if let reason = execute(request) { return reply.error(text: "ERR \(reason)") }
+        if case .place = request { return reply.integer(Int64(execution.ruleChange.id)) }
         if case .move = request, let shard { reply.integer(Int64(shard.moves.move.id)) } else { reply.ok() }
     }
 
@@ -74,11 +85,17 @@ extension StateMachine {
     private func execute(_ request: ShardRequest) -> String? {
         switch (request, shard) {
         case (.enable(let identity), _): return ShardLayout(self).enable(identity: identity)
+        case (.place(let rules, let removed), _): return RuleChanger(execution).begin(setting: rules, removing: removed)
         case (_, nil): return "the cluster is not sharded; KV.SHARD ENABLE comes first"
         case (.add(let members), _): return ShardLayout(self).add(members)
         case (.remove, _): return ShardLayout(self).leave()
         case (.move(let slots, let target, let rate, let pauseLimit), let shard?):
             return shard.moves.source.begin(slots, to: target, rate: rate, pauseLimit: pauseLimit, execution)
+        case (.abort(0, let reason), let shard?) where shard.isChangingRules:
+            if shard.record.shard != .first { return "only a node of shard 0 can abort a change of the placement rules" }
+            // An empty reason would mean success.
+            RuleChanger(execution).abort(reason.isEmpty ? "it was aborted" : reason)
+            return nil
         case (.abort(let id, let reason), let shard?):
             let move: SlotMove = shard.moves.move
             guard move.isOutgoing || move.phase == .receiving, id == 0 || id == move.id else {
@@ -99,6 +116,7 @@ extension StateMachine {
         case .ready, .failed: shard.moves.source.receive(message, from: sender, execution)
         case .requeue: message.payload.withView { execution.requeue($0, for: shard.transactions.deferred.requeuer) }
         case .slots, .left, .added, .removed, .setting, .joined: ShardLayout(self).receive(message, from: sender)
+        case .rulesProposed, .rulesHeld, .rulesVote, .rulesDecided: RuleChanger(execution).receive(message, from: sender)
         }
         execution.endCommand()
     }

@@ -66,7 +66,7 @@ package final class SlotMoves {
 
     /// Call after storing the reply of a KV.ONCE.
     func noteStoredReply(_ entry: StoredKey, _ execution: Execution) {
-        if store.move.isOutgoing && OnceReplyStore.travels(entry, with: store.move.slots) {
+        if store.move.isOutgoing && OnceReplyStore.travels(entry, with: store.move.slots, execution) {
             source.noteChange(entry.key, in: Execution.databases, execution)
         }
     }

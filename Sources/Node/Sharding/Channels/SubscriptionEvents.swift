@@ -49,8 +49,8 @@ final class SubscriptionEvents {
     }
 
     private func takeMove(_ event: SubscriptionEvent, for connection: ClientConnection, from shard: ShardID) {
-        // A Cluster client subscribes again by itself.
-        if connection.listener == .cluster {
+        // A Cluster client subscribes again by itself, unless it has used a pinned channel and this node does that.
+        if connection.listener == .cluster && connection.routing?.channels == nil {
             let message: ByteBuffer = ByteBuffer(capacity: 64)
             SubscriptionEvents.write("sunsubscribe", event.bytes, count: event.count, to: ReplyWriter(message, version: .two))
             return withExtendedLifetime(message) { subscribers.push(message.view, to: connection.id.rawValue) }

@@ -1,0 +1,69 @@
+import Base
+import Database
+import RESP
+
+/// KV.SHARD PLACE and RULES: change and list the placement rules (docs/guides/scaling.md#placement-rules).
+struct PlacementCommands: LocalCommandFamily {
+    let call: LocalCall
+    let own: OwnShard
+
+    func run(_ command: LocalCommand) {
+        switch command {
+        case .shardPlace: place()
+        case .shardRules: list()
+        default: unreachable("a local command is routed to its own family")
+        }
+    }
+
+    private func place() {
+        var (rules, removed, index): ([PlacementRule], [[UInt8]], Int) = ([], [], 2)
+        while index < arguments.count {
+            let (action, isPin): (ByteView, Bool) = (arguments[index], arguments[index].equalsIgnoringCase("pin"))
+            guard index + (isPin ? 2 : 1) < arguments.count,
+                isPin || action.equalsIgnoringCase("spread") || action.equalsIgnoringCase("remove")
+            else { return replyError("ERR syntax error") }
+            let rule: PlacementRule = PlacementRule(
+                pattern: arguments[index + 1].array, tag: isPin ? arguments[index + 2].array : nil)
+            if let problem = rule.problem { return replyError("ERR \(problem)") }
+            rules.removeAll { $0.pattern == rule.pattern }
+            if action.equalsIgnoringCase("remove") { removed.append(rule.pattern) } else { rules.append(rule) }
+            if max(rules.count, removed.count) > PlacementRules.countMax {
+                return replyError("ERR a cluster has at most \(PlacementRules.countMax) placement rules")
+            }
+            index += isPin ? 3 : 2
+        }
+        if let error = node.replica.isRefusingCommands ? node.replica.refusal : obstacleInOtherShards { return replyError(error) }
+        own.write(.internalCommand, words: ShardRequest.place(PlacementRules(rules), removing: removed).words, for: connection)
+    }
+
+    /// Every shard must vote, and an older one would ignore the question.
+    private var obstacleInOtherShards: String? {
+        for shard in machine.shard?.record.slots.shards ?? [] where shard != node.ownShard {
+            guard let status = node.shardLinks?.shards[shard.rawValue].leader?.status else {
+                return ErrorText.rulesNeedLeader(of: shard)
+            }
+            if status.role.clusterVersion < .sixth {
+                return
+                    "ERR placement rules need cluster version 6, but shard \(shard) has \(status.role.clusterVersion); upgrade all nodes first"
+            }
+        }
+        return nil
+    }
+
+    /// The state that this node has applied, which may lag.
+    private func list() {
+        let (rules, change): ([PlacementRule], RuleChange) = (machine.execution.rules.all, machine.execution.ruleChange)
+        let writer: ReplyWriter = connection.writer
+        writer.map(4)
+        writer.bulk(text: "rules")
+        writer.array(rules.count)
+        for rule in rules {
+            writer.array(2)
+            rule.pattern.withView { writer.bulk($0) }
+            if let tag = rule.tag { tag.withView { writer.bulk($0) } } else { writer.null() }
+        }
+        writer.bulk(text: "change-id")
+        writer.integer(Int(change.id))
+        for text in ["change-phase", "\(change.phase)", "change-failure", change.failure] { writer.bulk(text: text) }
+    }
+}
