@@ -83,7 +83,8 @@ enum ClusterCommands {
                     "move", "slots target:i [RATE bytes-per-second:i] [MAXPAUSE milliseconds:i]", arity: -4,
                     summary: "Starts moving slots, such as 0-99,512, to another shard, and returns the move's ID."),
                 shard(
-                    "place", "(PIN pattern tag | SPREAD pattern | REMOVE pattern)...", arity: -4, complexity: "O(N) for N rules",
+                    "place", "(PIN (pattern tag) | SPREAD pattern | REMOVE pattern)...", arity: -4,
+                    complexity: "O(N) for N rules",
                     summary: "In shard 0: starts changing the placement rules, and returns the change's ID.", version: .sixth),
                 shard("remove", arity: 2, summary: "Removes this shard, which must be the last one and own no slots."),
                 shard(

@@ -112,6 +112,9 @@ import Testing
         execution.setImportState(execution.importState)
         clients.tell(.clusterVersion, 6)
         clients.tell(.replyAllowance, 1 << 20)
+        execution.indexes.placement.change.proposed = PlacementRules(texts: ["a*=t"])
+        execution.indexes.placement.commit(execution)
+        execution.indexes.placement.save(execution)
         // A shard starts at cluster version 5, so it has no KV.ONCE replies in the older format.
         var absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
         // These exist only while several shards work together. The tests of transactions and moves corrupt them.
