@@ -3,7 +3,7 @@ import Database
 import RESP
 
 // Redis Cluster's commands. Each node answers from its own view of the cluster, and an unsharded cluster is one shard with all slots.
-// There is no index of slots: the two subcommands about the keys in a slot scan the whole database, as KEYS does.
+// There is no index of slots, only their counts (`SlotCounts`), so GETKEYSINSLOT walks the database unless the slot is empty.
 enum RedisClusterCommands {
     private static let sharedFlags: CommandFlags = [.loading, .stale]
 
@@ -20,7 +20,8 @@ enum RedisClusterCommands {
                     complexity: "O(N) for N nodes", summary: "Counts the nodes that are disconnected from a given node."),
                 CommandDefinition(
                     "countkeysinslot", "slot:i", arity: 3, [.stale], sharding: .placed(.slot), group: .cluster, since: "3.0.0",
-                    complexity: "O(N) for N keys of the database", summary: "Counts the keys in a hash slot.", version: .third,
+                    complexity: "O(1), after a first call that walks the database", summary: "Counts the keys in a hash slot.",
+                    version: .third,
                     body: .read(countKeys, reply: .replicated, work: .database)),
                 CommandDefinition(
                     "getkeysinslot", "slot:i count:i", arity: 4, [.stale], sharding: .placed(.slot), group: .cluster,
@@ -74,12 +75,7 @@ enum RedisClusterCommands {
 
     private static func countKeys(_ execution: Execution) {
         guard let slot = slot(execution) else { return }
-        var count = 0
-        forEachKey(execution, in: slot) { _ in
-            count += 1
-            return true
-        }
-        execution.reply.integer(count)
+        execution.reply.integer(execution.listedKeyCount(inSlot: slot))
     }
 
     private static func getKeys(_ execution: Execution) {
@@ -89,7 +85,7 @@ enum RedisClusterCommands {
         let list = execution.reply.beginArray()
         var count = 0
         if maximum > 0 {
-            forEachKey(execution, in: slot) { key in
+            execution.forEachListedKey(inSlot: slot) { key in
                 // Filter by key permissions: unlike KEYS and SCAN, this command is in no category that restricted users are
                 // usually denied.
                 if execution.clusterVersion >= .fifth && !execution.mayList(key) { return true }
@@ -111,15 +107,5 @@ enum RedisClusterCommands {
             return nil
         }
         return Int(number)
-    }
-
-    /// Calls `body` with the keys of a slot until it returns false.
-    private static func forEachKey(_ execution: Execution, in slot: Int, _ body: (ByteView) -> Bool) {
-        var wantsMore = true
-        _ = execution.keyspace.scan(from: 0, count: Int.max) { entry in
-            if wantsMore && execution.isListed(entry) && execution.rules.slot(of: entry.key) == slot {
-                wantsMore = body(entry.key)
-            }
-        }
     }
 }

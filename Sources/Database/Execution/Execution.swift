@@ -183,14 +183,20 @@ import Structures
     /// The number of unexpired keys in the selected database. Takes time proportional to the expired keys that are not yet
     /// removed.
     package func unexpiredKeyCount() -> Int {
-        var due = keyspace.heap.countDue(by: expiryCutoff) { !keyspace.hides($0.key) } + keyspace.hiddenCount
+        let due: Int = expiredKeyCount { !keyspace.hides($0) } + keyspace.hiddenCount
+        check(due <= keyspace.count, "the number of expired keys is at most the number of stored keys")
+        return keyspace.count - due
+    }
+
+    /// The number of the selected database's keys that have expired and are not yet removed.
+    func expiredKeyCount(where isCounted: (ByteView) -> Bool) -> Int {
+        var due: Int = keyspace.heap.countDue(by: expiryCutoff) { isCounted($0.key) }
         keyspace.forEachHash(dueBy: expiryCutoff) { key in
-            guard let entry = keyspace.find(key), !keyspace.hides(key) else { return }
+            guard let entry = keyspace.find(key), isCounted(key) else { return }
             if let expiryTime = entry.expiryTime, expiryTime <= expiryCutoff { return }
             if !isAlive(entry) { due += 1 }
         }
-        check(due <= keyspace.count, "the number of expired keys is at most the number of stored keys")
-        return keyspace.count - due
+        return due
     }
 
     /// The result of opening a key with `read` or `write`.

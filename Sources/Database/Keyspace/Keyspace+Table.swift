@@ -7,7 +7,7 @@ extension Keyspace {
     func insert(_ entry: StoredKey, hash: UInt64) {
         place(entry, hash: hash)
         count += 1
-        moving?.note(entry.key, hash: hash, change: 1)
+        if countsBySlot { countBySlot(entry.key, hash: hash, change: 1) }
         entryBytes += StoredKey.allocatedBytes(entry.byteCount)
         if entry.hasExpiry { heap.insert(entry, hash: hash) }
     }
@@ -23,11 +23,17 @@ extension Keyspace {
         location.subtable.remove(at: slot)
         removals.noteRemoval(hash: hash)
         count -= 1
-        moving?.note(entry.key, hash: hash, change: -1)
+        if countsBySlot { countBySlot(entry.key, hash: hash, change: -1) }
         entryBytes -= StoredKey.allocatedBytes(entry.byteCount)
         if !entry.isString { subtractBytes(of: entry) }
         mergeIfSparse(hash)
         return entry
+    }
+
+    @inline(never)
+    private func countBySlot(_ key: ByteView, hash: UInt64, change: Int) {
+        moving?.note(key, hash: hash, change: change)
+        if slotCounts?.note(key, change: change) == false { slotCounts = nil }
     }
 
     /// Updates the memory accounted for a collection.
@@ -177,6 +183,7 @@ extension Keyspace {
         directoryDepth = 0
         count = 0
         moving?.count = 0
+        slotCounts = nil
         entryBytes = 0
         expiringCollectionBytes = 0
         heap = ExpiryHeap()

@@ -49,7 +49,10 @@ package final class Keyspace {
     /// For `StateMachine.readStamp`. Not replicated.
     var removals: RemovalCounts = RemovalCounts()
     /// Set during a move of slots.
-    var moving: MovingKeys?
+    var moving: MovingKeys? { didSet { countsBySlot = moving != nil || slotCounts != nil } }
+    var slotCounts: SlotCounts? { didSet { countsBySlot = moving != nil || slotCounts != nil } }
+    /// Whether one of those two must hear of inserts and removals. Otherwise they cost one test.
+    private(set) var countsBySlot: Bool = false
 
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
     static let depthMax = 40

@@ -28,6 +28,39 @@ import Testing
         }
     }
 
+    @Test func slotCountsFollowChangesAndLeaveOutExpiredKeys() {
+        let clients = LogDriver()
+        func expectCount(_ count: Int, after command: String, sourceLocation: SourceLocation = #_sourceLocation) {
+            clients.call(command)
+            let replies: [String] = ["countkeysinslot 15495", "getkeysinslot 15495 9"].map { clients.call("cluster \($0)") }
+            #expect(replies[0] == ":\(count)\r\n" && replies[1].hasPrefix("*\(count)\r\n"), sourceLocation: sourceLocation)
+        }
+        expectCount(2, after: "mset {a}1 x {a}2 x b x")
+        expectCount(3, after: "rpush {a}3 x")
+        expectCount(2, after: "rename {a}1 c")
+        expectCount(0, after: "swapdb 0 1")
+        expectCount(2, after: "swapdb 0 1")
+        clients.call("debug set-active-expire 0")
+        clients.call("hset {a}4 f x")
+        clients.call("hpexpire {a}4 5 fields 1 f")
+        expectCount(3, after: "pexpire {a}2 5")
+        clients.now.microseconds += 10_000
+        expectCount(1, after: "set b y")
+        expectCount(0, after: "flushdb")
+        expectCount(1, after: "set a x")
+    }
+
+    @Test func slotCountsAreKeptOnlyWhileTheyAreAskedFor() {
+        let clients = LogDriver()
+        clients.call("set a x")
+        #expect(!clients.machine.execution.keyspaces[0].countsBySlot)
+        expectEqual(clients.call("cluster countkeysinslot 15495"), ":1\r\n")
+        #expect(clients.machine.execution.keyspaces[0].countsBySlot)
+        clients.call("debug populate 70000 {a}")
+        #expect(!clients.machine.execution.keyspaces[0].countsBySlot)
+        expectEqual(clients.call("cluster countkeysinslot 15495"), ":70001\r\n")
+    }
+
     @Test func keysInASlotAreCountedAndListed() {
         let clients = LogDriver()
         clients.call("mset {a}1 x {a}2 x {b}1 x")

@@ -3,7 +3,7 @@ import Base
 /// Counts one database's keys in the slots of a move. The keyspace has no index by slot, and DBSIZE must leave these keys out while
 /// another shard owns them.
 final class MovingKeys {
-    private let slots: SlotSet
+    fileprivate let slots: SlotSet
     /// They can't change during a move.
     private let rules: PlacementRules
     /// Only the keys before this position are counted.
@@ -31,6 +31,8 @@ extension Keyspace {
     /// Whether the key's slot belongs to another shard, although keys of that slot may be here.
     @inline(__always)
     package func hides(_ key: ByteView) -> Bool { moving.map { $0.areHidden && $0.contains(key) } ?? false }
+
+    func hides(slot: Int) -> Bool { moving.map { $0.areHidden && $0.slots.contains(slot) } ?? false }
 
     var hiddenCount: Int { moving.map { $0.areHidden ? $0.count : 0 } ?? 0 }
 }
