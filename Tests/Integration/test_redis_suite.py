@@ -15,7 +15,7 @@ import socket
 from pathlib import Path
 
 import pytest
-from harness import Ports, Process, require, run, until
+from harness import Ports, Process, require, run, shard_of, until
 
 pytestmark = pytest.mark.manual
 
@@ -29,8 +29,6 @@ SHARDED_SKIPPED_TESTS = [
     "MONITOR can log commands issued by functions",
     "MONITOR correctly handles multi-exec cases",
     "Blocking XREADGROUP for stream key that has clients blocked on list",
-    "MULTI with config error",
-    "SLOWLOG - Rewritten commands are logged as their original command",
     "Script - disallow write on OOM",
     "allow-oom shebang flag",
     "EXEC and script timeout",
@@ -38,6 +36,8 @@ SHARDED_SKIPPED_TESTS = [
     "Consistent eval error reporting",
 ]
 SHARDED_SKIPPED_UNIT = "unit/tracking"
+# With all keys pinned to this tag, the unmodified suite must pass at least this many tests.
+PINNED_TAG, PINNED_PASSES_MIN = "main", 1950
 # The suite skips most of these units on an external server, because each block wants a new server with its own configuration.
 OWN_SERVER_UNITS = ["unit/acl", "unit/acl-v2", "unit/auth", "unit/maxmemory"]
 # For those units, this replaces the suite's procedure for a block: it asks the test for a new cluster.
@@ -104,10 +104,10 @@ def adapt_for_own_servers(suite):
 def start_cluster(new_cluster):
     """Starts a cluster, and returns the follower that the suite connects to."""
 
-    def start(*options, shards=1, password=None):
+    def start(*options, shards=1, password=None, shard=0):
         cluster = new_cluster(shards=shards, options=["--listen-mode", "standalone", *options], segment_bytes=None)
         cluster.password = password
-        follower = cluster.start().followers(CLIENTS_SHARD if shards > 1 else 0)[0]
+        follower = cluster.start().followers(shard)[0]
         # The tests end their endless scripts themselves.
         until("the limit is raised", lambda: follower.ask("CONFIG", "SET", "script-max-instructions", 10**12))
         return follower
@@ -214,10 +214,22 @@ def test_through_a_follower(suite, start_cluster):
 
 def test_on_three_shards(suite, start_cluster):
     skipped = [word for test in SHARDED_SKIPPED_TESTS for word in ("--skiptest", test)]
-    with running(suite, start_cluster(shards=3), "--skipunit", SHARDED_SKIPPED_UNIT, *skipped) as process:
+    with running(suite, start_cluster(shards=3, shard=CLIENTS_SHARD), "--skipunit", SHARDED_SKIPPED_UNIT, *skipped) as process:
         process.wait()
     reasons = expected_failures("redis-suite.expected") | expected_failures("redis-suite-sharded.expected")
     assert unexpected_failures(suite, reasons) == []
+
+
+def test_with_all_keys_pinned(suite, start_cluster):
+    node = start_cluster(shards=3, shard=shard_of(PINNED_TAG))
+    node.cluster.kvctl("shard", "pin", PINNED_TAG, "*")
+    until("all nodes have the rule", lambda: all([["*", PINNED_TAG]] in one.ask("KV.SHARD", "RULES") for one in node.cluster))
+    with running(suite, node) as process:
+        process.wait()
+    failures = unexpected_failures(suite, expected_failures("redis-suite.expected"))
+    passed = json.loads((suite / "results.json").read_text())["total"]["passed"]
+    assert failures == []
+    assert passed >= PINNED_PASSES_MIN or os.environ.get("REDIS_UNITS")
 
 
 def test_with_own_servers(suite, start_cluster, cleanup):

@@ -18,7 +18,7 @@ extension ServerCommands {
                     "dict-resizing", "value:i", arity: 3, [.admin, .noScript, .loading, .stale], group: .server, since: "7.4.0",
                     complexity: "O(1)", summary: "Has no effect: hash tables always resize in bounded steps.", version: .fifth),
                 CommandDefinition(
-                    "digest", arity: 2, [.admin, .noScript, .loading, .stale], sharding: .placed(.unsupported), group: .server,
+                    "digest", arity: 2, [.admin, .noScript, .loading, .stale], sharding: .placed(.ownerOfAllKeys), group: .server,
                     since: "1.0.0", complexity: "O(N) for all data", summary: "Returns a digest of all keys and values.",
                     body: .read(debugDigest, reply: .replicated, work: .argumentsAndReply)),
                 CommandDefinition(
@@ -45,7 +45,7 @@ extension ServerCommands {
                     body: .read(debugObject, reply: .nodeSpecific, work: .argumentsAndReply)),
                 CommandDefinition(
                     "populate", "count:i [prefix] [size:i]",
-                    arity: -3, [.write, .denyOOM, .admin, .noScript], sharding: .placed(.unsupported), group: .server,
+                    arity: -3, [.write, .denyOOM, .admin, .noScript], sharding: .placed(.ownerOfAllKeys), group: .server,
                     since: "3.0.0", complexity: "O(N) for N keys",
                     summary: "Creates the string keys `prefix:0`, `prefix:1` and so on, unless they exist.", version: .fifth,
                     body: .write(debugPopulate, reply: .short, work: .argumentsAndReply)),
@@ -94,6 +94,7 @@ extension ServerCommands {
 
     /// DEBUG POPULATE count [prefix] [size]: key `prefix:N` gets `value:N`, cut or padded with zeros to `size` bytes.
     private static func debugPopulate(_ execution: Execution) {
+        if execution.refusesWithoutAllKeys() { return }
         let arguments = execution.arguments
         if arguments.count > 5 { return CommandTable.subcommandSyntaxError(container: "DEBUG", arguments[1], execution.reply) }
         guard let count = parseInteger(arguments[2]), let size = arguments.count > 4 ? parseInteger(arguments[4]) : 0, count >= 0,
@@ -159,6 +160,7 @@ extension ServerCommands {
     }
 
     private static func debugDigest(_ execution: Execution) {
+        if execution.refusesWithoutAllKeys() { return }
         var sum = Digest()
         for (number, keyspace) in execution.databases.enumerated() where keyspace.count > 0 {
             var digest = keyspace.digest(withVersions: false)

@@ -26,6 +26,8 @@ package enum CommandPlacement: UInt8, Sendable {
     case setting
     /// Every shard executes it, and their replies are merged.
     case allShards
+    /// It can't be divided, so it works only while one shard has all keys. Its body must check `Execution.refusesWithoutAllKeys`.
+    case ownerOfAllKeys
     /// A sharded cluster does not have it.
     case unsupported
 
@@ -40,6 +42,18 @@ package enum CommandPlacement: UInt8, Sendable {
     // The synthesized operators would be generic calls from other modules.
     @inline(__always) package static func == (a: Self, b: Self) -> Bool {
         unsafeBitCast(a, to: UInt8.self) == unsafeBitCast(b, to: UInt8.self)
+    }
+}
+
+extension Execution {
+    /// Whether no other shard has keys.
+    package var hasAllKeys: Bool { shard.map { $0.record.slots.ownerOfAllKeys(rules) == $0.record.shard } ?? true }
+
+    /// Replies with an error unless the command may use any key. It names none, so it is neither bounced nor parked.
+    package func refusesWithoutAllKeys() -> Bool {
+        guard let shard, clusterVersion >= .sixth, !hasAllKeys || shard.isChanging || heldLocks != nil else { return false }
+        reply.error("ERR this command needs one shard that has all keys, none of them locked or moving; nothing was executed")
+        return true
     }
 }
 

@@ -40,6 +40,12 @@ package struct SlotMap: Equatable, Sendable {
     @inline(__always)
     package func owner(of key: ByteView, _ rules: PlacementRules) -> ShardID { owner(ofSlot: rules.slot(of: key)) }
 
+    /// The shard that every key belongs to, because it owns all slots or the rules pin all keys to one tag; nil if there is none.
+    package func ownerOfAllKeys(_ rules: PlacementRules) -> ShardID? {
+        if let tag = rules.tag(ofPrefix: .empty) { return owner(ofSlot: KeySlot.of(tag: tag)) }
+        return runs.allSatisfy { $0.owner == runs[0].owner } ? runs[0].owner : nil
+    }
+
     package func slots(of shard: ShardID) -> SlotSet {
         SlotSet(
             runs.indices.filter { runs[$0].owner == shard }.map {

@@ -32,16 +32,34 @@ extension StateMachine {
             reply.integer(0)
             return reply.error("ERR this command is not a setting of the cluster")
         }
-        if !isRelayed && refusesSetting(command, isInitial: users == .firstUsers, reply) { return }
-        if isRelayed || !isLoadedScript(command) { relaySetting(shard) }
+        if !isRelayed, let error = refusal(ofSetting: command, isInitial: users == .firstUsers) {
+            reply.integer(0)
+            return error.withView { reply.preformatted($0) }
+        }
+        if isRelayed || !isLoadedScript(command) { relaySetting(arguments, shard) }
         reply.integer(Int64(shard.record.settingsVersion))
         if replacesUsers { return applyUsers(innerArguments, areInitial: users == .firstUsers, isAuthorized: true, reply) }
         execution.select(0)
         execution.call(command, innerArguments.views, reply: reply)
     }
 
+    /// Call before a transaction executes the setting in `innerArguments`. Returns false after replying with an error.
+    func relaySetting(ofTransaction command: Command, _ reply: ReplyWriter) -> Bool {
+        guard let shard, execution.relaysSettingsOfTransactions else { return true }
+        if let error = refusal(ofSetting: command, isInitial: false) {
+            error.withView { reply.preformatted($0) }
+            return false
+        }
+        if isLoadedScript(command) { return true }
+        let message: Arguments = Arguments()
+        message.replace(
+            with: [[InternalCommand.changeSetting.rawValue]] + (0..<innerArguments.count).map { innerArguments[$0].array })
+        relaySetting(message, shard)
+        return true
+    }
+
     /// The other shards refuse nothing, so every check that depends on the client or on a shard's memory is made here.
-    private func refusesSetting(_ command: Command, isInitial: Bool, _ reply: ReplyWriter) -> Bool {
+    private func refusal(ofSetting command: Command, isInitial: Bool) -> [UInt8]? {
         let error: ByteBuffer = ByteBuffer()
         let writer: ReplyWriter = ReplyWriter(error)
         let isRefused: Bool =
@@ -49,7 +67,7 @@ extension StateMachine {
             || execution.refuses(command, innerArguments.views, forMemory: writer)
         if !isRefused, let shard {
             let full = shard.record.slots.shards.lazy.compactMap {
-                self.execution.outboxExcess(ofBytes: self.arguments.byteCount, to: $0)
+                self.execution.outboxExcess(ofBytes: 1 + self.innerArguments.byteCount, to: $0)
             }
             if let excess = full.first {
                 writer.error(text: ErrorText.outboxFull(excess))
@@ -59,10 +77,7 @@ extension StateMachine {
                 writer.error(text: error)
             }
         }
-        if error.isEmpty { return false }
-        reply.integer(0)
-        withExtendedLifetime(error) { reply.preformatted(error.view) }
-        return true
+        return error.isEmpty ? nil : withExtendedLifetime(error) { error.view.array }
     }
 
     /// Many clients load their scripts on every connection. That changes nothing, so the other shards need not hear of it.
@@ -70,12 +85,12 @@ extension StateMachine {
         command.kind == .scriptLoad && execution.isScriptLoaded(SHA1.hash(innerArguments[2]))
     }
 
-    private func relaySetting(_ shard: ShardState) {
+    private func relaySetting(_ message: Arguments, _ shard: ShardState) {
         var record: ShardRecord = shard.record
         record.settingsVersion += 1
         execution.setShardRecord(record)
         if record.shard != .first { return }
-        for target in record.slots.shards where target != .first { execution.send(arguments, to: target) }
+        for target in record.slots.shards where target != .first { execution.send(message, to: target) }
     }
 
     /// `InternalCommand.publishRelayed`.
@@ -86,6 +101,9 @@ extension StateMachine {
 }
 
 extension Execution {
+    /// Whether this is shard 0, and a transaction may change a setting. Its reply doesn't wait for the other shards.
+    var relaysSettingsOfTransactions: Bool { shard?.record.shard == .first && clusterVersion >= .sixth }
+
     /// Whether this is a shard that sends its messages to shard 0, which has the subscribers.
     var relaysMessages: Bool { shard.map { $0.record.shard != .first } ?? false }
 

@@ -93,6 +93,9 @@ extension StateMachine {
         }
         if execution.isOnceRunning && command.isNodeSpecific {
             reply.error(Execution.nodeSpecificError)
+        } else if command.placement == .setting && !relaySetting(ofTransaction: command, reply) {
+            host?.didReplyWithoutExecuting()
+            return reply
         } else if command.body != nil {
             execution.call(command, innerArguments.views, reply: reply)
             if execution.isSuspended { return reply }

@@ -23,6 +23,7 @@ struct ClientComponents {
     let endpoints: ShardEndpoints
     let blocked: BlockedClients
     let bounced: BouncedCommands
+    let deferred: DeferredCommands
     let channelEvents: SubscriptionEvents
     let deliveries: DeliveryRouter
     let volatileChannels: VolatileChannels
@@ -52,6 +53,9 @@ struct ClientComponents {
         endpoints = ShardEndpoints(context, own, replication.replica, replication.shardLinks, replication.space)
         blocked = BlockedClients(context, replication.replica, table, responder, endpoints)
         bounced = BouncedCommands(context, table, endpoints, callbacks)
+        deferred = DeferredCommands(
+            context, replication.replica, clients: table, recorder: recorder, responder: responder, tracker: tracker,
+            denials: denials)
         channelEvents = SubscriptionEvents(context, table, subscribers)
         deliveries = DeliveryRouter(
             context, replication, clients: table, recorder: recorder, subscribers: subscribers, blocked: blocked,

@@ -51,6 +51,8 @@ final class ClientConnection {
     var awaitedProposal: UInt64?
     /// The commands queued since MULTI.
     var transaction: QueuedTransaction?
+    /// Changes the reply of its only request, which begins at the given offset in the output (`DeferredCommands`).
+    var amendReply: ((ClientConnection, Int) -> Void)?
     /// CLIENT TRACKING is on (`KeyTracker`).
     var tracking: ClientTracking?
     /// Its state in other shards; nil until it has any.

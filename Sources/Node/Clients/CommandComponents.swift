@@ -22,6 +22,7 @@ struct CommandComponents {
             rdbDownloads: rdbDownloads)
         readServer = ReadServer(context, replication, clients, snapshots, local)
         runningTransaction = RunningTransaction(context, replication, clients, local)
+        clients.deferred.run = { [unowned runningTransaction] in runningTransaction.run($0, $1, for: $2) }
         replies = ClientReplies(context, replication, clients, readServer, runningTransaction)
         let busyScript: BusyScriptCommands = BusyScriptCommands(
             context, replication, clients, sharding, transactions: transactions, reads: readServer)

@@ -204,7 +204,7 @@ final class Dispatcher {
         if isReplyQueueFull(connection) { return .mustWait }
         if kind == .multi { return transactions.begin(command, arguments, from: connection) }
         if kind == .configGet && context.configuration.hasClusterParameter(matching: arguments)
-            || kind == .sync && connection.rdbRequest.contains(.fileOnly)
+            || kind == .sync && connection.wantsRDBFile
         {
             if !connection.isIdle { return .mustWait }
             return admission.awaitCurrentState(command, arguments, from: connection, rest: rest) ?? runLocal(command, connection)

@@ -145,6 +145,7 @@ final class Subscribers: NodeComponent {
 
     @inline(__always)
     func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
+        if connection.listener == .cluster && isEventOfOtherShard(message) { return }
         let start: Int = connection.output.count
         if start == 0 || connection.subscriber.sentThrough == nil { connection.subscriber.sentThrough = sequenceBeforeTurn }
         if !clients.hasMemory(for: message.count, in: connection, wasExecuted: false) {
@@ -166,6 +167,12 @@ final class Subscribers: NodeComponent {
         } else if connection.subscriber.slowSince != nil {
             connection.subscriber.slowSince = nil
         }
+    }
+
+    @inline(never)
+    private func isEventOfOtherShard(_ message: ByteView) -> Bool {
+        guard context.topology.isSharded, let event = KeyspaceEventMessage(message) else { return false }
+        return context.topology.owner(of: event.key) != context.id.shard
     }
 
     private func closeForMemory(_ connection: ClientConnection, messageBytes: Int) {

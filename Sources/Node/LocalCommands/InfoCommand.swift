@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// INFO. Every field is a real value of this node. Redis fields that do not apply here are omitted, unless clients parse them and
+/// INFO. Every field is a real value of this node, or for keys and memory of all shards. Redis fields that do not apply here are omitted, unless clients parse them and
 /// a constant is their true value. `InfoSection` defines the fields.
 struct InfoCommand: LocalCommandFamily {
     /// The sections that a Sentinel has.
@@ -32,7 +32,7 @@ struct InfoCommand: LocalCommandFamily {
         }
         recorder.flush()
         recorder.sampleActivity()
-        let source = MetricSource(node, for: connection)
+        let source = MetricSource(node, for: connection, coversAllShards: connection.listener != .cluster)
         var text = ""
         for section in InfoSection.all(of: node) where wanted.contains(section.name) {
             if !text.isEmpty { text += "\r\n" }

@@ -46,6 +46,13 @@ final class Destinations {
     var isStopping: Bool { context.lifecycle.hasEndedIncarnation }
     var table: CommandTable { replica.table }
 
+    /// The shard that has all keys, if it also has cluster version 6. It then takes what would otherwise concern all shards.
+    var ownerOfAllKeys: ShardID? {
+        context.topology.ownerOfAllKeys.flatMap {
+            ($0 == own ? replica.clusterVersion : links[$0].clusterVersion) >= .sixth ? $0 : nil
+        }
+    }
+
     func exists(_ shard: ShardID) -> Bool { shard.rawValue < slots.shardCount }
 
     func of(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Destination {
@@ -65,12 +72,7 @@ final class Destinations {
             return .shard(slots.owner(ofSlot: Int(slot)))
         case .wrapped: return ofWrapped(arguments, connection)
         case .unwatch: return connection.watchedShards.first.map(Destination.shard) ?? .anyShard
-        case .publish: return .shard(.first)
-        case .channels:
-            guard isClusterPort, command.changesSubscriptions, command.access != .plain,
-                (1..<arguments.count).contains(where: { Destinations.namesKeyspaceEvents(arguments[$0]) })
-            else { return .shard(.first) }
-            return .refused("ERR a sharded cluster sends keyspace events only on the ordinary port, for all shards together")
+        case .publish, .channels: return .shard(.first)
         case .blockedClient:
             let target: ClientConnection? = parseInteger(arguments[2]).flatMap { clients[UInt64(bitPattern: $0)] }
             return target?.requests.currentShard.flatMap { $0 == own ? nil : .shard($0) } ?? .anyShard
@@ -78,7 +80,10 @@ final class Destinations {
         case .allShards where isClusterPort:
             return command.name == "swapdb" ? .refused("ERR SWAPDB is not allowed in cluster mode") : ofOwnKeyspace(connection)
         case .allShards: return command.scope == .write ? .acrossShards(owners) : .allShards
-        case .unsupported: return unsupported(command.fullName.split(separator: "|").joined(separator: " ").uppercased())
+        case .ownerOfAllKeys:
+            return ownerOfAllKeys.map(Destination.shard)
+                ?? .refused("ERR \(Destinations.name(of: command)) works only while one shard has all keys; nothing was executed")
+        case .unsupported: return unsupported(Destinations.name(of: command))
         }
     }
 
@@ -155,15 +160,13 @@ final class Destinations {
 
     private func ofLocal(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Destination {
         switch context.traits.local(command) {
-        case .sync where connection.listener != .cluster:
+        case .sync where connection.listener != .cluster && !replica.machine.execution.hasAllKeys:
             return .refused("ERR SYNC copies only one shard, and only on the cluster port; 'kvctl export' copies all shards")
         case .clientTracking where arguments[2].equalsIgnoringCase("on"):
             let followsGroups: Bool = (3..<arguments.count).contains {
                 arguments[$0].equalsIgnoringCase("groups") && !arguments[$0 - 1].equalsIgnoringCase("prefix")
             }
             return followsGroups && connection.listener != .cluster ? unsupported("CLIENT TRACKING with GROUPS") : .anyShard
-        case .configSet where connection.transaction != nil && context.configuration.hasClusterParameter(matching: arguments):
-            return .setting
         default: return .anyShard
         }
     }
@@ -172,7 +175,7 @@ final class Destinations {
         .refused("ERR a sharded cluster does not support \(what) yet; nothing was executed")
     }
 
-    private static func namesKeyspaceEvents(_ channel: ByteView) -> Bool {
-        ["__keyspace@", "__keyevent@", "__key*", "__key?"].contains { channel.rawBuffer.starts(with: $0.utf8) }
+    private static func name(of command: Command) -> String {
+        command.fullName.split(separator: "|").joined(separator: " ").uppercased()
     }
 }

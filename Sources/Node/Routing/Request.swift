@@ -7,7 +7,7 @@ struct Request {
     /// For a MULTI block, the command that ends it.
     let command: Command
     /// The arguments and the header of its log item.
-    let arguments: Arguments
+    var arguments: Arguments
     var item: CommandBatch.Item
     /// Set if the client has just sent EXEC.
     var block: QueuedTransaction?
@@ -15,6 +15,8 @@ struct Request {
     var bounced: StoredRequest?
     /// It must not bypass the log even if it only reads.
     var needsLog: Bool = false
+    /// `DeferredCommands` has taken its local commands out.
+    var hasDeferredCommands: Bool = false
 
     /// Its stage in the connection's queue; nil if it is not there yet.
     var stage: RequestQueue.Stage? { isNew ? nil : .unrouted }

@@ -13,6 +13,8 @@ struct Route {
     var subscribes: Bool = false
     /// It is a script without declared keys, which any shard may send back.
     var isGuess: Bool = false
+    /// It is a MULTI block with local commands that doesn't run in this node's shard alone (`DeferredCommands`).
+    var defersCommands: Bool = false
 }
 
 extension Destinations {
@@ -66,17 +68,20 @@ extension Destinations {
         // A retry may come through any node and without the watch, and must find its id.
         if reader.id != nil && needs.shards.isEmpty { needs.add([.first]) }
         needs.add(request.watched)
-        return Route(
+        var route: Route = Route(
             destination: destination(of: needs, otherwise: needs.scriptSlot.map(owner(ofSlot:)) ?? defaultShard(of: request)),
             scripts: needs.orderedScripts,
             subscribes: needs.subscribes)
+        if case .refused = route.destination { return route }
+        route.defersCommands = needs.localCommand != nil && !request.hasDeferredCommands && route.destination != .shard(own)
+        return route
     }
 
     private func destination(of needs: TransactionNeeds, otherwise fallback: ShardID) -> Destination {
         if let error = needs.error { return .refused(error) }
         if isStopping && needs.subscribes { return .refused(ErrorText.stopping) }
         if needs.isAcrossShards { return needs.errorAcrossShards.map(Destination.refused) ?? .acrossShards(needs.shards) }
-        let shard: ShardID = needs.shards.first ?? (needs.publishes && needs.localCommand == nil ? .first : fallback)
+        let shard: ShardID = needs.shards.first ?? (needs.publishes && needs.localCommandError == nil ? .first : fallback)
         if shard != own, let error = needs.localCommandError { return .refused(error) }
         return .shard(shard)
     }

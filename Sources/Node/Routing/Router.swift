@@ -22,6 +22,7 @@ final class Router {
     private let sources: ScriptSources
     private let interests: RemoteInterests
     private let monitors: MonitorFeed
+    private let deferred: DeferredCommands
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, destinations: Destinations,
@@ -35,6 +36,7 @@ final class Router {
         shards = clients.endpoints
         own = clients.own
         monitors = clients.monitors
+        deferred = clients.deferred
         self.destinations = destinations
         self.crossShard = crossShard
         self.clusterWide = clusterWide
@@ -52,6 +54,11 @@ final class Router {
         if !context.topology.isSharded { return try send(request, to: own, of: connection) }
         if request.isNew, let outcome = takeWithoutShard(request, of: connection) { return outcome }
         let route: Route = destinations.route(of: request, from: connection)
+        if route.defersCommands {
+            return try deferred.submit(request, of: connection) { (rest: Request) throws(Refusal) in
+                try submit(rest, of: connection)
+            }
+        }
         // Only one shard at a time can keep a connection's requests in order.
         // A guess that is sent again goes alone, or each wrong one would bounce all the others once more.
         let mayOvertake: Bool =

@@ -14,8 +14,10 @@ struct TransactionNeeds {
     fileprivate(set) var subscribes: Bool = false
     /// It has a command for the keys of all shards, which must be checked against the slot map even if one shard has them all.
     fileprivate var usesAllKeys: Bool = false
-    /// A command that only the client's node can answer.
+    /// A command that only the client's node can answer (`DeferredCommands`).
     fileprivate(set) var localCommand: String?
+    /// It has HELLO, which may change the protocol of the replies after it.
+    fileprivate var changesProtocol: Bool = false
     /// A command that the cluster port confines to this shard, such as FLUSHALL.
     fileprivate var commandForOwnKeyspace: String?
     /// The slot that its first script without declared keys probably needs.
@@ -26,8 +28,11 @@ struct TransactionNeeds {
     var isAcrossShards: Bool { shards.count > 1 || usesAllKeys }
     var orderedScripts: [[UInt8]] { scripts.ordered { $0.lexicographicallyPrecedes($1) } }
 
+    /// Nil unless it must run in this node's shard. SUBSCRIBE has several replies, so the places of the others are unknown.
     var localCommandError: String? {
-        localCommand.map { "ERR this node answers '\($0)' itself, so it can't be in a transaction on another shard's keys" }
+        if changesProtocol { return "ERR HELLO can't be in a transaction on another shard's keys" }
+        guard subscribes, let localCommand else { return nil }
+        return "ERR a transaction that subscribes or unsubscribes in another shard can't contain '\(localCommand)'"
     }
 
     var errorAcrossShards: String? {
@@ -45,6 +50,11 @@ struct TransactionNeeds {
     mutating func add(_ needed: [ShardID]) { for shard in needed where !shards.contains(shard) { shards.append(shard) } }
 }
 
+extension Command {
+    /// Whether it is a local command that no other shard can answer in a transaction (`GuestTransactionHost`).
+    var needsClientsNode: Bool { scope == .local && kind != .select && kind != .ping && kind != .echo }
+}
+
 extension Destinations {
     /// Adds a command of a MULTI block, and returns its destination.
     @discardableResult
@@ -57,7 +67,10 @@ extension Destinations {
             needs.scriptSlot = needs.scriptSlot ?? likelySlot(ofScript: arguments)
         }
         if destination == .allShards { destination = .acrossShards(owners) }
-        if destination == .setting { destination = .refused(ErrorText.wrappedSetting) }
+        // The reply doesn't wait until the other shards have the change, so they must have no keys.
+        if destination == .setting {
+            destination = ownerOfAllKeys == .first ? .shard(.first) : .refused(ErrorText.wrappedSetting)
+        }
         switch destination {
         case .refused(let error): needs.error = needs.error ?? error
         case .acrossShards(let shards):
@@ -69,7 +82,8 @@ extension Destinations {
             needs.add([shard])
             if inner?.placement == .allShards { needs.commandForOwnKeyspace = inner?.fullName }
         case .anyShard, .allShards, .setting, .subscriptions, .scriptKill:
-            if command.scope == .local, ![.select, .ping, .echo].contains(command.kind) { needs.localCommand = command.fullName }
+            if command.needsClientsNode { needs.localCommand = command.fullName }
+            if LocalCommand(rawValue: command.fullName) == .hello { needs.changesProtocol = true }
         }
         if command.placement == .shardChannels {
             needs.error = needs.error ?? "ERR a sharded cluster does not support SSUBSCRIBE and SUNSUBSCRIBE in a transaction"

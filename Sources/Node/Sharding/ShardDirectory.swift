@@ -194,6 +194,7 @@ final class ShardDirectory: NodeComponent {
         (status.resources, status.stateBytes) = (links.ownResources, replica.usedMemory)
         if !role.leads { return status }
         status.workBytes = replica.budget.workBytes
+        status.keyCounts = KeyCounts.all(of: replica.machine)
         status.diskError = role.refusedWrites == .nothing ? "" : space.error
         let index: LogIndex = replica.raft.commitIndex
         let members: [ShardMembers.Member] = replica.raft.configuration(at: index).members.ordered().map {

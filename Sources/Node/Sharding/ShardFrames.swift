@@ -55,6 +55,8 @@ package struct ShardStatus: Equatable {
     /// Only a leader reports them.
     var members: ShardMembers?
     var resources: Resources = Resources()
+    /// Only a leader reports them, from version 6 on.
+    var keyCounts: [KeyCounts] = []
 
     init() {}
 
@@ -76,6 +78,8 @@ package struct ShardStatus: Equatable {
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
             isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
         role.clusterVersion = max(.fifth, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
+        let databases: Int = role.clusterVersion < .sixth ? 0 : min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
+        keyCounts = (0..<databases).compactMap { _ in KeyCounts(&reader) }
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
         if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
@@ -103,7 +107,10 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: stateBytes))
         output.append(integer: seed)
         output.append(byte: role.status.rawValue)
-        if role.clusterVersion >= .sixth { output.append(byte: role.clusterVersion.rawValue) }
+        if role.clusterVersion < .sixth { return }
+        output.append(byte: role.clusterVersion.rawValue)
+        output.append(byte: UInt8(keyCounts.count))
+        for counts in keyCounts { counts.append(to: output) }
     }
 }
 

@@ -65,8 +65,13 @@ final class ShardLinks: NodeComponent {
         /// The highest term in which a leader was seen.
         fileprivate(set) var term: Term = .zero
         fileprivate(set) var settingsVersion: UInt64 = 0
-        /// As its last known leader reported.
+        /// These four are as its last known leader reported.
         fileprivate(set) var quorumReplicas: Int = 0
+        fileprivate(set) var clusterVersion: ClusterVersion = .fifth
+        fileprivate(set) var keyCounts: [KeyCounts] = []
+        fileprivate(set) var stateBytes: Int = 0
+        /// The highest `stateBytes` so far.
+        fileprivate(set) var peakBytes: Int = 0
         /// Why one of its nodes is ignored; nil if none is.
         fileprivate(set) var problem: String?
     }
@@ -268,7 +273,12 @@ final class ShardLinks: NodeComponent {
         if problem != nil || status.role.leads { shards[shard.rawValue].problem = problem }
         shards[shard.rawValue].settingsVersion = max(self[shard].settingsVersion, accepted?.role.settingsVersion ?? 0)
         if hasChanged { findLeader(of: shard) }
-        if let role = self[shard].leader?.status?.role { shards[shard.rawValue].quorumReplicas = role.quorumReplicas }
+        guard let leader = self[shard].leader?.status else { return }
+        shards[shard.rawValue].quorumReplicas = leader.role.quorumReplicas
+        shards[shard.rawValue].clusterVersion = leader.role.clusterVersion
+        shards[shard.rawValue].keyCounts = leader.keyCounts
+        shards[shard.rawValue].stateBytes = min(leader.stateBytes, KeyCounts.numberMax)
+        shards[shard.rawValue].peakBytes = max(self[shard].peakBytes, self[shard].stateBytes)
     }
 
     /// Call when this shard's record or directory has changed, because a status is checked against them.

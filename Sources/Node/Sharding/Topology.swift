@@ -25,6 +25,8 @@ final class Topology {
 
     @inline(__always) func owner(of key: ByteView) -> ShardID { slots.owner(of: key, rules) }
 
+    var ownerOfAllKeys: ShardID? { slots.ownerOfAllKeys(rules) }
+
     /// - Parameter generation: `Replica.generation`.
     @inline(__always)
     func follow(_ machine: StateMachine, generation: UInt64) {

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// Serves `redis-cli --rdb`: answers SYNC with an RDB file of a point-in-time view, and then closes the connection.
+/// Serves `redis-cli --rdb` and `--cluster backup`: answers SYNC with an RDB file of a point-in-time view, and then closes the connection.
 ///
 /// The file is encoded one slice per turn, and only while the client keeps reading. So the memory that a download needs is mostly
 /// the old values that its view keeps. The download fails if they fill the node's memory, or if the client stops reading.
@@ -77,7 +77,7 @@ final class RDBDownloads: NodeComponent {
 
     /// Handles SYNC. Returns false, without a reply, if the client wants to be a replica.
     func begin(_ connection: ClientConnection, inTransaction: Bool) -> Bool {
-        guard connection.rdbRequest.isSuperset(of: [.endMark, .fileOnly]) else { return false }
+        guard connection.wantsRDBFile else { return false }
         if let error = rejectionReason(connection, inTransaction: inTransaction) {
             clients.replyError(connection, error)
             return true
@@ -125,6 +125,9 @@ final class RDBDownloads: NodeComponent {
     private func advance(_ download: Download) -> Bool {
         guard let connection = clients.open(download.client.rawValue) else { return false }
         if let reason = reasonToFail(download) { return fail(download, connection, reason) }
+        if download.view == nil && connection.listener != .cluster && !replica.machine.execution.hasAllKeys {
+            return fail(download, connection, "another shard has just taken over some of the keys")
+        }
         if connection.output.count >= RDBDownloads.unsentBytesMax {
             if !download.awaitsOutput { clients.awaitOutput(of: connection.id) }
             download.awaitsOutput = true
@@ -190,5 +193,9 @@ final class RDBDownloads: NodeComponent {
         }
         return false
     }
+}
 
+extension ClientConnection {
+    /// Whether its SYNC asks only for a file. `redis-cli --cluster backup` sends no REPLCONF, but a replica always does.
+    var wantsRDBFile: Bool { rdbRequest.isSuperset(of: [.endMark, .fileOnly]) || listener == .cluster && rdbRequest.isEmpty }
 }

@@ -19,7 +19,8 @@ import Testing
         (.setting, "function|load function|delete function|flush function|restore"),
         (.allShards, "dbsize keys randomkey scan flushall flushdb pubsub|shardchannels pubsub|shardnumsub"),
         (.allShards, "swapdb debug|set-active-expire"),
-        (.unsupported, "debug|populate debug|digest kv.import|begin kv.import|apply kv.import|end"),
+        (.ownerOfAllKeys, "debug|populate debug|digest"),
+        (.unsupported, "kv.import|begin kv.import|apply kv.import|end"),
         (.unsupported, "kv.snapshot|log"),
         // These read settings, which all shards share, or concern the node's own shard.
         (.anyShard, "acl|dryrun acl|getuser acl|list acl|users function|dump function|list script|exists"),

@@ -76,6 +76,28 @@ import Testing
         expectEqual(first.state.outboxes[other.id].last, 2)
     }
 
+    @Test func transactionInShardZeroPassesItsSettingsOnFromVersion6() {
+        let block: [[UInt8]] = LogDriver.transaction(
+            ["set b 1", "acl setuser one", "script load return(1)"], watches: false, once: "")
+        let old: ShardDriver = ShardDriver(0)
+        old.send(.transaction, block, from: nil, connection: 1)
+        expectEqual(old.state.outboxes.messageCount, 0)
+        first.tell(.clusterVersion, UInt64(ClusterVersion.sixth.rawValue))
+        #expect(first.send(.transaction, block, from: nil, connection: 1).hasPrefix("*3|+OK|+OK|$40"))
+        other.receiveAll(from: first)
+        for shard in [first, other] {
+            expectEqual(shard.machine.users.all.map(\.name.text), ["default", "one"])
+            expectEqual(shard.state.record.settingsVersion, 2)
+            #expect(shard.execution.isScriptLoaded(SHA1.hash(ByteView("return(1)"))))
+        }
+    }
+
+    @Test func shardRefusesToPopulateOtherShardsKeys() {
+        first.tell(.clusterVersion, UInt64(ClusterVersion.sixth.rawValue))
+        #expect(first.run("debug populate 10").hasPrefix("-ERR this command needs one shard that has all keys"))
+        expectEqual(first.machine.keyCount(0), 0)
+    }
+
     @Test func otherCommandsAndOtherSendersChangeNothing() {
         for command in ["set b 1", "flushall", "acl", "script load", "nonsense"] {
             expectEqual(first.changeSetting(command), ":0|-ERR this command is not a setting of the cluster")

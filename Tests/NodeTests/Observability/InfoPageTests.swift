@@ -12,6 +12,7 @@ import Testing
         # INFO fields
 
         INFO, KV.STATUS and MEMORY STATS report these fields. Each describes the node that answers, unless it says "cluster-wide".
+        On the ordinary port of a [sharded cluster](../guides/sharding.md#choose-a-port), INFO adds up the keys, `used_memory` and `maxmemory` of all shards.
 
         - A *counter* starts at 0 when the node starts. CONFIG RESETSTAT resets the same counters as in Redis.
         - A *gauge* is a current value.

@@ -184,7 +184,7 @@ import Testing
         #expect(
             cluster.call("MULTI", "INCR a", "SUBSCRIBE x", "EXEC").contains(
                 "-EXECABORT Transaction discarded because of: CROSSSLOT 'subscribe'"))
-        #expect(cluster.call("MULTI", "MSET a 1 b 1", "INFO", "EXEC").contains("this node answers 'info' itself"))
+        #expect(cluster.call("MULTI", "MSET a 1 b 1", "HELLO 3", "EXEC").contains("ERR HELLO can't be in a transaction"))
         #expect(
             cluster.call("MULTI", "MSET b 1 a 1", "FLUSHALL", "EXEC", to: .cluster).contains("on the cluster port 'flushall'"))
         #expect(cluster.call("MULTI", "INCR a", "OBJECT IDLETIME b", "EXEC").contains("CROSSSLOT 'object|idletime'"))

@@ -21,8 +21,13 @@ import Testing
         status.members = members.bytes.withView(ShardMembers.init)
         let head: Wire = Wire().byte(0x13, 9, 2).u64(1, 2, 3, 4, 5, 6).u32(4).raw("full")
         let fifth: Wire = head.u32(25).raw(members).u64(7, 8).byte(1).u64(9, 10, 11, 12, 13).byte(2)
-        for (version, wire) in [(ClusterVersion.fifth, fifth), (.sixth, fifth.byte(6))] {
+        let counts: Wire = Wire().byte(15).number(4).number(3).number(2_000).number(1)
+        for (version, wire) in [(ClusterVersion.fifth, fifth), (.sixth, fifth.byte(6, 1).raw(counts))] {
             status.role.clusterVersion = version
+            status.keyCounts = counts.bytes.withView { (view: ByteView) -> [KeyCounts] in
+                var reader: ByteReader = ByteReader(view)
+                return version == .fifth ? [] : KeyCounts(&reader).map { [$0] } ?? []
+            }
             expectEqual(encodedBytes(status.encode), wire.bytes)
             expectEqual(wire.bytes.withView { ShardStatus($0) }, Optional(status))
         }

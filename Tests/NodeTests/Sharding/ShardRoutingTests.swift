@@ -24,7 +24,7 @@ import Testing
             CLUSTER COUNTKEYSINSLOT 15495 => :2
             CLUSTER COUNTKEYSINSLOT 16384 => -ERR…
             CLUSTER COUNTKEYSINSLOT -1 => -ERR…
-            DEBUG DIGEST => -ERR a sharded cluster does not support DEBUG DIGEST yet; nothing was executed
+            DEBUG DIGEST => -ERR DEBUG DIGEST works only while one shard has all keys; nothing was executed
             SYNC => -ERR SYNC copies only one shard…
             CLIENT TRACKING ON BCAST PREFIX groups => +OK…
             2> KV.ONCE one SCRIPT FLUSH => -CROSSSLOT a change of users, functions, scripts or parameters can't be…
@@ -45,8 +45,6 @@ import Testing
             CLUSTER COUNTKEYSINSLOT 15495 => :0
             SSUBSCRIBE a => -MOVED 15495 10.0.2.1:7200
             SSUBSCRIBE b a => -CROSSSLOT on the cluster port…
-            SUBSCRIBE __keyspace@0__:k => -ERR…keyspace events…
-            PSUBSCRIBE c __key* => -ERR…keyspace events…
             UNSUBSCRIBE __keyevent@0 => [unsubscribe __keyevent@0 :0]
             CLIENT TRACKING ON GROUPS => +OK
             FLUSHALL => +OK
@@ -63,7 +61,6 @@ import Testing
     }
 
     @Test func transactionRunsWhereItsKeysAre() {
-        let local: String = "-EXECABORT Transaction discarded because of: ERR this node answers 'client|id' itself…"
         second.expect(
             """
             MULTI\r\nPING\r\nPING x\r\nECHO e\r\nPING x y\r\nEXEC => …[+PONG x e -ERR wrong number…]
@@ -71,7 +68,7 @@ import Testing
             MULTI\r\nSELECT 2\r\nINCR b\r\nUNWATCH\r\nEXEC => …[+OK :1 +OK]
             MULTI\r\nINCR b\r\nSELECT 3\r\nINCR c\r\nEXEC => …[:2 +OK :1]
             MULTI\r\nGET c\r\nCLIENT ID\r\nEXEC => …[1 :…]
-            MULTI\r\nGET b\r\nCLIENT ID\r\nEXEC => …\(local)
+            MULTI\r\nGET b\r\nCLIENT ID\r\nEXEC => …[nil :…]
             MULTI\r\nINCR b\r\nDBSIZE\r\nEXEC => …[:1 :2]
             MULTI\r\nCONFIG SET slowlog-max-len 9\r\nEXEC => …[+OK]
             MULTI\r\nSCRIPT FLUSH\r\nEXEC => +OK -CROSSSLOT a change of users…-EXECABORT…
@@ -89,7 +86,7 @@ import Testing
             """
             MULTI\r\nPUBLISH n 1\r\nEXEC => …[:1]
             MULTI\r\nPUBLISH n 2\r\nGET c\r\nEXEC => …[:0 nil]
-            MULTI\r\nPUBLISH n 3\r\nCLIENT ID\r\nEXEC => …[:0 :…]
+            MULTI\r\nPUBLISH n 3\r\nCLIENT ID\r\nEXEC => …[:1 :…]
             MULTI\r\nDEL a b\r\nPUBLISH n 4\r\nSPUBLISH a 5\r\nEXEC => …[:0 :1 :1]
             MULTI\r\nDEL a c\r\nPUBSUB NUMSUB n\r\nEXEC => …[:0 [n :1]]
             MULTI\r\nSUBSCRIBE m\r\nEXEC => …[[subscribe m :1]]

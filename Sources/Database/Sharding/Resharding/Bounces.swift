@@ -47,7 +47,8 @@ final class Bounces {
         let hasOthers: Bool = shard.record.slots.shardCount > 1
         if kind == .internalCommand { return hasOthers && arguments[0].array == [InternalCommand.usersLoaded.rawValue] }
         let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution)
-        return !needs.slots.allSatisfy(shard.serves) || needs.isHeld(in: shard) || needs.changesSetting && hasOthers
+        let isRelayed: Bool = kind == .transaction && execution.relaysSettingsOfTransactions && !needs.wrapsSetting
+        return !needs.slots.allSatisfy(shard.serves) || needs.isHeld(in: shard) || needs.changesSetting && hasOthers && !isRelayed
             || needs.changesAllKeys && shard.moves.move.isPromised
     }
 

@@ -9,6 +9,8 @@ package struct ItemSlots {
     package private(set) var usesAllKeys: Bool = false
     private(set) var changesAllKeys: Bool = false
     private(set) var changesSetting: Bool = false
+    /// It does so within KV.ONCE.
+    private(set) var wrapsSetting: Bool = false
 
     /// A change of the rules holds one of its keys (`ShardState.proposedRules`).
     private(set) var hasHeldKey: Bool = false
@@ -62,6 +64,7 @@ package struct ItemSlots {
             // KV.ONCE refuses to wrap itself.
             if let wrapped = table.command(for: inner.views)?.takeUnretainedValue(), wrapped.kind != .once {
                 add(wrapped, inner)
+                if wrapped.placement == .setting { wrapsSetting = true }
             }
         default: return
         }

@@ -26,6 +26,7 @@ final class Responder {
     func complete(_ stage: RequestQueue.Stage, of connection: ClientConnection, from start: Int, commandIndex: Int? = nil) {
         // A closing connection may have requests that are never answered.
         check(connection.requests.firstStage == stage || connection.isClosing, "requests are answered in order")
+        if connection.amendReply != nil { amendReply(of: connection, from: start) }
         countIfError(connection, from: start, commandIndex: commandIndex)
         connection.recentReply.note(connection.output.count - start)
         connection.replyMode.commandEnded()
@@ -34,6 +35,9 @@ final class Responder {
         clients.didReply(connection)
         clients.resumeIfIdle(connection)
     }
+
+    @inline(never)
+    private func amendReply(of connection: ClientConnection, from start: Int) { connection.amendReply.take()?(connection, start) }
 
     /// Completes the first request with an error of this node. The request was not executed.
     func fail(_ stage: RequestQueue.Stage, of connection: ClientConnection, _ error: String) {

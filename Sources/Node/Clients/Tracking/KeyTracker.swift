@@ -209,7 +209,7 @@ final class KeyTracker: NodeComponent {
                 keyChanged(key, by: waiter ?? writer)
                 if !observers.isEmpty { didChange(key) }
             case .changedAll:
-                invalidateAll()
+                invalidateAll(isFlush: true)
                 if !observers.isEmpty { didChange(nil) }
             case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit,
                 .bounced,
@@ -266,16 +266,35 @@ final class KeyTracker: NodeComponent {
     /// Invalidates all keys. Used when databases were flushed or swapped, or when the changed keys are unknown.
     ///
     /// - Parameter distrustsCommandsInFlight: they may be bounced to a shard that doesn't track their keys.
-    func invalidateAll(distrustsCommandsInFlight: Bool = false) {
+    func invalidateAll(distrustsCommandsInFlight: Bool = false, isFlush: Bool = false) {
         if clientCount == 0 { return }
         keys.removeAll()
-        for connection in clients.ordered { invalidateAll(of: connection, distrustsCommandsInFlight: distrustsCommandsInFlight) }
+        for connection in clients.ordered {
+            if isFlush, let tracking = connection.tracking, tracking.redirection == 0, awaitsFlush(connection) {
+                invalidateAllAfterReplies(of: connection, tracking)
+            } else {
+                invalidateAll(of: connection, distrustsCommandsInFlight: distrustsCommandsInFlight)
+            }
+        }
+    }
+
+    /// A flush involves all shards even if this one has all keys, so it is applied here before its reply arrives. As without
+    /// shards, its client gets the reply first.
+    private func awaitsFlush(_ connection: ClientConnection) -> Bool {
+        guard connection.requests.wait == .shards, let call = connection.requests.call, replica.machine.execution.hasAllKeys
+        else { return false }
+        let command: Command = replica.table.indexed[call.commandIndex]
+        return command.placement == .allShards && command.scope == .write || context.traits.local(command) == .exec
     }
 
     func invalidateAll(of connection: ClientConnection, distrustsCommandsInFlight: Bool = false) {
         guard let tracking = connection.tracking else { return }
         sendInvalidation(connection, tracking) { $0.null() }
         if connection.isIdle || !distrustsCommandsInFlight && !tracking.isRemoteReader { return }
+        invalidateAllAfterReplies(of: connection, tracking)
+    }
+
+    private func invalidateAllAfterReplies(of connection: ClientConnection, _ tracking: ClientTracking) {
         tracking.remoteReads.noteChangeOfAllKeys(unanswered: connection.requests.answeredCount..<connection.requests.nextPosition)
         if !exchange(&tracking.isRemoteReader, with: true) { remoteReaders.append(connection.id) }
     }

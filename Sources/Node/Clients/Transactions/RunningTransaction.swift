@@ -52,6 +52,13 @@ final class RunningTransaction: TransactionHost {
 
     func answer(_ command: Command, _ commandArguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         guard let connection = state?.connection else { unreachable("a node answers only in its own clients' transactions") }
+        run(command, commandArguments, for: connection)
+        return connection.writer
+    }
+
+    /// Runs a local command of a transaction. It needs no running one, so `DeferredCommands` uses it too.
+    func run(_ command: Command, _ commandArguments: Arguments, for connection: ClientConnection) {
+        let wait: Wait? = connection.requests.wait
         arguments.take(commandArguments.views, from: 0, count: commandArguments.count)
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
@@ -64,8 +71,7 @@ final class RunningTransaction: TransactionHost {
         // Within a transaction, CLIENT CACHING applies to all the commands that follow.
         connection.tracking?.applyCaching(at: connection.requests.answeredCount, answered: connection.requests.answeredCount)
         connection.tracking?.noteCommand()
-        check(connection.requests.wait == nil, "within a transaction a node answers at once")
-        return connection.writer
+        check(connection.requests.wait == wait, "within a transaction a node answers at once")
     }
 
     func didReplyWithoutExecuting() {

@@ -169,7 +169,14 @@ final class Transactions: NodeComponent {
     private func prepare(
         _ command: Command, _ arguments: Arguments, _ transaction: QueuedTransaction, _ connection: ClientConnection
     ) -> String? {
-        if let error = router.queue(command, arguments, in: transaction, of: connection) { return error }
+        var routed: Command = command
+        if context.traits.local(command) == .configSet {
+            if !rewriteClusterParameters(arguments) {
+                return "ERR in a transaction, one CONFIG SET can't set both cluster-wide and per-node parameters"
+            }
+            routed = replica.table.command(for: arguments.views)?.takeUnretainedValue() ?? command
+        }
+        if let error = router.queue(routed, arguments, in: transaction, of: connection) { return error }
         let staysHere: Bool = router.mayStayHere(transaction)
         if staysHere, let error = space.refusal(of: command, arguments) { return error }
         if let error = limitExceeded(by: arguments, in: transaction) { return error }
@@ -177,9 +184,6 @@ final class Transactions: NodeComponent {
         // again.
         if staysHere, connection.requests.hasOnly(.read), let error = replica.machine.execution.memoryRefusal(of: command) {
             return error
-        }
-        if context.traits.local(command) == .configSet, !rewriteClusterParameters(arguments) {
-            return "ERR in a transaction, one CONFIG SET can't set both cluster-wide and per-node parameters"
         }
         // All arguments of a transaction go into the log.
         if context.traits.mayHoldSecrets(command.index), case .command(let queued) = replica.table.resolve(arguments),

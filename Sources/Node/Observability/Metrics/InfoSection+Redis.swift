@@ -77,16 +77,16 @@ extension InfoSection {
     static let memory = InfoSection(
         name: "memory",
         metrics: [
-            .gauge("used_memory", "Memory used by the data, in bytes.") { $0.machine.usedMemory },
-            .text("used_memory_human", "`used_memory`, human-readable.") { Metric.human($0.machine.usedMemory) },
+            .gauge("used_memory", "Memory used by the data, in bytes.") { $0.usedMemory },
+            .text("used_memory_human", "`used_memory`, human-readable.") { Metric.human($0.usedMemory) },
             .gauge("used_memory_rss", "Resident memory (RSS) of the process, in bytes.") { $0.driver.residentBytes },
             .text("used_memory_rss_human", "`used_memory_rss`, human-readable.") { Metric.human($0.driver.residentBytes) },
-            .gauge("used_memory_peak", "Peak memory used by the data since startup, in bytes.") { $0.node.recorder.memoryPeak },
-            .text("used_memory_peak_human", "`used_memory_peak`, human-readable.") { Metric.human($0.node.recorder.memoryPeak) },
+            .gauge("used_memory_peak", "Peak memory used by the data since startup, in bytes.") { $0.memoryPeak },
+            .text("used_memory_peak_human", "`used_memory_peak`, human-readable.") { Metric.human($0.memoryPeak) },
             .text("used_memory_peak_perc", "`used_memory` as a percentage of `used_memory_peak`.") {
-                Metric.Value.ratio($0.machine.usedMemory * 100, of: $0.node.recorder.memoryPeak).text + "%"
+                Metric.Value.ratio($0.usedMemory * 100, of: $0.memoryPeak).text + "%"
             },
-            .gauge("used_memory_dataset", "Same as `used_memory`.") { $0.machine.usedMemory },
+            .gauge("used_memory_dataset", "Same as `used_memory`.") { $0.usedMemory },
             .gauge("total_system_memory", "Total RAM of the machine, in bytes.") { $0.driver.systemMemoryBytes },
             .text("total_system_memory_human", "`total_system_memory`, human-readable.") {
                 Metric.human($0.driver.systemMemoryBytes)
@@ -98,8 +98,8 @@ extension InfoSection {
             .gauge("number_of_cached_scripts", "Scripts in the EVALSHA cache.") { $0.scripts.scripts },
             .gauge("number_of_functions", "Functions available to FCALL.") { $0.scripts.functions },
             .gauge("number_of_libraries", "Function libraries loaded.") { $0.scripts.libraries },
-            .gauge("maxmemory", "Memory limit for the keys, in bytes; 0 means no limit.") { $0.machine.execution.memory.limit },
-            .text("maxmemory_human", "`maxmemory`, human-readable.") { Metric.human($0.machine.execution.memory.limit) },
+            .gauge("maxmemory", "Memory limit for the keys, in bytes; 0 means no limit.") { $0.memoryLimit },
+            .text("maxmemory_human", "`maxmemory`, human-readable.") { Metric.human($0.memoryLimit) },
             .text("maxmemory_policy", "Eviction policy.") { $0.machine.execution.memory.policy.name.description },
             .gauge("node_memory_limit_bytes", "Memory limit of this process, in bytes; 0 if unknown.") {
                 $0.node.memory.report.limitBytes
@@ -273,17 +273,13 @@ extension InfoSection {
                 "db",
                 "Per non-empty database: keys, keys with a TTL, their average TTL in milliseconds, and hashes with field TTLs."
             ) {
-                source in
-                (0..<16).compactMap { database -> Metric.Row? in
-                    let keys = source.machine.keyCount(database)
-                    if keys == 0 { return nil }
-                    return Metric.Row(
-                        "\(database)",
+                $0.keyCounts.map { (counts: KeyCounts) -> Metric.Row in
+                    Metric.Row(
+                        "\(counts.database)",
                         [
-                            ("keys", .integer(Int64(keys))),
-                            ("expires", .integer(Int64(source.machine.expiringKeyCount(database)))),
-                            ("avg_ttl", .integer(source.machine.averageTTL(database))),
-                            ("subexpiry", .integer(Int64(source.machine.expiringHashCount(database)))),
+                            ("keys", .integer(Int64(counts.keys))), ("expires", .integer(Int64(counts.expiring))),
+                            ("avg_ttl", .integer(Int64(counts.averageTTL))),
+                            ("subexpiry", .integer(Int64(counts.expiringHashes))),
                         ])
                 }
             }

@@ -126,13 +126,31 @@ final class MetricSource {
     let node: NodeView
     /// The requesting client. Some addresses depend on it.
     let client: ClientConnection?
+    /// The other shards whose keys and memory are added to this node's.
+    private let added: [ShardLinks.Shard]
+    private let ownerCount: Int
     private var knownScripts: ScriptMetrics?
 
     typealias ScriptMetrics = (scripts: Int, sourceBytes: Int, engineBytes: Int, libraries: Int, functions: Int)
 
-    init(_ node: NodeView, for client: ClientConnection?) {
+    /// - Parameter coversAllShards: whether the keys and memory are those of the whole cluster. Shards that can't have keys are left
+    ///   out, so that `maxmemory` is what the keys may use.
+    init(_ node: NodeView, for client: ClientConnection?, coversAllShards: Bool = false) {
         self.node = node
         self.client = client
+        let topology: Topology = node.context.topology
+        let owners: [ShardID] = coversAllShards ? topology.ownerOfAllKeys.map { [$0] } ?? topology.slots.owners : [node.ownShard]
+        added = owners.filter { $0 != node.ownShard }.compactMap { node.shardLinks?.shards[$0.rawValue] }
+        ownerCount = owners.count
+    }
+
+    var usedMemory: Int { added.reduce(machine.usedMemory) { $0 + $1.stateBytes } }
+    var memoryPeak: Int { added.reduce(node.recorder.memoryPeak) { $0 + $1.peakBytes } }
+    var keyCounts: [KeyCounts] { KeyCounts.sum(KeyCounts.all(of: machine) + added.flatMap(\.keyCounts)) }
+
+    var memoryLimit: Int {
+        let limit: Int = machine.execution.memory.limit
+        return limit > KeyCounts.numberMax ? limit : limit * ownerCount
     }
 
     var machine: StateMachine { node.replica.machine }

@@ -129,7 +129,7 @@ final class RemoteInterests: NodeComponent {
         if notice.flags.contains(.reset) { noteLoss(of: interests) }
         if notice.prefixVersion > interests.confirmedVersion {
             interests.confirmedVersion = notice.prefixVersion
-            if exchange(&interests.missesBroadcasts, with: false) { tracker.invalidateAll() }
+            if exchange(&interests.missesBroadcasts, with: false) && othersHaveKeys { tracker.invalidateAll() }
             confirmPrefixes()
         }
         return notice.forEachName { key in
@@ -139,16 +139,19 @@ final class RemoteInterests: NodeComponent {
     }
 
     private func noteLoss(of interests: Interests) {
-        if exchange(&interests.backsCaches, with: false) || !prefixes.isEmpty { tracker.invalidateAll() }
+        if exchange(&interests.backsCaches, with: false) || !prefixes.isEmpty && othersHaveKeys { tracker.invalidateAll() }
         didChange(nil)
     }
+
+    /// While it is false, no broadcast can be missed. Its change is one of the topology, which invalidates all keys.
+    private var othersHaveKeys: Bool { context.topology.ownerOfAllKeys != context.id.shard }
 
     /// A client may have cached values from other connections before its prefixes were in effect everywhere.
     private func confirmPrefixes() {
         if confirmedVersion == prefixVersion { return }
         let version: UInt64 = shards.values.reduce(prefixVersion) { $1.attachID == nil ? $0 : min($0, $1.confirmedVersion) }
         if version <= confirmedVersion { return }
-        for connection in clients.ordered where connection.listener != .cluster && !endpoints.sessions.isEmpty {
+        for connection in clients.ordered where connection.listener != .cluster && !endpoints.sessions.isEmpty && othersHaveKeys {
             guard let added = connection.tracking?.prefixesAddedIn, added > confirmedVersion, added <= version else { continue }
             tracker.invalidateAll(of: connection)
         }
