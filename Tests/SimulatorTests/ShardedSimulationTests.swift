@@ -1,4 +1,5 @@
 import Base
+import Database
 import Testing
 
 @testable import Simulator
@@ -17,6 +18,33 @@ import Testing
         let (first, second) = (options(4).run(), options(4).run())
         expectEqual(first.hash, second.hash)
         expectEqual(first.statistics, second.statistics)
+    }
+
+    @Test(.long) func rulesAreSetAndChangedInShardedSeeds() {
+        let drawn: [RunOptions] = (1...100).map { RunOptions.sharded(seed: $0, duration: .milliseconds(2_500)) }.filter {
+            !$0.rules.isEmpty && !$0.corruptsReplicas && !$0.omittedFeatures.contains(RuleChangeApplication.name)
+        }
+        let reports: [RunReport] = drawn.prefix(4).map { $0.run() }
+        expectEqual(reports.filter { $0.violation != nil }.map(\.summary), [])
+        #expect(reports.contains { $0.statistics.ruleChanges > 0 })
+    }
+
+    @Test func onlyShardedSeedsDrawRules() {
+        let seeds: ClosedRange<UInt64> = 1...60
+        #expect(seeds.allSatisfy { RunOptions(seed: $0).rules.isEmpty })
+        #expect((20...55).contains(seeds.count { !options($0).rules.isEmpty }))
+    }
+
+    @Test(arguments: [
+        ("other", "all"), ("a", "exact"), ("ab", "prefix"), ("a{x}", "prefix"), ("abc{x}", "x"), ("abc", "abc"), ("", "empty"),
+    ])
+    func checkersFollowTheLongestRule(key: String, tag: String) {
+        let rules: [PlacementRule] = [
+            PlacementRule("a*", tag: "prefix"), PlacementRule("abc*", tag: nil), PlacementRule("a", tag: "exact"),
+            PlacementRule("*", tag: "all"), PlacementRule("", tag: "empty"),
+        ]
+        expectEqual(World.slot(of: Array(key.utf8), rules), World.slot(of: Array(tag.utf8)))
+        expectEqual(Array(key.utf8).withView(PlacementRules(rules).slot), World.slot(of: Array(tag.utf8)))
     }
 
     /// A KV.ONCE is answered at once. After `hours`, a read sees a second copy of its token, and a day later the run ends.

@@ -131,6 +131,8 @@ final class Client {
     var changesNode: Bool = false
     /// The machine that it connects to next; nil for any.
     var nextMachine: Int?
+    /// Whether it changes the placement rules, and so connects only to shard 0.
+    var setsRules: Bool = false
     /// Whether it has stopped sending.
     var isRetired = false
     /// Whether a node has refused one of its commands on the modelled keys. An auditor resets this for each audit.

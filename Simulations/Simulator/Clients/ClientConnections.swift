@@ -25,6 +25,7 @@ final class ClientConnections: Component {
         // A cluster that starts unsharded lacks the applications' commands until it has raised its version.
         hasAllCommands = hasAllCommands || !options.addsShard || machines.contains { $0.node?.machine.clusterVersion == .newest }
         if !hasAllCommands && phase == .safety { return schedule(client, after: .milliseconds(20)) }
+        if world.holdsClients && !client.setsRules { return schedule(client, after: .milliseconds(20)) }
         let machine: Int? = machine ?? client.nextMachine.take()
         var target = machine ?? client.random.index(below: machines.count)
         if machine == nil, options.prefersLeader, client.random.chance(7, in: 8),
@@ -41,7 +42,7 @@ final class ClientConnections: Component {
         switch client.role {
         case .auditor(let only): target = only
         case .snapshots, .lastSnapshot: if options.isSharded { target = client.random.choice(of: world.group(.first)).index }
-        default: break
+        default: if client.setsRules { target = client.random.choice(of: world.group(.first)).index }
         }
         dial(target, from: client)
     }

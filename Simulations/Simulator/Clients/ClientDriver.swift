@@ -337,6 +337,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .subscriber:
             workloads.composed.namedSubscribers.isSubscribed(client) || workloads.composed.namedSubscribers.canNeverSubscribe
         case .memory: workloads.memory.isDone
+        case .application: !world.holdsClients
         case .archiver: phase != .settling || workloads.archive.isDone
         default: true
         }

@@ -32,7 +32,9 @@ final class ActiveFaults: Component {
     var quietUntil: Instant = Instant(nanoseconds: 0)
 
     /// Whether a fault may strike now. Scripted scenarios and liveness phases must not be disturbed.
-    var mayInjectFault: Bool { phase == .safety && scenario == nil && livenessPhase == nil && time >= quietUntil }
+    var mayInjectFault: Bool {
+        phase == .safety && scenario == nil && livenessPhase == nil && time >= quietUntil && !world.holdsClients
+    }
 
     /// Disks corrupt files and delay or fail reads only while faults are being injected.
     func setDiskFaults(_ disk: SimulatedDisk) {

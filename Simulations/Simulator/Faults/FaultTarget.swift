@@ -35,6 +35,8 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     case parker
     /// The leader of a shard at a phase of a move.
     case mover
+    /// The leader of a shard at a phase of a change of the placement rules.
+    case ruleChanger
 
     /// A leader that has just asked for promises, a voter that has just made one, and a leader that has just got or used its lease.
     case leaseRequester, promiser, leaseHolder
@@ -50,6 +52,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .recorder: options.takesSnapshots
         case .origin, .feedSender, .outboxSender, .coordinator, .lockHolder, .parker: options.isSharded
         case .mover: options.movesSlots
+        case .ruleChanger: !options.rules.isEmpty
         case .leaseRequester, .promiser, .leaseHolder: options.readModeClientCount > 0 && options.planted == nil
         case .stopping: options.faultWeights.contains { $0.kind == .orderlyRestart }
         default: true
@@ -109,6 +112,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
             return world.options.shards.reduce(1) { $0 + (node.machine.lastApplied(of: $1.sender)?.number ?? 0) }
         case .lockHolder: return raft.role == .leader ? UInt64(node.machine.shard?.transactions.lockCount ?? 0) : 0
         case .mover: return raft.role == .leader ? UInt64(node.machine.shard?.moves.move.phase.rawValue ?? 0) : 0
+        case .ruleChanger: return raft.role == .leader ? UInt64(node.machine.execution.ruleChange.phase.rawValue) : 0
         case .parker: return UInt64(node.machine.shard?.transactions.parkedCount ?? 0)
         }
         return holds ? 1 : 0

@@ -21,6 +21,8 @@ package struct RunOptions: Sendable {
     /// Whether the operator adds and removes the last shard, and the mean pause between its commands (`ReshardingApplication`).
     var layoutChanges: (adds: Bool, removes: Bool) = (false, false)
     var movePause: Nanoseconds = .milliseconds(100)
+    /// The placement rules that `RuleApplication` sets, unless it is omitted.
+    var drawnRules: [PlacementRule] = []
     /// For a sharded run that has only one kind of fault, and checks that clients don't notice it.
     var availabilityCheck: AvailabilityCheck?
     /// How long faults are injected, in simulated time.

@@ -58,6 +58,9 @@ package struct RunStatistics: Equatable, Sendable {
     package var losses = 0
     /// Completed moves of slots, as far as their epochs tell.
     package var moves: Int = 0
+    /// Changes of the placement rules that `RuleChangeApplication` has seen succeed and fail.
+    package var ruleChanges: Int = 0
+    package var failedRuleChanges: Int = 0
     /// Replicas whose state was corrupted.
     package var corruptions: Int = 0
     /// Committed membership changes.
@@ -99,6 +102,9 @@ package struct RunReport: Sendable {
         text += "\(s.drawn) generated, \(s.committed) entries, \(s.elections) elections, \(s.faults) faults, \(s.crashes) crashes"
         if s.corruptions > 0 { text += ", \(s.corruptions) replicas corrupted" }
         if s.moves > 0 { text += ", \(s.moves) moves" }
+        if s.ruleChanges + s.failedRuleChanges > 0 {
+            text += ", \(s.ruleChanges) changes of rules (\(s.failedRuleChanges) more failed)"
+        }
         if s.losses > 0 { text += ", \(s.losses) data losses" }
         if s.memberChanges > 0 { text += ", \(s.memberChanges) membership changes" }
         if s.olderDisks > 0 { text += " (\(s.olderDisks) older disk copies restored)" }

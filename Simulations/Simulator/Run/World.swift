@@ -29,6 +29,11 @@ final class World {
     var unsettledReason = ""
     /// Whether a node has had a turn while its disk was full.
     var hasHadFullDisk: Bool = false
+    /// The placement rules of the workloads' keys, and whether `RuleApplication` still has to set them.
+    let rules: [PlacementRule]
+    var awaitsRules: Bool
+    /// No move begins before then, because a move would make the next change of the rules fail.
+    var movesWaitUntil: Instant = Instant(nanoseconds: 0)
     private(set) var machines: [Machine] = []
     /// The machines of each shard, in order of id.
     private var groups: [[Machine]]
@@ -42,9 +47,14 @@ final class World {
         faultRandom = randomness.generator(for: .faults)
         groups = Array(repeating: [], count: options.shardCount)
         shards = options.shards
+        rules = options.rules
+        awaitsRules = !options.rules.isEmpty && startingPoint == nil
         trace = TraceHash(seed: options.seed)
         phases = PhaseTracker(endOfSafety: time + options.duration)
     }
+
+    /// With several shards, rules can only be set while their keys don't exist. So the clients and faults wait for them.
+    var holdsClients: Bool { awaitsRules && !options.startsUnsharded }
 
     /// Adds a line to the trace.
     func note(_ line: @autoclosure () -> String) {

@@ -197,6 +197,11 @@ final class ListApplication: Application {
         let own: ShardID = machines[link.machines[1] ?? 0].shard
         let list: Int = client.random.chance(1, in: 6) ? client.random.index(below: keys.count) : 2 * own.rawValue
         let (key, owner): (String, ShardID) = (keys[list], world.owner(of: keys[list]))
+        if World.pinnedTag(of: Array(key.utf8), world.rules) != nil {
+            return append(to: list, from: client, to: buffer, onError: refuseRedirection(of: key, on: link)) {
+                ["RPUSH", $0, $1]
+            }
+        }
         if owner == own && !options.movesSlots { return append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] } }
         let follow: (Reply) throws(Violation) -> Void = { [unowned self, unowned client] reply throws(Violation) in
             let slot: Int = World.slot(of: Array(key.utf8))

@@ -106,7 +106,7 @@ final class QueueApplication: Application {
     }
 
     /// A consumer without a timeout gives up, because no job may ever come.
-    func releaseBlockedClients() {
+    override func releaseBlockedClients() {
         for client in consumers
         where !client.waiting.isEmpty && client.link.flatMap({ consumerLinks[$0.number] })?.waitsForever == true {
             connections.disconnect(client)

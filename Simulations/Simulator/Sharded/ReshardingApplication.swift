@@ -49,12 +49,12 @@ final class ReshardingApplication: Application {
             let own = status["slots"].flatMap(SlotSet.init(text:)), phase == .safety
         else { return nil }
         let (last, isShrinking): (Int, Bool) = (options.shardCount - 1, time >= shrinksAt)
-        if status["status"] == "unsharded" { return ["ENABLE"] }
+        if status["status"] == "unsharded" { return world.awaitsRules && options.seed % 3 == 0 ? nil : ["ENABLE"] }
         if shard == 0 && count == last && options.addsShard && !isShrinking && allKnowSharding { return ["ADD", "\(last)"] }
         if !["none", "finished"].contains(status["move-phase"]) { return random.chance(1, in: 12) ? ["ABORT"] : nil }
         if isShrinking && shard == last && own.isEmpty { return ["REMOVE"] }
         let targets: [Int] = (0..<count).filter { $0 != shard && !(isShrinking && $0 == last) }
-        if own.isEmpty || targets.isEmpty { return nil }
+        if own.isEmpty || targets.isEmpty || world.awaitsRules || time < world.movesWaitUntil { return nil }
         let slots: SlotSet = isShrinking && shard == last ? own : draw(from: own, &random)
         return [
             "MOVE", "\(slots)", "\(random.choice(of: targets))", "MAXPAUSE", random.choice(of: ["5", "100", "1000", "1000"]),
@@ -72,7 +72,8 @@ final class ReshardingApplication: Application {
 
     /// Mostly a part of the slots, so that no shard collects them all. Sometimes only one that the applications use.
     private func draw(from own: SlotSet, _ random: inout RandomGenerator) -> SlotSet {
-        let busy: [Int] = (tags + otherTags).map { World.slot(of: Array($0.utf8)) }.filter(own.contains)
+        let used: [[UInt8]] = (tags + otherTags).map { Array($0.utf8) } + world.rules.compactMap(\.tag)
+        let busy: [Int] = used.map { World.slot(of: $0) }.filter(own.contains)
         if !busy.isEmpty && random.chance(1, in: 3) {
             let slot: Int = random.choice(of: busy)
             return SlotSet([slot..<slot + 1])
@@ -105,6 +106,9 @@ final class ReshardingApplication: Application {
             })
         else { return }
         compared.insert([UInt64(move.peer.rawValue), move.id])
+        if source.execution.rules.all != target.execution.rules.all {
+            throw Violation(.placement, "at the switch of move \(move.id), the shards have different placement rules")
+        }
         for database in 0..<Execution.databases {
             try compare(source, with: target, in: database, move)
             try compare(target, with: source, in: database, move)
@@ -113,8 +117,9 @@ final class ReshardingApplication: Application {
 
     private func compare(_ one: StateMachine, with other: StateMachine, in database: Int, _ move: SlotMove) throws(Violation) {
         var different: [UInt8]?
+        let rules: [PlacementRule] = one.execution.rules.all
         one.forEachEntry(database) { entry in
-            guard move.slots.contains(World.slot(of: entry.key.array)) else { return }
+            guard move.slots.contains(World.slot(of: entry.key.array, rules)) else { return }
             let copy: StoredKey? = other.entry(of: entry.key, database)
             // Each shard expires keys and fields by its own time.
             if entry.hasFieldExpiries || copy?.hasFieldExpiries == true || copy == nil && entry.expiryTime != nil { return }

@@ -17,9 +17,10 @@ extension RunOptions {
         isSharded && availabilityCheck != .outages && !corruptsReplicas && !omittedFeatures.contains(ReshardingApplication.name)
     }
     /// The checks assume that a corrupted replica differs only in one key. In a move that key would also change its progress.
-    private var corruptsReplicas: Bool { faultWeights.contains { $0.kind == .corruptReplica } }
+    var corruptsReplicas: Bool { faultWeights.contains { $0.kind == .corruptReplica } }
     /// The last shard starts as a candidate, and the first starts unsharded if there are two.
     var addsShard: Bool { movesSlots && layoutChanges.adds }
+    var startsUnsharded: Bool { addsShard && shardCount == 2 }
     var removesShard: Bool { movesSlots && layoutChanges.removes }
     var shards: [ShardID] { (0..<shardCount).map(ShardID.init) }
 
@@ -48,6 +49,7 @@ extension RunOptions {
         if options.machinesMax > SnapshotOptions.participantsMax { options.takesSnapshots = false }
         options.drawMoves(&random)
         options.adaptEviction()
+        options.drawRules(&random)
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options
@@ -65,7 +67,7 @@ extension RunOptions {
         options.faultWeights.removeAll { $0.kind == .corruptReplica }
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
-            CacheApplication.name, ModelApplication.name, EventApplication.name,
+            CacheApplication.name, ModelApplication.name, EventApplication.name, RuleChangeApplication.name, JobApplication.name,
         ]
         return options
     }
@@ -97,8 +99,10 @@ extension RunOptions {
             LeaseApplication.name, CacheApplication.name, EventApplication.name, LimitsApplication.name,
             ReshardingApplication.name,
         ]
+        let hasRules: Bool = !omittedFeatures.contains(RuleApplication.name)
         clientCount = 0
         omittedFeatures = ShardedWorkload.applicationTypes.map { $0.name }.filter { !remaining.contains($0) }
+        if hasRules { omittedFeatures.removeAll { $0 == RuleApplication.name } }
     }
 
     private mutating func omitUnshardedFeatures() {

@@ -30,6 +30,8 @@ class Application: Component {
     func takePush(_ reply: Reply, _ client: Client) throws(Violation) -> Bool { false }
     /// What the clients still have to receive, when all nodes are idle; nil for nothing.
     var missing: String? { nil }
+    /// After the healing: disconnects the clients that wait for something that may never come.
+    func releaseBlockedClients() {}
     /// Compares what the clients saw with the final state.
     func checkFinalState() throws(Violation) {}
 
@@ -38,9 +40,9 @@ class Application: Component {
 
     /// Adds clients. Every other one has no timeout.
     @discardableResult
-    final func addClients(_ count: Int) -> [Client] {
-        (0..<count).map { world.addClient(.application(number), waitsForever: $0 % 2 == 0) }
-    }
+    final func addClients(_ count: Int) -> [Client] { (0..<count).map { addClient(waitsForever: $0 % 2 == 0) } }
+
+    final func addClient(waitsForever: Bool) -> Client { world.addClient(.application(number), waitsForever: waitsForever) }
 
     /// Sends a command. `check` gets its reply, or nil if it was refused. It is not called if the reply is lost.
     final func send(
@@ -76,7 +78,7 @@ final class ShardedWorkload: Component {
             ListApplication.self, BankApplication.self, QueueApplication.self, ChannelApplication.self, SettingsApplication.self,
             CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
-            ModelApplication.self, EventApplication.self,
+            ModelApplication.self, EventApplication.self, RuleApplication.self, RuleChangeApplication.self, JobApplication.self,
         ]
     }
 
@@ -85,6 +87,7 @@ final class ShardedWorkload: Component {
     /// After the final checks, `MemoryWorkload` may delete the applications' keys.
     private var isChecked: Bool = false
     private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
+    private lazy var ruleChanges: RuleChangeApplication? = applications.lazy.compactMap { $0 as? RuleChangeApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
 
     init(_ world: World, connections: ClientConnections, activeFaults: ActiveFaults) {
@@ -125,19 +128,26 @@ final class ShardedWorkload: Component {
     func noteSent(_ bytes: [UInt8], on link: Link) { queues?.noteSent(bytes, on: link) }
 
     /// Call after a node's turn.
-    func observe(_ machine: Machine) throws(Violation) { try resharding?.observe(machine) }
+    func observe(_ machine: Machine) throws(Violation) {
+        try resharding?.observe(machine)
+        ruleChanges?.observe(machine)
+    }
 
     /// Call after the healing, until it returns true. `World.shards` then has the shards that remain.
     func finishLayout(_ crashes: CrashInjector) throws(Violation) -> Bool { try resharding?.finishLayout(crashes) ?? true }
 
     /// Call after the healing.
-    func releaseBlockedClients() { queues?.releaseBlockedClients() }
+    func releaseBlockedClients() { for application in applications { application.releaseBlockedClients() } }
 
     /// Call when all nodes are idle. Once the clients have everything, they disconnect, and the shards must forget them.
     func isSettled() -> Bool {
         if !options.isSharded { return true }
         if !isChecked, let missing = applications.lazy.compactMap(\.missing).first {
             world.unsettledReason = missing
+            return false
+        }
+        if let shard = world.shards.first(where: { world.finalState(of: $0).execution.ruleChange.phase != .finished }) {
+            world.unsettledReason = "shard \(shard) is still changing the placement rules"
             return false
         }
         for client in clients { connections.disconnect(client) }
@@ -173,11 +183,17 @@ final class ShardedWorkload: Component {
 
     func checkFinalState() throws(Violation) {
         if !options.isSharded || exchange(&isChecked, with: true) { return }
+        let rules: [PlacementRule] = world.finalState(of: .first).execution.rules.all
+        if let shard = world.shards.first(where: { world.finalState(of: $0).execution.rules.all != rules }) {
+            throw Violation(.placement, "shard \(shard) has other placement rules than shard 0")
+        }
         for shard in world.shards where !options.movesSlots {
             let reader: StateReader = StateReader(world.finalState(of: shard))
             for database in 0...FlushApplication.databases.upperBound {
-                for case .bulk(let key) in reader.ask("KEYS *", in: database).elements ?? [] where world.owner(of: key) != shard {
-                    throw Violation(.placement, "shard \(shard) has the key \(abbreviated(key)) of shard \(world.owner(of: key))")
+                for case .bulk(let key) in reader.ask("KEYS *", in: database).elements ?? [] {
+                    let owner: ShardID = options.evenOwner(ofSlot: World.slot(of: key, rules))
+                    if owner == shard { continue }
+                    throw Violation(.placement, "shard \(shard) has the key \(abbreviated(key)) of shard \(owner)")
                 }
             }
         }

@@ -2,12 +2,28 @@ import Base
 import Database
 import Node
 
-/// Where keys belong, computed from the Redis Cluster specification and independently of `SlotMap`.
+/// Where keys belong, computed from the Redis Cluster specification and docs/internals/placement.md, and independently of `SlotMap`
+/// and `PlacementRules`.
 extension World {
-    /// CRC-16/XMODEM of the key's hash tag, or of the whole key.
-    static func slot(of key: [UInt8]) -> Int {
+    /// The tag of the longest rule that matches the key. An exact name beats a prefix of the same length.
+    static func pinnedTag(of key: [UInt8], _ rules: [PlacementRule]) -> [UInt8]? {
+        var best: PlacementRule?
+        for rule in rules {
+            if rule.pattern.last != UInt8(ascii: "*") {
+                if rule.pattern == key { return rule.tag }
+            } else if rule.pattern.count > best?.pattern.count ?? 0 && key.starts(with: rule.pattern.dropLast()) {
+                best = rule
+            }
+        }
+        return best?.tag
+    }
+
+    /// CRC-16/XMODEM of the tag that a rule gives the key, or else of its hash tag, or else of the whole key.
+    static func slot(of key: [UInt8], _ rules: [PlacementRule] = []) -> Int {
         var hashed: ArraySlice<UInt8> = key[...]
-        if let open = key.firstIndex(of: UInt8(ascii: "{")), let close = key[open...].firstIndex(of: UInt8(ascii: "}")),
+        if let tag = pinnedTag(of: key, rules) {
+            hashed = tag[...]
+        } else if let open = key.firstIndex(of: UInt8(ascii: "{")), let close = key[open...].firstIndex(of: UInt8(ascii: "}")),
             close > open + 1
         {
             hashed = key[(open + 1)..<close]
@@ -20,17 +36,16 @@ extension World {
         return Int(sum) % 16_384
     }
 
-    /// The owner if the slots are divided evenly among all shards of the run. It holds while no slot moves.
-    func owner(of key: [UInt8]) -> ShardID {
-        options.isSharded ? ShardID(World.slot(of: key) * options.shardCount / 16_384) : .first
-    }
+    /// The owner under the run's drawn rules. It holds while no slot moves.
+    func owner(of key: [UInt8]) -> ShardID { options.isSharded ? options.evenOwner(ofSlot: World.slot(of: key, rules)) : .first }
 
     func owner(of key: String) -> ShardID { owner(of: Array(key.utf8)) }
 
-    /// The newest owner that any of the states knows.
+    /// The newest owner that any of the states knows. If they differ in a rule, that changes the owner of no existing key.
     func owner(of key: [UInt8], in states: [StateMachine]) -> ShardID {
         let maps: [SlotMap] = states.compactMap { $0.shard?.record.slots }
-        return maps.first.map { maps.dropFirst().reduce($0) { $0.merging($1) }.owner(ofSlot: World.slot(of: key)) } ?? .first
+        guard let first = maps.first else { return .first }
+        return maps.dropFirst().reduce(first) { $0.merging($1) }.owner(ofSlot: World.slot(of: key, states[0].execution.rules.all))
     }
 
     /// Reads a key's shard, given the state of each.
@@ -45,15 +60,8 @@ extension World {
         StateReader(states[owner(of: key, in: states).rawValue]).value(of: key)
     }
 
-    /// A hash tag, with its braces, that belongs to the shard. Each number gives another one.
-    func tag(in shard: ShardID, number: Int = 0) -> String {
-        var (tag, found): (Int, Int) = (-1, 0)
-        while found <= number {
-            tag += 1
-            if owner(of: "\(tag)") == shard { found += 1 }
-        }
-        return "{\(tag)}"
-    }
+    /// A hash tag, with its braces, that belongs to the shard. Each number gives another one. A rule may override it.
+    func tag(in shard: ShardID, number: Int = 0) -> String { "{\(options.bareTag(in: shard, number: number))}" }
 
     /// A shard's state, once the run has settled.
     func finalState(of shard: ShardID) -> StateMachine {

@@ -175,6 +175,7 @@ final class ContinuationRunner: Component {
             : RunOptions(seed: seed, nodeCount: nodes, duration: duration)
         next.registerCount = options.registerCount
         next.collections = options.collections
+        next.drawnRules = world.rules
         // The inherited log has entries that let scripts continue for quotas of this size.
         next.scriptQuota = options.scriptQuota
         next.clientCount = 3

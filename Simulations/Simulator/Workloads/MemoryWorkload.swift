@@ -55,7 +55,7 @@ final class MemoryWorkload: Component {
         let client: Client = world.addClient(.memory, waitsForever: true)
         if options.isSharded {
             tag = client.random.choice(of: options.shards.map { world.tag(in: $0) })
-            shard = world.owner(of: Array(tag.utf8), in: world.finalStates)
+            shard = world.owner(of: Array(kept[0].utf8), in: world.finalStates)
         }
         // The leader may still have reports of little memory from before the healing.
         add("the nodes report their memory", after: 1_000, eventually: true, ["PING"]) { [self] _ in
