@@ -28,8 +28,10 @@ struct RuleStatus {
 extension Application {
     final func askForRules(from client: Client, to buffer: ByteBuffer, _ check: @escaping (RuleStatus) throws(Violation) -> Void)
     {
+        let version: ClusterVersion? = client.link?.machines[1].flatMap { machines[$0].node?.machine.clusterVersion }
         send(["KV.SHARD", "RULES"], from: client, to: buffer) { [unowned self] reply throws(Violation) in
-            guard let reply else { return }
+            // A new cluster may lack the command until it has raised its version.
+            guard let reply, !reply.isError || version == .newest else { return }
             guard let status = RuleStatus(reply) else { throw unexpected(reply, to: "KV.SHARD RULES") }
             try check(status)
         }

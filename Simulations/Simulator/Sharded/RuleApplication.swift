@@ -7,7 +7,7 @@ final class RuleApplication: Application {
     override class var name: String { "rules" }
 
     /// How often the rules may be refused after the healing.
-    private static let lateAttemptsMax: Int = 100
+    private static let lateAttemptsMax: Int = 1_000
 
     private var beginsAt: Instant = Instant(nanoseconds: 0)
     /// Whether the last status has shown neither the rules nor an open change.
