@@ -81,6 +81,7 @@ extension Execution {
         if changeTracker.observers.contains(.watches) { breakWatches(ofAll: database) }
         if changeTracker.observers.contains(.caches) { deliveries.changedAll() }
         if changeTracker.observers.contains(.moves) { shard?.moves.noteChangeOfAllKeys() }
+        if changeTracker.observers.contains(.ruleChange) { RuleChanger(self).noteChangeOfAllKeys() }
         if changeTracker.observers.contains(.audit) { changeTracker.audit?.changedAll(database) }
     }
 }

@@ -55,12 +55,13 @@ struct ReshardingCommands: LocalCommandFamily {
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")
         }
-        if machine.execution.ruleChange.id != 0 && status.role.clusterVersion < .sixth {
+        let hasVersion6: Bool = min(status.role.clusterVersion, machine.clusterVersion) >= .sixth
+        if machine.execution.ruleChange.id != 0 && !hasVersion6 {
             let reason: String =
-                "the cluster has placement rules, so all nodes of the new shard must run a release with cluster version 6"
+                "the cluster has placement rules, so all nodes of the new shard must be running, on a release with cluster version 6"
             return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
         }
-        propose(.add(members))
+        propose(.add(members, hasVersion6: hasVersion6))
     }
 
     private func move() {

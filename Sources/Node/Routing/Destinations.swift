@@ -128,16 +128,15 @@ final class Destinations {
 
     func owner(ofSlot slot: Int) -> ShardID { slots.owner(ofSlot: slot) }
 
-    /// For a script without declared keys: any slot if one shard has them all, or else that of the first of its arguments that is
-    /// pinned. Nil if there is none.
-    func likelySlot(ofScript arguments: Arguments) -> Int? {
+    /// For a script without declared keys; nil if nothing hints at a slot.
+    func likelySlot(ofScript arguments: Arguments, from connection: ClientConnection) -> Int? {
+        // Any slot leads to the owner of all.
         if owners.count == 1 { return 0 }
         let rules: PlacementRules = context.topology.rules
-        if rules.isEmpty { return nil }
-        let tag: ByteView? =
-            rules.tag(ofPrefix: .empty)
-            ?? (3..<min(arguments.count, 19)).lazy.compactMap { rules.pinnedTag(of: arguments[$0]) }.first
-        return tag.map(KeySlot.of(tag:))
+        // The rule for `*` also matches the arguments that are no keys.
+        let common: Int? = rules.all.first { $0.pattern == [UInt8(ascii: "*")] }?.tag?.withView(KeySlot.of(tag:))
+        let pinned: [Int] = (3..<min(arguments.count, 19)).compactMap { rules.pinnedTag(of: arguments[$0]).map(KeySlot.of(tag:)) }
+        return pinned.first { $0 != common } ?? connection.routing?.scriptSlot ?? common
     }
 
     /// A Cluster client asks every master. It would miss a shard whose slots this node announces as its own (`ClusterMap`).

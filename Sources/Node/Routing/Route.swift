@@ -26,7 +26,7 @@ extension Destinations {
         let command: Command = request.command
         var route: Route = Route(destination: destination(ofCommand: request, connection))
         if route.destination == .anyShard && command.runsScript {
-            let slot: Int? = request.bounced?.slot ?? likelySlot(ofScript: request.arguments) ?? connection.routing?.scriptSlot
+            let slot: Int? = request.bounced?.slot ?? likelySlot(ofScript: request.arguments, from: connection)
             route.destination = slot.map { .shard(owner(ofSlot: $0)) } ?? .anyShard
             route.isGuess = true
         }

@@ -64,7 +64,7 @@ extension Destinations {
         var destination: Destination = of(command, arguments, from: connection)
         let inner: Command? = unwrapped(command, arguments)?.command
         if destination == .anyShard && command.runsScript {
-            needs.scriptSlot = needs.scriptSlot ?? likelySlot(ofScript: arguments)
+            needs.scriptSlot = needs.scriptSlot ?? likelySlot(ofScript: arguments, from: connection)
         }
         if destination == .allShards { destination = .acrossShards(owners) }
         // The reply doesn't wait until the other shards have the change, so they must have no keys.

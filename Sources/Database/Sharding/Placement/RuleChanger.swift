@@ -114,6 +114,11 @@ struct RuleChanger {
         store.change.failure = reason("the key", key, "was written meanwhile")
     }
 
+    /// SWAPDB may take keys past the cursor.
+    func noteChangeOfAllKeys() {
+        if store.change.phase == .checking { store.change.failure = "a database was flushed or swapped meanwhile" }
+    }
+
     private func hold() {
         if !store.change.failure.isEmpty { return }
         store.change.phase = .draining

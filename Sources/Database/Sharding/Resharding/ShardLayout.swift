@@ -21,10 +21,12 @@ struct ShardLayout {
         return nil
     }
 
-    func add(_ members: ShardMembers) -> String? {
+    func add(_ members: ShardMembers, hasVersion6: Bool) -> String? {
         guard let shard = machine.shard, shard.record.shard == .first else { return "only a node of shard 0 can add a shard" }
         if shard.members(of: members.shard)?.identity == members.identity { return nil }
         if shard.isChangingRules { return "the placement rules are being changed" }
+        // An older shard would ignore them.
+        if execution.ruleChange.id != 0 && !hasVersion6 { return "the cluster has placement rules, which need cluster version 6" }
         let (count, generation): (Int, UInt64) = (shard.record.slots.shardCount, shard.record.settingsVersion + 2)
         if members.shard.rawValue != count || count == ShardID.countMax { return "the next shard must have the number \(count)" }
         let message: ShardMessage = ShardMessage(kind: .added, number: generation, payload: ByteBuffer.bytes(members.encode))

@@ -5,8 +5,8 @@ import RESP
 package enum ShardRequest {
     /// Makes an unsharded cluster shard 0 of one.
     case enable(identity: UInt64)
-    /// In shard 0: adds the next shard.
-    case add(ShardMembers)
+    /// In shard 0: adds the next shard. Only version 6 knows the mark that the new shard has that version too.
+    case add(ShardMembers, hasVersion6: Bool = false)
     /// Removes this shard.
     case remove
     case move(SlotSet, to: ShardID, rate: UInt64, pauseLimit: UInt64)
@@ -22,8 +22,8 @@ package enum ShardRequest {
             case .enable(let identity):
                 number = 1
                 payload.append(integer: identity)
-            case .add(let members):
-                number = 2
+            case .add(let members, let hasVersion6):
+                number = hasVersion6 ? 7 : 2
                 members.encode(into: payload)
             case .remove: number = 3
             case .move(let slots, let target, let rate, let pauseLimit):
@@ -51,9 +51,9 @@ package enum ShardRequest {
         case 1:
             guard let identity = reader.integer(UInt64.self) else { return nil }
             self = .enable(identity: identity)
-        case 2:
+        case 2, 7:
             guard let members = ShardMembers(arguments[2]) else { return nil }
-            self = .add(members)
+            self = .add(members, hasVersion6: arguments[1][0] == 7)
         case 3: self = .remove
         case 4:
             guard let target = reader.variable(), target < ShardID.countMax, let rate = reader.variable(),
@@ -87,7 +87,7 @@ extension StateMachine {
         case (.enable(let identity), _): return ShardLayout(self).enable(identity: identity)
         case (.place(let rules, let removed), _): return RuleChanger(execution).begin(setting: rules, removing: removed)
         case (_, nil): return "the cluster is not sharded; KV.SHARD ENABLE comes first"
-        case (.add(let members), _): return ShardLayout(self).add(members)
+        case (.add(let members, let hasVersion6), _): return ShardLayout(self).add(members, hasVersion6: hasVersion6)
         case (.remove, _): return ShardLayout(self).leave()
         case (.move(let slots, let target, let rate, let pauseLimit), let shard?):
             return shard.moves.source.begin(slots, to: target, rate: rate, pauseLimit: pauseLimit, execution)

@@ -79,6 +79,20 @@ import Testing
         #expect(finish().contains("was written meanwhile"))
     }
 
+    @Test func swapDuringTheWalkPreventsTheChange() {
+        propose()
+        cluster.call("swapdb 0 1")
+        expectEqual(finish(), "a database was flushed or swapped meanwhile")
+    }
+
+    @Test func shardOfVersion5IsNotAdded() throws {
+        propose()
+        expectEqual(finish(), "")
+        let members = try #require(ShardDriver.members(3, 30_001).bytes.withView(ShardMembers.init))
+        #expect(ask(.add(members)).contains("need cluster version 6"))
+        expectEqual(ask(.add(members, hasVersion6: true)), "+OK")
+    }
+
     @Test func heldKeysAreBouncedAndOthersServed() {
         cluster[1].run("blpop {c}q 0", connection: 7)
         cluster[1].run("watch {c}w", connection: 8)
