@@ -218,6 +218,7 @@ final class ScriptEngine {
 
     /// The tables KEYS and ARGV. Returns nil after replying with an error.
     private func tables(_ keys: Int, _ execution: Execution) -> (keys: Value, arguments: Value)? {
+        host.keyWatch.begin(declaredCount: keys)
         let commandArguments = execution.arguments
         if execution.isSharded { execution.noteDeclaredKeys(keys) }
         do throws(Failure) {

@@ -27,6 +27,7 @@ final class ScriptHost {
     private let reply = ByteBuffer(capacity: 256)
     private let writers: (two: ReplyWriter, three: ReplyWriter)
     private let known = CommandLookupCache()
+    var keyWatch: ScriptKeyWatch = ScriptKeyWatch()
     /// The instructions charged for the command being called, beyond the cost of a PING.
     private var commandCost = 0
     /// The code of the latest failed call, until it is known whether the script ends with that error.
@@ -250,6 +251,7 @@ final class ScriptHost {
     }
 
     private func execute(_ command: Command, _ execution: Execution) -> StaticString? {
+        keyWatch.note(command, arguments, execution)
         if execution.checksPermissions, execution.refuses(command, arguments, .lua, writers.two) { return nil }
         if execution.isSharded {
             switch KeyScope(execution)?.verdict(onCall: command, arguments) ?? .allowed {

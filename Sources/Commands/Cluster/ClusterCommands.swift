@@ -86,6 +86,9 @@ enum ClusterCommands {
                     "place", "(PIN (pattern tag) | SPREAD pattern | REMOVE pattern)...", arity: -4,
                     complexity: "O(N) for N rules",
                     summary: "In shard 0: starts changing the placement rules, and returns the change's ID.", version: .sixth),
+                shard(
+                    "prefixes", "cursor:i", arity: 3, complexity: "O(1) for each call, and O(N) for all N keys",
+                    summary: "Returns the number and size of the next keys by prefix.", version: .sixth),
                 shard("remove", arity: 2, summary: "Removes this shard, which must be the last one and own no slots."),
                 shard(
                     "rules", arity: 2, complexity: "O(N) for N rules",
@@ -94,6 +97,9 @@ enum ClusterCommands {
                     "sizes", "cursor:i", arity: 3, complexity: "O(1) for each call, and O(N) for all N keys",
                     summary: "Returns the number and size of the next keys by slot, and the large keys among them."),
                 shard("status", arity: 2, summary: "Returns this shard's slots, and its current or last move."),
+                shard(
+                    "workload", "[RESET]", arity: -2, complexity: "O(N) for N clients and remembered groups of keys",
+                    summary: "Returns which keys this node has seen used together, or forgets that.", version: .sixth),
             ]),
         CommandDefinition(
             "kv.shards", arity: 1, [.noScript, .loading, .stale], [.dangerous], group: .coracle, since: "0.4.0",

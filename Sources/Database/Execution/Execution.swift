@@ -53,6 +53,7 @@ import Structures
     @usableFromInline package var scripting: ScriptingState = ScriptingState()
     package var hyperLogLogCounts = HyperLogLogCounts()
     package internal(set) var statistics = DatabaseStatistics()
+    package var workload: Workload = Workload()
 
     init(seed: UInt64, table: CommandTable) {
         let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))

@@ -32,6 +32,8 @@ package final class Command: Sendable {
     package let movesElement: Bool
     /// Whether it only moves an element or sets TTLs. Workers drain a queue that way, so it is accepted at a limit.
     package let drains: Bool
+    /// Whether each shard can execute it for its own keys, like MGET.
+    let isDivisible: Bool
     /// Whether it may bring new data into the shard of one of its keys.
     let addsData: Bool
     /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
@@ -75,6 +77,11 @@ package final class Command: Sendable {
         growthFactor = definition.flags.contains(.denyOOM) && definition.readsWithout.isEmpty ? factor : 0
         movesElement = definition.traits.contains(.movesElement)
         drains = movesElement || definition.traits.contains(.setsExpiry)
+        isDivisible =
+            switch definition.sharding {
+            case .split, .splitValues: true
+            default: false
+            }
         addsData = definition.flags.contains(.denyOOM) && !drains || definition.traits.contains(.movesValue)
         runsScript = categories.contains(.scripting) && container == nil
         changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)

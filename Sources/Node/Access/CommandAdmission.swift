@@ -143,6 +143,7 @@ final class CommandAdmission {
         switch local {
         case nil, .monitor, .clientTracking, .configSet, .aclLoad, .aclSave, .snapshotLog: return false
         case .shardAbort, .shardAdd, .shardEnable, .shardMove, .shardPlace, .shardRemove, .shardSizes: return false
+        case .shardPrefixes, .shardWorkload: return false
         case .memberAdd, .memberRemove: return isCutOff && replica.raft.leader == nil
         case .memberList: return hasWaited || isCutOff
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotFetch, .snapshotAbort, .snapshotRemove: return isCutOff

@@ -180,8 +180,10 @@ final class Dispatcher {
             return outcome
         }
         do throws(Refusal) {
-            return try router.submit(
+            let outcome: Dispatch = try router.submit(
                 Request(command: command, arguments: arguments, item: connection.item(.command)), of: connection)
+            if command.placement != .firstKey && outcome == .taken { replica.noteKeys(of: command, arguments) }
+            return outcome
         } catch {
             return responder.refuse(connection, error.text, rejected: error.isRejection ? command : nil)
         }

@@ -55,23 +55,32 @@ final class ShortPath {
         case .general: return nil
         case .write: break
         case .writeOfKey: if !staysHere(arguments[1], connection) { return forward(command, arguments, from: connection) }
+        case .writeOfKeys: if arguments.count > 2 { replica.noteKeys(of: command, arguments) }
+        case .readOfKeys:
+            if arguments.count > 2 { replica.noteKeys(of: command, arguments) }
+            if connection.requests.hasOnly(.read) { return read(command, arguments, from: connection, in: &run) }
         case .readOfKey:
             if !staysHere(arguments[1], connection) { return forward(command, arguments, from: connection) }
             fallthrough
         case .read:
-            if connection.requests.hasOnly(.read) {
-                if own.hasTooManyReads(connection) { return .mustWait }
-                let batch: Unmanaged<ReadQueue.Batch> = run.batch ?? .passUnretained(queue.open(for: connection))
-                run.batch = batch
-                recorder.notePlainDispatched(command, from: connection)
-                recorder.noteBypassedLog()
-                batch._withUnsafeGuaranteedRef { own.read(.passUnretained(command), arguments, of: connection, into: $0) }
-                return .taken
-            }
+            if connection.requests.hasOnly(.read) { return read(command, arguments, from: connection, in: &run) }
             // A read follows its connection's unanswered writes through the log.
             markCoverage("readBehindWrites")
         }
         return write(command, arguments, from: connection)
+    }
+
+    @inline(__always)
+    private func read(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, in run: inout Run)
+        -> Dispatch
+    {
+        if own.hasTooManyReads(connection) { return .mustWait }
+        let batch: Unmanaged<ReadQueue.Batch> = run.batch ?? .passUnretained(queue.open(for: connection))
+        run.batch = batch
+        recorder.notePlainDispatched(command, from: connection)
+        recorder.noteBypassedLog()
+        batch._withUnsafeGuaranteedRef { own.read(.passUnretained(command), arguments, of: connection, into: $0) }
+        return .taken
     }
 
     @inline(__always)

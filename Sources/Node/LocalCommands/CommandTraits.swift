@@ -9,6 +9,8 @@ final class CommandTraits {
         case read, write
         /// The same in a sharded cluster, for a command with one key.
         case readOfKey, writeOfKey
+        /// The same in an unsharded cluster, for a command that may have several keys, which `Workload` must see.
+        case readOfKeys, writeOfKeys
         /// The command needs decisions of its own.
         case general
     }
@@ -53,6 +55,7 @@ final class CommandTraits {
         if flags.contains(.pubsub) || flags.contains(.admin) || flags.contains(.blocking) { return .general }
         if command.runsScript || command.isConditional || command.categories.contains(.transaction) { return .general }
         if command.scope == .local || isSharded && command.placement != .firstKey { return .general }
+        if command.placement == .keys { return command.scope == .read ? .readOfKeys : .writeOfKeys }
         return command.scope == .read ? isSharded ? .readOfKey : .read : isSharded ? .writeOfKey : .write
     }
 

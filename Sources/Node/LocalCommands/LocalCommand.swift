@@ -112,10 +112,12 @@ enum LocalCommand: String, CaseIterable {
     case shardHelp = "kv.shard|help"
     case shardMove = "kv.shard|move"
     case shardPlace = "kv.shard|place"
+    case shardPrefixes = "kv.shard|prefixes"
     case shardRemove = "kv.shard|remove"
     case shardRules = "kv.shard|rules"
     case shardSizes = "kv.shard|sizes"
     case shardStatus = "kv.shard|status"
+    case shardWorkload = "kv.shard|workload"
     case kvStatus = "kv.status"
     case kvTransferLeader = "kv.transfer-leader"
     case snapshotTake = "kv.snapshot|take"
@@ -131,7 +133,7 @@ enum LocalCommand: String, CaseIterable {
     var repliesLater: Bool {
         switch self {
         case .debugReload, .debugLoadAOF, .save, .shutdown, .snapshotFetch, .snapshotLog, .aclLoad, .aclSave: true
-        case .shardAbort, .shardAdd, .shardEnable, .shardMove, .shardRemove: true
+        case .shardAbort, .shardAdd, .shardEnable, .shardMove, .shardPlace, .shardRemove: true
         default: false
         }
     }

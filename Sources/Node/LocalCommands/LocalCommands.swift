@@ -80,6 +80,8 @@ final class LocalCommands: ScriptNode {
         case .shardAbort, .shardAdd, .shardEnable, .shardHelp, .shardMove, .shardRemove, .shardSizes, .shardStatus:
             ReshardingCommands(call: call, own: clients.own).run(local)
         case .shardPlace, .shardRules: PlacementCommands(call: call, own: clients.own).run(local)
+        case .shardPrefixes: WorkloadCommands(call: call).prefixes()
+        case .shardWorkload: WorkloadCommands(call: call).workload()
         case .info: InfoCommand(call: call, recorder: clients.recorder).info()
         case .replconf where rdbDownloads.configure(arguments, connection): break
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break

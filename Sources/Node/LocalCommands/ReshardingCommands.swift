@@ -158,9 +158,11 @@ struct ReshardingCommands: LocalCommandFamily {
         "    Start moving slots of this shard, such as 0-99,512, and return the move's ID.",
         "PLACE (PIN <pattern> <tag> | SPREAD <pattern> | REMOVE <pattern>) ...",
         "    On a node of shard 0: start changing the placement rules, and return the change's ID.",
+        "PREFIXES <cursor>", "    Return the number and size of the next keys by prefix.",
         "REMOVE", "    Remove this shard, which must be the last one and own no slots.",
         "RULES", "    Return the placement rules, and their current or last change.",
         "SIZES <cursor>", "    Return the number and size of the next keys by slot, and the large keys among them.",
         "STATUS", "    Return this shard's slots, and its current or last move.",
+        "WORKLOAD [RESET]", "    Return which keys this node has seen used together, or forget that.",
     ]
 }

@@ -1,6 +1,7 @@
 import Base
 import Consensus
 import Database
+import RESP
 import Storage
 
 /// Calls a method on a large struct in place. For a plain call into another module the compiler would copy it, and retain every reference in it.
@@ -115,10 +116,22 @@ final class Replica: NodeComponent {
     var readParameters: ReadParameters { machine.readParameters }
     var crossShard: CrossShardParameters { machine.execution.crossShard }
 
+    /// Tells the node's `Workload` about a client's command that may have several keys.
+    @inline(never)
+    func noteKeys(of command: Command, _ arguments: Arguments) {
+        let execution: Execution = machine.execution
+        execution.workload.note(command, arguments, at: context.now.wall, execution)
+    }
+
+    func noteKeys(ofTransaction arguments: Arguments) {
+        machine.execution.workload.note(transaction: arguments, at: context.now.wall, machine.execution)
+    }
+
     // MARK: the state machine
 
     func replaceMachine(with new: StateMachine) {
         new.execution.origin.clock.continueReads(of: machine.execution.origin.clock)
+        new.execution.workload = machine.execution.workload
         machine = new
         generation += 1
         resync = nil

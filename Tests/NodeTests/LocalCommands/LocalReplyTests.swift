@@ -172,8 +172,8 @@ import Testing
         // Database has a type of the same name.
         let traitsType = type(of: bench.context.traits)
         for (traits, routes) in [
-            (traitsType.init(.standard), "read write read write"), (bench.context.traits, "read write read write"),
-            (traitsType.init(.standard, hasClusterPort: true), "read write read general"),
+            (traitsType.init(.standard), "read write readOfKeys write"), (bench.context.traits, "read write readOfKeys write"),
+            (traitsType.init(.standard, hasClusterPort: true), "read write readOfKeys general"),
             (traitsType.init(.standard, isSharded: true), "readOfKey writeOfKey general general"),
         ] {
             let found: [String] = commands.map { "\(traits.route($0))" }

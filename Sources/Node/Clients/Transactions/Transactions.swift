@@ -266,7 +266,9 @@ final class Transactions: NodeComponent {
             drop(connection)
             return responder.reply(to: connection) { $0.array(0) }
         }
+        let isFirstAttempt: Bool = transaction.execArguments == nil
         transaction.close(of: connection, by: arguments, once: id)
+        if isFirstAttempt { replica.noteKeys(ofTransaction: transaction.commandArguments) }
         let request: Request = Request(
             command: command, arguments: transaction.commandArguments, item: connection.item(.transaction),
             block: transaction)
