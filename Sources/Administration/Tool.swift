@@ -11,6 +11,7 @@ package enum Tool {
         case up, status, down, kill, pause, resume, start, addNode, removeNode
         case listMembers, addMember, removeMember, replaceMember
         case listShards, checkShards, addShard, removeShard, moveSlots, rebalance, abortMoves, addLocalShard, removeLocalShard
+        case pinKeys, spreadKeys, unpinKeys, listRules
         case transferLeader
         case health
         case bench
@@ -53,6 +54,10 @@ package enum Tool {
             case .moveSlots: try ShardCommands.move(values)
             case .rebalance: try ShardCommands.rebalance(values)
             case .abortMoves: try ShardCommands.abort(values)
+            case .pinKeys: try RuleCommands.pin(values)
+            case .spreadKeys: try RuleCommands.spread(values)
+            case .unpinKeys: try RuleCommands.unpin(values)
+            case .listRules: try RuleCommands.list(values)
             case .addLocalShard: try ClusterShardResize.add(values)
             case .removeLocalShard: try ClusterShardResize.remove(values)
             case .transferLeader: try TransferCommand.run(values)
@@ -269,7 +274,7 @@ package enum Tool {
                             """,
                         declares: [
                             nodes, shards, clientPort, peerPort, clusterPort, sentinelPort, httpPort, detach, logLevel, wait,
-                            serverOptions,
+                            RuleOptions.pins, RuleOptions.spreads, serverOptions,
                         ], action: .up),
                     ToolCommand(
                         "status", on: .server, abstract: "Shows the status of every node.",

@@ -90,7 +90,7 @@ package struct DeclarationDescription: Sendable {
         switch kind {
         case .option: "--\(name) <\(placeholder)>"
         case .flag: "--\(name)"
-        case .argument: "<\(name)>"
+        case .argument: isRepeatable ? "<\(name)> ..." : "<\(name)>"
         case .rest: "<\(name)> ..."
         }
     }
@@ -158,13 +158,16 @@ package struct Argument<Value: ArgumentValue>: Declaration {
     /// - Parameters:
     ///   - name: as shown in help.
     ///   - isRequired: whether it is an error to leave it out.
+    ///   - isRepeatable: whether it takes all further positional words. Read them with `values[all:]`.
     ///   - help: one sentence.
     ///   - problem: validates a parsed value. Returns what was expected, or nil if it is valid.
     package init(
-        _ name: String, isRequired: Bool = true, help: String, problem: (@Sendable (Value) -> String?)? = nil
+        _ name: String, isRequired: Bool = true, isRepeatable: Bool = false, help: String,
+        problem: (@Sendable (Value) -> String?)? = nil
     ) {
         description = DeclarationDescription(
             kind: .argument, name: name, short: nil, placeholder: name, help: help, defaultText: nil, isRequired: isRequired,
+            isRepeatable: isRepeatable,
             validate: { word in
                 guard let value = Value(argument: word) else { return Value.expectation }
                 return problem?(value)
@@ -246,6 +249,11 @@ package struct Values: Sendable {
     /// The argument's value if it was given.
     package subscript<Value>(ifGiven argument: Argument<Value>) -> Value? {
         words[argument.description.name]?.last.flatMap { Value(argument: $0) }
+    }
+
+    /// All values of a repeatable argument, in order.
+    package subscript<Value>(all argument: Argument<Value>) -> [Value] {
+        (words[argument.description.name] ?? []).compactMap { Value(argument: $0) }
     }
 
     /// The rest of the line.

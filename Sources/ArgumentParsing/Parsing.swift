@@ -118,7 +118,7 @@ struct Parsing<Action: Sendable> {
         } else {
             try accept(word, argument, key: argument.name)
         }
-        positionals = positionals.dropFirst()
+        if !argument.isRepeatable { positionals = positionals.dropFirst() }
     }
 
     private mutating func accept(_ word: String, _ declared: DeclarationDescription, key: String) throws(Interruption) {

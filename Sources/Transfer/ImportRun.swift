@@ -74,6 +74,7 @@ struct ImportRun {
     private let nowMilliseconds: Int64 = ImportRun.wallMilliseconds()
     /// The value whose temporary key may exist.
     private var staged: StagedValue?
+    private var rules: PlacementRules = PlacementRules()
 
     var report: ImportReport { outcome.report }
 
@@ -98,6 +99,11 @@ struct ImportRun {
         var slots: SlotMap = SlotMap(shardCount: max(1, shards.count))
         for (shard, element) in zip(slots.shards, shards) {
             slots = slots.assigning(SlotSet(ofShard: element) ?? SlotSet(), to: shard, epoch: 0)
+        }
+        if slots.shardCount > 1 {
+            // A user who may not ask imports more slowly.
+            let reply: Reply = try connection.ask(["KV.SHARD", "RULES"], deadline: monotonicNow() + .milliseconds(10_000))
+            rules = PlacementRules(reply: reply) ?? PlacementRules()
         }
         for shard in slots.shards { try send(keysOf: shard, in: slots) }
     }
@@ -131,7 +137,7 @@ struct ImportRun {
         while let record = try next(&reader) {
             switch record {
             case .function(let source?) where shard == .first: try send(library: source)
-            case .key(let key) where slots.shardCount == 1 || slots.owner(of: key.name, PlacementRules()) == shard: try send(key)
+            case .key(let key) where slots.shardCount == 1 || slots.owner(of: key.name, rules) == shard: try send(key)
             default: break
             }
             bar.show(
@@ -190,7 +196,7 @@ struct ImportRun {
             }
         }
         let value: StagedValue
-        do throws(RDBError) { value = try StagedValue(key) } catch {
+        do throws(RDBError) { value = try StagedValue(key, rules: rules) } catch {
             return outcome.report.note(refusal: "its value can't be read", error, key: key.name)
         }
         staged = value

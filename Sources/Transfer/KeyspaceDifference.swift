@@ -82,13 +82,20 @@ package struct KeyspaceDifference: Equatable, Sendable {
 
     /// Compares two states key by key. It uses value digests, because versions are not comparable across clusters.
     ///
-    /// - Parameter limit: the number of keys to list in each group.
-    package init(from before: StateMachine, to after: StateMachine, in slots: SlotSet = .all, limit: Int) {
+    /// - Parameters:
+    ///   - slots: it compares only the keys that each state's placement rules put into that state's slots.
+    ///   - limit: the number of keys to list in each group.
+    package init(
+        from before: StateMachine, to after: StateMachine, in slots: (before: SlotSet, after: SlotSet) = (.all, .all), limit: Int
+    ) {
+        func isCompared(_ key: ByteView) -> Bool {
+            slots.before.contains(key, before.execution.rules) && slots.after.contains(key, after.execution.rules)
+        }
         // Any seed works, as long as both sides use the same one.
         let seed = before.seed
         for database in 0..<Execution.databases {
             before.forEachEntry(database) { old in
-                if !slots.contains(old.key, before.execution.rules) { return }
+                if !isCompared(old.key) { return }
                 guard let new = after.entry(of: old.key, database) else {
                     removed.add(KeyspaceDifference.key(database, old, nil), limit: limit)
                     return
@@ -100,7 +107,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
                 }
             }
             after.forEachEntry(database) { new in
-                if slots.contains(new.key, after.execution.rules) && before.entry(of: new.key, database) == nil {
+                if isCompared(new.key) && before.entry(of: new.key, database) == nil {
                     added.add(KeyspaceDifference.key(database, nil, new), limit: limit)
                 }
             }

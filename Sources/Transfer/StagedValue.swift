@@ -19,22 +19,32 @@ struct StagedValue {
     /// It owns the bytes of a decompressed string.
     private let reader: RDBReader
 
-    init(_ key: RDBFileReader.Key) throws(RDBError) {
+    init(_ key: RDBFileReader.Key, rules: PlacementRules = PlacementRules()) throws(RDBError) {
         reader = RDBReader(key.value, expandedBytesMax: .max)
         value = try RDBDecoder(reader, seed: 1).value(key.type)
-        name = StagedValue.temporaryName(for: key.name)
+        name = StagedValue.temporaryName(for: key.name, rules: rules)
     }
 
-    static func temporaryName(for key: ByteView) -> [UInt8] {
-        let slot: Int = KeySlot.of(key)
-        let prefix: [UInt8] = key.slice(0, min(key.count, prefixBytesMax)).array + Array(":kvctl-import:".utf8)
-        // If the prefix has a hash tag, it is the key's. Otherwise one name in 16,384 fits.
-        var number: UInt64 = UInt64.random(in: 0...1 << 62)
-        while true {
-            let name: [UInt8] = prefix + Array(String(number, radix: 16).utf8)
-            if name.withView({ KeySlot.of($0) }) == slot { return name }
-            number += 1
+    static func temporaryName(for key: ByteView, rules: PlacementRules = PlacementRules()) -> [UInt8] {
+        let (slot, start): (Int, UInt64) = (rules.slot(of: key), UInt64.random(in: 0...1 << 62))
+        func name(_ head: [UInt8], _ number: UInt64) -> [UInt8] {
+            head + Array(":kvctl-import:\(String(number, radix: 16))".utf8)
         }
+        let own: [UInt8] = key.slice(0, min(key.count, prefixBytesMax)).array
+        // A rule for the key's exact name doesn't match a longer one, which may then need another beginning.
+        let others: [[UInt8]] = rules.all.filter { $0.pattern.last == UInt8(ascii: "*") }.map { Array($0.pattern.dropLast()) }
+        for head in [own] + others + [[]] {
+            var number: UInt64 = start
+            // If the whole name is hashed, one in 16,384 fits. Otherwise the first decides.
+            while true {
+                let candidate: [UInt8] = name(head, number)
+                if candidate.withView({ rules.slot(of: $0) }) == slot { return candidate }
+                if !candidate.withView({ rules.tag(of: $0).equals($0) }) { break }
+                number += 1
+            }
+        }
+        // No other name has that slot, so the RENAME may have to copy the value.
+        return name(own, start)
     }
 
     /// Passes each encoded command that builds the value to `send`, until that returns false.

@@ -27,12 +27,18 @@ def connect(site):
 
 
 def slots(site):
-    return [shard["slots"] for shard in json.loads(site.kvctl("shard list --json"))["shards"]]
+    return [
+        shard["slots"]
+        for shard in json.loads(site.kvctl("shard list --json"))["shards"]
+    ]
 
 
 def test_scaling_guide_works_on_a_local_cluster(site):
     commands = (
-        guide("Try it").replace("up --detach", "up --detach -- --segment-bytes 1mb").replace("add-shard", "add-shard --observe 0")
+        guide("Try it")
+        .replace("up --detach", "up --detach -- --segment-bytes 1mb")
+        .replace("add-shard", "add-shard --observe 0")
+        .replace("check", "check --observe 0")
     )
     output = site.admin(commands)
     for part in ("8192-16383", "removed shard 1", "\nhello\n"):
@@ -41,17 +47,45 @@ def test_scaling_guide_works_on_a_local_cluster(site):
 
 def test_scaling_checks_find_undeclared_keys_and_a_large_slot(site):
     site.set_up_cluster()
-    client, command = connect(site), guide("1. Check the data and the scripts").replace("--observe 10", "--observe 1")
-    with repeating(lambda _: client.eval("return redis.call('GET', KEYS[1] .. ':total')", 1, "{order}")):
+    client, command = (
+        connect(site),
+        guide("1. Check the applications").replace("check", "check --observe 1"),
+    )
+    with repeating(
+        lambda _: client.eval(
+            "return redis.call('GET', KEYS[1] .. ':total')", 1, "{order}"
+        )
+    ):
         assert "0 findings" in site.admin(command)
-    with repeating(lambda _: client.eval("return redis.call('GET', KEYS[1] .. ':total')", 1, "order")):
+    with repeating(
+        lambda _: client.eval(
+            "return redis.call('GET', KEYS[1] .. ':total')", 1, "order"
+        )
+    ):
         assert 'GET on the undeclared key "order:total"' in site.admin(command, code=1)
+    output = site.admin(
+        guide("2. Apply the rules").replace("check", "check --observe 0")
+    )
+    assert (
+        "kvctl shard pin order order 'order:*'" in output and "0 findings" in output
+    ), output
     client.setrange("{big}:one", 33 << 20, "x")
     client.set("{big}:two", "x")
     output = site.kvctl("shard add --observe 0 1", code=1)
     for part in ("such as '{big}:", "% of the data", "--force"):
         assert part in output
     assert "unsharded" in site.kvctl("shard list")
+
+
+def test_rules_of_the_guide_are_set_and_removed(site):
+    site.set_up_cluster()
+    site.admin(guide("Placement rules"))
+    site.admin(guide("Placement rules", 1))
+    rules = {
+        rule["pattern"]: rule["tag"]
+        for rule in json.loads(site.kvctl("shard rules --json"))["rules"]
+    }
+    assert rules == {"*": "main", "session:*": None, "page:*": None, "bull:*": "bull"}
 
 
 def test_cluster_grows_shrinks_and_grows_again_under_load(site):
@@ -65,12 +99,16 @@ def test_cluster_grows_shrinks_and_grows_again_under_load(site):
 def grow(site):
     for number, host in enumerate(NEW_HOSTS, 1):
         site.admin(f"scp cluster-id password peer-secret root@10.0.0.{host}:")
-        site.host(host, f"N={number}; " + guide("2. Start the new nodes"))
+        site.host(host, f"N={number}; " + guide("3. Start the new nodes"))
     with counting(connect(site), KEYS):
         for _ in range(2):
-            output = site.admin(guide("3. Add the shard").replace("add 1", "add --observe 0 1"))
-            assert "shard 1 is in the cluster" in output and "warning" not in output, output
-        assert "nothing was changed" in site.admin(guide("4. Rebalance"))
+            output = site.admin(
+                guide("4. Add the shard").replace("add 1", "add --observe 0 1")
+            )
+            assert "shard 1 is in the cluster" in output and "warning" not in output, (
+                output
+            )
+        assert "nothing was changed" in site.admin(guide("5. Rebalance"))
         assert "no slots need to move" in site.kvctl("shard rebalance")
         site.admin(guide("Moving single slots"))
     assert slots(site)[1].startswith("0-99,512,"), slots(site)
@@ -81,7 +119,9 @@ def grow(site):
 def shrink(site):
     with counting(connect(site), KEYS):
         for _ in range(2):
-            assert "shard 1 is no longer in the cluster" in site.admin(guide("Shrinking"))
+            assert "shard 1 is no longer in the cluster" in site.admin(
+                guide("Shrinking")
+            )
         for host in NEW_HOSTS:
             site.host(host, guide("Shrinking", 1))
     assert slots(site) == ["0-16383"] and site.kvctl("get greeting") == "hello"

@@ -111,6 +111,9 @@ struct ClusterUp {
                 stored.hasData = true
                 try directory.write(stored)
             }
+            if let stop, case let edits = RuleOptions.edits(ofClusterUp: values), !edits.isEmpty {
+                try RuleUpdate(service: try ShardService(values), stop: stop, isShown: !isQuiet).applyAfterStart(edits)
+            }
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + hints(status, values))
             if cluster.options != stored.options {
                 Console.error(

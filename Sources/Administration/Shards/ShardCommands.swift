@@ -7,8 +7,17 @@ import RESP
 enum ShardCommands {
     static func check(_ values: Values) throws(Failure) -> Int32 {
         let service: ShardService = try ShardService(values)
-        let check: ShardCheck = try ShardCheck(service, values)
-        report(check.fields + (try warnOfSharedHosts(service)), check.text, values)
+        var check: ShardCheck = try ShardCheck(service, values)
+        var applied: [PlacementRule] = []
+        if values[ShardOptions.apply] && !check.advice.proposal.isEmpty {
+            applied = check.advice.proposal
+            if !values[Tool.json] { Console.output(check.text + "\n") }
+            let change: RuleUpdate = RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json])
+            check.assess(under: try change.apply(applied.map(RuleEdit.set)))
+            if !values[Tool.json] { Console.output("applied \(counted(applied.count, "rule"))\n") }
+        }
+        let fields: [(String, String)] = check.fields + [("applied", RuleCommands.json(applied))]
+        report(fields + (try warnOfSharedHosts(service)), applied.isEmpty ? check.text : check.findingsText, values)
         return check.findings.isEmpty ? 0 : 1
     }
 
@@ -41,7 +50,10 @@ enum ShardCommands {
             PlannedMove(source: $0.shard, target: target, slots: $0.slots.intersection(slots))
         }
         let sizes: SlotSizes = try SlotSizes(of: sources, runner.service, isShown: runner.isShown)
-        report(try runner.run(moves, sizes: sizes), moves.isEmpty ? "shard \(target) has these slots already\n" : "", values)
+        let warnings: [(String, String)] = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
+        report(
+            try runner.run(moves, sizes: sizes) + warnings, moves.isEmpty ? "shard \(target) has these slots already\n" : "",
+            values)
         return 0
     }
 
@@ -56,7 +68,8 @@ enum ShardCommands {
         if !sizes.pinned.isEmpty {
             Console.error("warning: the slots \(sizes.pinned.summary) stay, because of a large key: \(sizes.pinReason)\n")
         }
-        let fields: [(String, String)] = try runner.run(moves, sizes: sizes)
+        let warnings: [(String, String)] = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
+        let fields: [(String, String)] = try runner.run(moves, sizes: sizes) + warnings
         let leaders: [Int] = try spreadLeaders(runner.service, values)
         report(
             fields + [("newLeaders", JSON.list(leaders.map { "\($0)" }))], moves.isEmpty ? "no slots need to move\n" : "", values)
@@ -79,8 +92,15 @@ enum ShardCommands {
             aborted.append(progress.move)
             if !values[Tool.json] { Console.output("aborted the move of \(progress.move.title)\n") }
         }
+        var abortsRules: Bool = false
+        if chosen ?? 0 == 0, try service.rules()?.isIdle == false {
+            abortsRules = try service.send(.first, ["KV.SHARD", "ABORT"])?.isError == false
+        }
         let list: [String] = aborted.map { JSON.object([("source", "\($0.source)"), ("target", "\($0.target)")]) }
-        report([("aborted", JSON.list(list))], aborted.isEmpty ? "there is no move that can still be aborted\n" : "", values)
+        let text: String =
+            abortsRules
+            ? "aborted the change of the rules\n" : aborted.isEmpty ? "there is no move that can still be aborted\n" : ""
+        report([("aborted", JSON.list(list)), ("abortedRuleChange", "\(abortsRules)")], text, values)
         return 0
     }
 

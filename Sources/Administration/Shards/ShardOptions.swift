@@ -35,9 +35,12 @@ enum ShardOptions {
         help: "Abort a move that has paused the writes to its slots for this long.",
         problem: Tool.between(1, Int(SlotMove.pauseLimits.upperBound)))
     static let observe: Option<Int> = Option(
-        "observe", default: 5, placeholder: "seconds", help: "How long to watch the clients' scripts with MONITOR; 0 skips that.",
+        "observe", default: 5, placeholder: "seconds",
+        help: "How long to let the nodes watch their clients first, besides what they remember.",
         problem: Tool.between(0, 3600))
-    static let force: Flag = Flag("force", help: "Add the second shard even if the check has findings.")
+    static let force: Flag = Flag("force", help: "Add the second shard even if the check finds something that would fail.")
+    static let apply: Flag = Flag("apply", help: "Apply the proposed placement rules, and report what remains.")
+    static let forget: Flag = Flag("forget", help: "Make the nodes forget what they have seen, before they watch.")
     static let ignoreMaxmemory: Flag = Flag(
         "ignore-maxmemory", help: "Move slots even if their target then exceeds maxmemory, and evicts keys or refuses writes.")
     static let nodes: Option<Int> = Option(
@@ -57,10 +60,13 @@ enum ShardOptions {
         subcommands: [
             ToolCommand("list", on: .server, abstract: "Lists the shards with their slots, data and moves.", action: .listShards),
             ToolCommand(
-                "check", on: .server, abstract: "Looks for keys, hash tags and scripts that don't suit several shards.",
-                discussion:
-                    "It finds only the scripts that clients run while it is watching. The exit code is 1 if it has findings.",
-                declares: [observe, Tool.wait], action: .checkShards),
+                "check", on: .server, abstract: "Finds what doesn't suit several shards, and proposes placement rules.",
+                discussion: """
+                    It measures the data by key prefix, and asks every node which keys its clients and scripts have used \
+                    together since it started. The exit code is 1 if it has findings.
+                    """,
+                declares: [observe, apply, forget, Tool.wait], action: .checkShards),
+            RuleOptions.pin, RuleOptions.spread, RuleOptions.unpin, RuleOptions.list,
             ToolCommand(
                 "add", on: .server, abstract: "Adds a shard whose nodes were started with 'kvd --new-shard'.",
                 discussion: """
@@ -91,7 +97,8 @@ enum ShardOptions {
                     """,
                 declares: moveOptions, action: .rebalance),
             ToolCommand(
-                "abort", on: .server, abstract: "Aborts the moves under way; their slots stay where they were.",
+                "abort", on: .server,
+                abstract: "Aborts the moves and the change of rules under way; their slots and keys stay as they were.",
                 declares: [abortedShard, Tool.wait], action: .abortMoves),
         ])
 

@@ -9,12 +9,13 @@ import RESP
 final class ShardService {
     private(set) var cluster: ClusterFile
     /// How long a shard may be without a leader, or take to confirm a change.
-    private let patience: Nanoseconds
+    let patience: Nanoseconds
     /// Whether the nodes were found through `--data`.
     let isLocal: Bool
     private var leaders: [ShardID: (id: Int, connection: Connection)] = [:]
 
     private static let replyTimeout: Nanoseconds = .milliseconds(5000)
+    private static let unsupported: Failure = Failure("the cluster's release can't move slots; upgrade all nodes first")
 
     init(_ values: Values, patience: Nanoseconds? = nil) throws(Failure) {
         cluster = try ClusterFile.chosen(values)
@@ -48,8 +49,16 @@ final class ShardService {
 
     /// Sends the command once. The reply may be an error, and is nil if the outcome is unknown.
     func send(_ shard: ShardID, _ words: [String]) throws(Failure) -> Reply? {
-        let connection: Connection = try leader(of: shard)
-        let reply: Reply? = try? connection.ask(words, deadline: monotonicNow() + ShardService.replyTimeout)
+        try send(shard, bytes: words.map { Array($0.utf8) })
+    }
+
+    func send(_ shard: ShardID, bytes words: [[UInt8]]) throws(Failure) -> Reply? {
+        let (connection, command): (Connection, ByteBuffer) = (try leader(of: shard), ByteBuffer())
+        let deadline: Instant = monotonicNow() + ShardService.replyTimeout
+        CommandWriter(command).command(words)
+        let reply: Reply? = (try? connection.send(command, deadline: deadline)).flatMap {
+            try? connection.reply(deadline: deadline)
+        }
         if reply == nil { leaders[shard] = nil }
         return reply
     }
@@ -57,9 +66,7 @@ final class ShardService {
     static func isPermanent(_ error: String) -> Bool { ["ERR ", "NOPERM ", "NOAUTH "].contains(where: error.hasPrefix) }
 
     static func refusal(_ error: String, by shard: ShardID) -> Failure {
-        if error.hasPrefix("ERR unknown command") {
-            return Failure("the cluster's release can't move slots; upgrade all nodes first")
-        }
+        if error.hasPrefix("ERR unknown command") { return unsupported }
         return Failure("shard \(shard): \(error.hasPrefix("ERR ") ? String(error.dropFirst(4)) : error)")
     }
 
@@ -72,6 +79,14 @@ final class ShardService {
         var all: [ShardProgress] = [try progress(of: .first)]
         while all.count < all[0].shardCount { all.append(try progress(of: ShardID(all.count))) }
         return all
+    }
+
+    /// Nil before cluster version 6, which has no rules.
+    func rules(of shard: ShardID = .first) throws(Failure) -> RuleState? {
+        do throws(Failure) { return try RuleState(try ask(shard, ["KV.SHARD", "RULES"])) } catch {
+            if error == ShardService.unsupported || error.message.contains("unknown subcommand") { return nil }
+            throw error
+        }
     }
 
     /// The shards as the leader of shard 0 knows them.
@@ -129,11 +144,16 @@ final class ShardService {
 
     /// The state that one node has applied.
     func progress(ofNode id: Int) throws(Failure) -> ShardProgress {
+        try ShardProgress(try ask(node: id, ["KV.SHARD", "STATUS"]))
+    }
+
+    /// Sends a command once to one node, which need not lead.
+    func ask(node id: Int, _ words: [String]) throws(Failure) -> Reply {
         guard let node = cluster.nodes.first(where: { $0.id == id }) else { throw Failure("its client address is unknown") }
         let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
         if try status(of: connection).number("id") != Int64(id) { throw Failure("\(node.client) leads to another node") }
-        let reply: Reply = try connection.ask(["KV.SHARD", "STATUS"], deadline: monotonicNow() + ShardService.replyTimeout)
+        let reply: Reply = try connection.ask(words, deadline: monotonicNow() + ShardService.replyTimeout)
         if reply.isError { throw ShardService.refusal(printable(reply.text ?? "error"), by: cluster.shard(ofNode: id)) }
-        return try ShardProgress(reply)
+        return reply
     }
 }

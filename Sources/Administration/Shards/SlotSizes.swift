@@ -22,6 +22,8 @@ struct SlotSizes {
     /// Nil if keys of any size can move, or if no key is large.
     private(set) var movableBytesMax: Int?
 
+    private var rules: PlacementRules = PlacementRules()
+
     /// Why the pinned slots can't move, and the remedy.
     var pinReason: String {
         "before cluster version 6 a key moves in one piece, for which these nodes allow \(byteSize(Int64(movableBytesMax ?? 0))); "
@@ -41,7 +43,10 @@ struct SlotSizes {
                 }
                 cursor = try SlotSizes.number(parts[0])
                 counted += try add(slots: slots)
-                if largeKeys.isEmpty && !large.isEmpty { movableBytesMax = try SlotSizes.keyLimit(service) }
+                if largeKeys.isEmpty && !large.isEmpty {
+                    movableBytesMax = try SlotSizes.keyLimit(service)
+                    if movableBytesMax != nil { rules = try service.rules()?.rules ?? rules }
+                }
                 try add(largeKeys: large)
                 bar.show(counted, of: shards.reduce(0) { $0 + $1.keys }, keys: counted)
             } while cursor != 0
@@ -69,7 +74,7 @@ struct SlotSizes {
             guard case .bulk(let name) = found[index + 1] else { throw SlotSizes.unexpected }
             let (database, size): (Int, Int) = (try SlotSizes.number(found[index]), try SlotSizes.number(found[index + 2]))
             largeKeys.append(LargeKey(database: database, name: ReplyText.quoted(name), bytes: size))
-            if size > movableBytesMax ?? .max, case let slot = name.withView(KeySlot.of) {
+            if size > movableBytesMax ?? .max, case let slot = name.withView({ rules.slot(of: $0) }) {
                 pinned = pinned.union(SlotSet([slot..<slot + 1]))
             }
         }

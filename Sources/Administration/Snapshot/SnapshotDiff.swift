@@ -27,7 +27,7 @@ enum SnapshotDiff {
         return 0
     }
 
-    /// One difference for each shard, or one for the whole cluster if the snapshots divide the slots differently.
+    /// One difference for each shard, or one for the whole cluster if the snapshots divide the keys differently.
     private static func compare(_ first: SnapshotDirectory, _ second: SnapshotDirectory, limit: Int, isQuiet: Bool)
         throws(Failure)
         -> [SnapshotDifference]
@@ -41,15 +41,17 @@ enum SnapshotDiff {
             return (loaded.machine, slots)
         }
         var data: [KeyspaceDifference] = []
+        var haveSameRules: Bool = true
         for shard in first.manifest.shards {
             let (before, own): (StateMachine, SlotSet) = try load(shard, of: 0)
             var remaining: SlotSet = own
             var difference: KeyspaceDifference = KeyspaceDifference()
-            // Unless slots have moved, the shard with the same number has them all, and no other is read.
+            // Unless slots have moved or the rules differ, the shard with the same number has all keys, and no other is read.
             for other in second.manifest.shards.filter({ $0 == shard }) + second.manifest.shards.filter({ $0 != shard }) {
-                if (sides[1][other]?.slots ?? .all).intersection(remaining).isEmpty { continue }
+                if haveSameRules && (sides[1][other]?.slots ?? .all).intersection(remaining).isEmpty { continue }
                 let (after, slots): (StateMachine, SlotSet) = try load(other, of: 1)
-                let part = KeyspaceDifference(from: before, to: after, in: slots.intersection(remaining), limit: limit)
+                if before.execution.rules != after.execution.rules { haveSameRules = false }
+                let part = KeyspaceDifference(from: before, to: after, in: (haveSameRules ? remaining : own, slots), limit: limit)
                 difference.add(part, limit: limit)
                 remaining = remaining.subtracting(slots)
             }
@@ -57,7 +59,7 @@ enum SnapshotDiff {
         }
         for shard in second.manifest.shards where sides[1][shard] == nil { _ = try load(shard, of: 1) }
         let lists: [[SnapshotDifference.Side]] = sides.map { $0.sorted { $0.key < $1.key }.map(\.value.side) }
-        if sides[0].mapValues(\.slots) == sides[1].mapValues(\.slots) {
+        if sides[0].mapValues(\.slots) == sides[1].mapValues(\.slots) && (haveSameRules || data.count == 1) {
             return data.indices.map { SnapshotDifference(before: lists[0][$0], after: lists[1][$0], data: data[$0]) }
         }
         let total: KeyspaceDifference = data.reduce(into: KeyspaceDifference()) { $0.add($1, limit: limit) }

@@ -47,7 +47,7 @@ package struct SnapshotDifference: Sendable {
         self.data = data
     }
 
-    /// Whether `data` compares the keys of all shards together, because slots have moved.
+    /// Whether `data` compares the keys of all shards together, because keys have changed their shards.
     var coversAllShards: Bool = false
 
     package var isSameCluster: Bool { before.cluster == after.cluster }
@@ -75,7 +75,7 @@ package struct SnapshotDifference: Sendable {
         var text: String = table
         text +=
             coversAllShards
-            ? "data of all shards together, because slots have moved:\n"
+            ? "data of all shards together, because slots have moved or the placement rules differ:\n"
             : "data, as restored: entry \(before.index) of node \(before.source) -> entry \(after.index) of node \(after.source)\n"
         for side in [before, after] {
             guard let problem = side.problem else { continue }

@@ -122,18 +122,4 @@ import Transfer
         let warnings: [String] = try placement([["a", "b", "c"], ["a", "b", "a"]]).warnings
         #expect(warnings.count == 1 && warnings[0].hasPrefix("nodes 10001, 10003 of shard 1 share the host a "))
     }
-
-    @Test(arguments: [
-        (#""1" "a""#, #""GET" "a""#, ""), (#""1" "{t}a""#, #""GET" "x{t}""#, ""), (#""0""#, #""PUBLISH" "news" "x""#, ""),
-        (#""1" "a\x00\"""#, #""GET" "a\x00\"""#, ""),
-        (#""1" "a" "b""#, #""MSET" "a" "1" "b" "2""#, #"MSET on the undeclared key "b""#),
-        (#""2" "{t}a" "{u}b""#, #""GET" "{t}c""#, "undeclared key"),
-        (#""0""#, #""keys" "*""#, "KEYS, which involves other shards"),
-    ])
-    func scriptsMayUseOnlyDeclaredKeys(declared: String, call: String, finding: String) {
-        var observer: ScriptObserver = ScriptObserver(commands: .standard)
-        observer.take(#"1.000001 [0 127.0.0.1:5] "evalsha" "abc" "# + declared, from: 0)
-        observer.take("1.000002 [0 lua] " + call, from: 0)
-        expectEqual(observer.findings.map { $0.contains(finding) }, finding.isEmpty ? [] : [true])
-    }
 }

@@ -175,4 +175,14 @@ private func encoded(_ commands: String...) -> String {
         #expect(name != bytes && name.starts(with: bytes.prefix(100)))
         expectEqual(name.withView { KeySlot.of($0) }, bytes.withView { KeySlot.of($0) })
     }
+
+    @Test(arguments: ["queue:jobs", "queue:{x}", "index", "page:7", "page:{x}", "other", "single"])
+    func aLargeValueIsBuiltInTheSlotThatTheRulesGiveIt(key: String) {
+        let pairs: [(String, String?)] = [("*", "main"), ("queue:*", "q"), ("index", "q"), ("page:*", nil), ("single", nil)]
+        let rules: PlacementRules = PlacementRules(
+            pairs.map { PlacementRule(pattern: Array($0.utf8), tag: $1.map { Array($0.utf8) }) })
+        let bytes: [UInt8] = Array(key.utf8)
+        let name: [UInt8] = bytes.withView { StagedValue.temporaryName(for: $0, rules: rules) }
+        expectEqual(name.withView { rules.slot(of: $0) }, bytes.withView { rules.slot(of: $0) })
+    }
 }

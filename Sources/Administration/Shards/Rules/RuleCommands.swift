@@ -1,0 +1,83 @@
+import ArgumentParsing
+import Base
+import Client
+import Database
+
+/// `kvctl shard pin`, `spread`, `unpin` and `rules` (docs/guides/scaling.md).
+enum RuleCommands {
+    static func pin(_ values: Values) throws(Failure) -> Int32 {
+        let tag: [UInt8] = Array(values[RuleOptions.tag].utf8)
+        return try change(patterns(values).map { .set(PlacementRule(pattern: $0, tag: tag)) }, try ShardService(values), values)
+    }
+
+    static func spread(_ values: Values) throws(Failure) -> Int32 {
+        try change(patterns(values).map { .set(PlacementRule(pattern: $0, tag: nil)) }, try ShardService(values), values)
+    }
+
+    static func unpin(_ values: Values) throws(Failure) -> Int32 {
+        let service: ShardService = try ShardService(values)
+        guard let known: [[UInt8]] = try service.rules()?.rules.all.map(\.pattern) else { throw RuleUpdate.unsupported }
+        // It is no failure, so that the command can be repeated.
+        for pattern in patterns(values) where !known.contains(pattern) {
+            Console.error("warning: no rule has the pattern \(PlacementRule.shellWord(pattern))\n")
+        }
+        return try change(patterns(values).filter(known.contains).map(RuleEdit.remove), service, values)
+    }
+
+    static func list(_ values: Values) throws(Failure) -> Int32 {
+        try list(try ShardService(values), values)
+        return 0
+    }
+
+    static func json(_ rules: [PlacementRule]) -> String { JSON.list(rules.map { JSON.object(fields(of: $0)) }) }
+
+    /// The command lines that set the rules.
+    static func commands(for rules: [PlacementRule]) -> [String] {
+        var tags: [[UInt8]] = []
+        for case let tag? in rules.map(\.tag) where !tags.contains(tag) { tags.append(tag) }
+        let spread: [String] = rules.filter { $0.tag == nil }.map { PlacementRule.shellWord($0.pattern) }
+        return tags.map { tag in PlacementRule.command(pinning: rules.filter { $0.tag == tag }.map(\.pattern), to: tag) }
+            + (spread.isEmpty ? [] : [(["kvctl shard spread"] + spread).joined(separator: " ")])
+    }
+
+    private static func patterns(_ values: Values) -> [[UInt8]] { values[all: RuleOptions.patterns].map { Array($0.utf8) } }
+
+    private static func change(_ edits: [RuleEdit], _ service: ShardService, _ values: Values) throws(Failure) -> Int32 {
+        _ = try RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json]).apply(edits)
+        try list(service, values)
+        return 0
+    }
+
+    private static func fields(of rule: PlacementRule) -> [(String, String)] {
+        func text(_ bytes: [UInt8]) -> String { JSON.string(String(decoding: bytes, as: UTF8.self)) }
+        return [("pattern", text(rule.pattern)), ("tag", rule.tag.map(text) ?? "null")]
+    }
+
+    private static func list(_ service: ShardService, _ values: Values) throws(Failure) {
+        let (state, shards): (RuleState?, [ShardListing]) = (try service.rules(), try service.listings())
+        var (rows, objects): ([[String]], [String]) = ([], [])
+        for rule in state?.rules.all ?? [] {
+            let slot: Int? = rule.tag?.withView { KeySlot.of(tag: $0) }
+            let owner: ShardListing? = slot.flatMap { slot in shards.first { $0.slots.contains(slot) } }
+            let place: [String?] = [slot.map { "\($0)" }, owner.map { "\($0.shard)" }]
+            rows.append(
+                [PlacementRule.shellWord(rule.pattern), rule.tag.map(PlacementRule.shellWord) ?? "(spread)"]
+                    + place.map { $0 ?? "-" })
+            objects.append(JSON.object(fields(of: rule) + [("slot", place[0] ?? "null"), ("shard", place[1] ?? "null")]))
+        }
+        var text: String =
+            rows.isEmpty
+            ? "there are no placement rules, so all keys are spread by their names and hash tags\n"
+            : TextTable(["PATTERN", "TAG", "SLOT", "SHARD"], rows).text
+        var change: String = "null"
+        if let state, state.changeID != 0 {
+            if !state.isIdle { text += "a change is under way (\(state.phase)); 'kvctl shard abort' stops it\n" }
+            if !state.failure.isEmpty { text += "the last change failed: \(state.failure)\n" }
+            change = JSON.object([
+                ("id", "\(state.changeID)"), ("phase", JSON.string(state.phase)),
+                ("failure", state.failure.isEmpty ? "null" : JSON.string(state.failure)),
+            ])
+        }
+        ShardCommands.report([("rules", JSON.list(objects)), ("change", change)], text, values)
+    }
+}

@@ -1,0 +1,118 @@
+import Administration
+import Base
+import Database
+import Testing
+
+@testable import TestSupport
+
+@Suite struct PlacementAdviceTests {
+    private func group(_ kind: KeyGroup.Kind, _ keys: String..., prefix: String? = nil, inBlock: Bool = false) -> KeyGroup {
+        var group: KeyGroup = KeyGroup(kind, command: inBlock || kind == .transaction ? "multi" : "command")
+        group.keys = keys.map { Array($0.utf8) }
+        group.prefixes = prefix.map { [Array($0.utf8)] } ?? []
+        group.calls = 100
+        return group
+    }
+
+    private func size(_ pattern: String, bytes: Int = 1000, largest: Int = 100, untagged: Int = 10) -> PrefixSize {
+        PrefixSize(pattern: Array(pattern.utf8), keys: 10, bytes: bytes, largestBytes: largest, untaggedKeys: untagged)
+    }
+
+    /// Each is `tag=pattern`, or only a pattern if it is spread.
+    private func rules(_ texts: [String]) -> PlacementRules {
+        PlacementRules(
+            texts.map { text in
+                let sides: [[UInt8]] = text.split(separator: "=", omittingEmptySubsequences: false).map { Array($0.utf8) }
+                return PlacementRule(pattern: sides[sides.count - 1], tag: sides.count == 2 ? sides[0] : nil)
+            })
+    }
+
+    private func advice(_ groups: [KeyGroup], _ sizes: [PrefixSize] = [], rules: PlacementRules = PlacementRules())
+        -> PlacementAdvice
+    {
+        PlacementAdvice(groups.map { WorkloadReport.Sighting($0) }, sizes: sizes, rules: rules, copiedBytesMax: 8 << 20)
+    }
+
+    /// Also checks that the proposal leaves no finding.
+    private func proposal(_ groups: [KeyGroup], _ sizes: [PrefixSize] = [], under current: [String] = []) -> PlacementRules {
+        let proposed: [PlacementRule] = advice(groups, sizes, rules: rules(current)).proposal
+        expectEqual(advice(groups, sizes, rules: PlacementRules(rules(current).all + proposed)).findings.map(\.text), [])
+        return PlacementRules(proposed)
+    }
+
+    @Test func librariesGetRulesForKeysThatAppearLater() {
+        expectEqual(proposal([group(.undeclared, "bull:a:wait", "bull:a:7")]), rules(["bull=bull:*"]))
+        expectEqual(proposal([group(.undeclared, "dramatiq", "dramatiq:__heartbeats__")]), rules(["dramatiq=dramatiq*"]))
+        expectEqual(proposal([group(.keyless, "asgispecific.x!$inflight", "asgispecific.x!")]), rules(["asgi=asgi*"]))
+        expectEqual(
+            proposal([group(.undeclared, "", "schemes:item")]),
+            rules(["", "as:*", "asp:*", "conj:*", "q:*", "schemes:*"].map { "cacheops=" + $0 }))
+        expectEqual(proposal([group(.writes, ":1:a", ":1:b", inBlock: true)]), rules(["django=:1:*"]))
+    }
+
+    @Test func storedKeysRevealALibraryAfterARestart() {
+        expectEqual(proposal([], [size("rq:*"), size("saq:*"), size(":1:*")]), rules(["rq=rq:*", "saq=saq:*"]))
+        expectEqual(advice([], [size("rq:*")]).findings.map(\.fails), [true])
+        expectEqual(advice([group(.undeclared, "bull:{a}:wait", "bull:{a}:7")], [size("bull:*", untagged: 0)]).findings, [])
+    }
+
+    @Test func celeryStaysInTheShardThatPublishes() {
+        let groups: [KeyGroup] = [group(.transaction, "unacked_index", "unacked"), group(.elements, "mail", "mail\u{6}\u{16}3")]
+        let proposed: PlacementRules = proposal(groups)
+        expectEqual(
+            proposed.all.map { String(decoding: $0.pattern, as: UTF8.self) }, ["_kombu.*", "celery*", "mail*", "unacked*"])
+        let slots: [Int] = ["unacked_mutex", "celery", "celery-task-meta-1", "_kombu.binding.celery"].map {
+            Array($0.utf8).withView { proposed.slot(of: $0) }
+        }
+        #expect(Set(slots).count == 1 && slots[0] < 32)
+    }
+
+    @Test func aPlainCacheStaysSpread() {
+        let groups: [KeyGroup] = [group(.reads, "page:1", "page:2"), group(.writes, "page:1", "page:2", inBlock: true)]
+        let found: PlacementAdvice = advice(groups, [size("page:*")])
+        #expect(found.findings.isEmpty && found.proposal.isEmpty)
+        #expect(found.spanningCalls(under: PlacementRules()) == (100, 100))
+        let large: PlacementAdvice = advice([group(.script, "account:1", "account:2")], [size("account:*", bytes: 1 << 30)])
+        #expect(large.proposal.isEmpty && large.notes.count == 1)
+        #expect(advice([group(.writes, ":1:a", ":1:b", inBlock: true)], [size(":1:*", bytes: 1 << 30)]).proposal.isEmpty)
+    }
+
+    @Test func copyingTooMuchFails() {
+        let pop: KeyGroup = group(.script, "app_queues:default", "app_queues:default:reserved")
+        for (largest, fails) in [(1 << 20, false), (9 << 20, true)] {
+            expectEqual(advice([pop], [size("app_queues:*", bytes: 64 << 20, largest: largest)]).findings.map(\.fails), [fails])
+        }
+        expectEqual(proposal([pop]), rules(["app_queues=app_queues:*"]))
+    }
+
+    @Test func existingRulesAreExtended() {
+        expectEqual(proposal([group(.undeclared, "a:1", "b:1")], under: ["x=a:*"]), rules(["x=b:*"]))
+        expectEqual(proposal([group(.undeclared, "a:1", "b:1")], under: ["x=a:*", "y=b:*", "y=c"]), rules(["x=b:*", "x=c"]))
+        expectEqual(proposal([group(.pattern, "a:1", prefix: "a:")], under: ["x=a:*", "a:big:*"]), rules(["x=a:big:*"]))
+    }
+
+    @Test func aNameAndTheKeysTaggedWithItStayTogether() {
+        var locks: PrefixSize = size("timeout:*", untagged: 0)
+        locks.companions = [Array("timeout:{lock:7}".utf8)]
+        expectEqual(advice([], [locks]).findings, [])
+        expectEqual(advice([], [locks], rules: rules(["x=lock:*"])).findings.map(\.kind), ["rule"])
+        expectEqual(proposal([group(.undeclared, "lock:1", "lock:2")], [locks]), rules(["lock=lock:*", "lock=timeout:*"]))
+    }
+
+    @Test func everythingIsPinnedIfNothingLessHelps() {
+        let sizes: [PrefixSize] = [size("page:*", bytes: 1 << 30), size("index:*", bytes: 1 << 29)]
+        expectEqual(proposal([group(.undeclared, "index:a", "4711")], sizes), rules(["main=*", "page:*"]))
+        expectEqual(proposal([group(.pattern, prefix: "")], sizes), rules(["main=*"]))
+        expectEqual(advice([group(.elements, "4711.reply", "4712.reply")]).proposal, [])
+    }
+
+    @Test func someScriptsNeedAChangeInsteadOfARule() {
+        var (inner, outer): (KeyGroup, KeyGroup) = (group(.keyless, "a"), group(.wrappedKeyless, inBlock: true))
+        inner.scripts = [Array("EVALSHA 1".utf8)]
+        outer.scripts = inner.scripts
+        expectEqual(advice([inner]).findings, [])
+        for groups in [[inner, outer], [group(.keyspace)]] {
+            #expect(advice(groups).findings.map(\.fails) == [true] && advice(groups).proposal.isEmpty)
+        }
+    }
+}

@@ -1,0 +1,208 @@
+"""kvctl's commands for placement rules, and the check that proposes them."""
+
+import signal
+
+import pytest
+from harness import Process, until
+
+UNDECLARED = "return redis.call('INCR', KEYS[1] .. ':total')"
+
+
+def rules(cluster):
+    return {
+        rule["pattern"]: rule["tag"]
+        for rule in cluster.kvctl("--json", "shard", "rules").json()["rules"]
+    }
+
+
+def check(cluster, *options, code=0):
+    return cluster.kvctl(
+        "--json", "shard", "check", "--observe", 0, *options, code=code
+    ).json()
+
+
+def slot(node, key):
+    return node.ask("CLUSTER", "KEYSLOT", key)
+
+
+def test_rules_are_set_listed_and_removed(new_cluster):
+    cluster = new_cluster(nodes=1).up()
+    assert "no placement rules" in cluster.kvctl("shard", "rules").stdout
+    for _ in range(2):
+        cluster.kvctl("shard", "pin", "jobs", "queue:*", "", "index")
+    listed = cluster.kvctl("shard", "spread", "queue:big:*", "--json").json()["rules"]
+    assert listed[-2:] == [
+        {
+            "pattern": "queue:*",
+            "tag": "jobs",
+            "slot": slot(cluster.leader(), "{jobs}"),
+            "shard": 0,
+        },
+        {"pattern": "queue:big:*", "tag": None, "slot": None, "shard": None},
+    ]
+    assert (
+        "no rule has the pattern other"
+        in cluster.kvctl("shard", "unpin", "index", "other", "queue:big:*").stderr
+    )
+    assert rules(cluster) == {"": "jobs", "queue:*": "jobs"}
+    for words in (
+        ["pin", "{jobs}", "a"],
+        ["pin", "jobs", "a*b"],
+        ["pin", "jobs"],
+        ["spread"],
+    ):
+        assert cluster.kvctl("shard", *words, code=None).code not in (0, 1)
+    assert "unsharded" in cluster.kvctl("shard", "list").stdout
+
+
+def test_rules_survive_a_restart_a_new_shard_and_a_restore(new_cluster, tmp_path):
+    cluster = new_cluster(nodes=1, spare=1).up("--pin", "main=*", "--spread", "page:*")
+    expected = {"*": "main", "page:*": None}
+    cluster.down()
+    assert rules(cluster.up()) == expected
+    cluster.kvctl("cluster", "add-shard", "--observe", 0)
+    cluster.kvctl("shard", "rebalance")
+    assert slot(cluster.leader(1), "order") == slot(cluster.leader(1), "{main}")
+    assert cluster.leader(1).ask("EVAL", UNDECLARED, 1, "order") == 1
+    cluster.kvctl("snapshot", "take", tmp_path / "snapshot")
+    restored = new_cluster(nodes=1, shards=2)
+    restored.kvctl("snapshot", "restore", tmp_path / "snapshot", *restored.port_options)
+    assert rules(restored.up()) == expected
+    assert restored.leader(1).ask("EVAL", UNDECLARED, 1, "order") == 2
+
+
+def test_a_rule_for_existing_keys_is_refused_and_diff_follows_the_rules(
+    new_cluster, tmp_path
+):
+    cluster = new_cluster(nodes=1, shards=3).up("--pin", "q=queue:*")
+    node, keys = cluster.leader(), [f"user:{number}" for number in range(30)]
+    fill = ["MSET", *(word for key in keys for word in (key, 1))]
+    node.ask(*fill)
+    assert (
+        "would get another hash tag"
+        in cluster.kvctl("shard", "pin", "users", "user:*", code=1).stderr
+    )
+    assert "the last change failed" in cluster.kvctl("shard", "rules").stdout
+    cluster.kvctl("snapshot", "take", tmp_path / "before")
+    node.ask("DEL", *keys)
+    cluster.kvctl("shard", "pin", "users", "user:*")
+    assert {slot(cluster.leader(shard), "user:7") for shard in range(3)} == {
+        slot(node, "{users}")
+    }
+    node.ask(*fill)
+    cluster.kvctl("snapshot", "take", tmp_path / "after")
+    data = cluster.kvctl(
+        "--json", "snapshot", "diff", tmp_path / "before", tmp_path / "after"
+    ).json()["data"]
+    assert (data["equal"], data["added"]["count"], data["removed"]["count"]) == (
+        30,
+        0,
+        0,
+    )
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("is_interrupted", [False, True])
+def test_a_change_that_kvctl_gives_up_is_aborted(new_cluster, tmp_path, is_interrupted):
+    cluster = new_cluster(nodes=1, shards=2).up()
+    node = cluster.leader()
+    # The shards walk their keys at a limited pace.
+    for number in range(10):
+        node.ask(
+            "EVAL",
+            "for n = 1, 100000 do redis.call('SET', KEYS[1] .. n, 1) end",
+            1,
+            f"{{b}}:{number}:",
+        )
+    words = cluster.kvctl_command(
+        "shard", "pin", "--wait", 60 if is_interrupted else 1, "q", "queue:*"
+    )
+    with Process(*words, log=tmp_path / "pin.log") as process:
+        if is_interrupted:
+            until(
+                "the change begins",
+                lambda: "checking" in node.ask("KV.SHARD", "RULES"),
+                every=0.005,
+            )
+            process.send_signal(signal.SIGINT)
+        assert process.wait(60) == 1
+        assert ("interrupted" if is_interrupted else "--wait") in process.output()
+    state = cluster.kvctl("--json", "shard", "rules").json()
+    assert state["rules"] == [] and state["change"]["phase"] == "finished"
+
+
+def test_the_check_remembers_an_idle_worker_and_its_rules_let_the_cluster_grow(
+    new_cluster,
+):
+    cluster = new_cluster(nodes=1, spare=1).up()
+    node = cluster.leader()
+    node.ask("EVAL", UNDECLARED, 1, "order")
+    for number in range(20):
+        node.client().pipeline().set(f"page:{number}", "x" * 100).set(
+            f"page:{number}:title", "x"
+        ).execute()
+        node.ask("MGET", f"page:{number}", f"page:{number}:title")
+    report = check(cluster, code=1)
+    assert [(finding["kind"], finding["fails"]) for finding in report["findings"]] == [
+        ("script", True)
+    ]
+    assert report["proposedRules"] == [
+        {"pattern": "order", "tag": "order"},
+        {"pattern": "order:*", "tag": "order"},
+    ]
+    assert (report["prefixes"][0]["pattern"], report["prefixes"][0]["keys"]) == (
+        "page:*",
+        40,
+    )
+    assert report["spanningTransactions"] == report["transactions"] == 20
+    assert (
+        "--force"
+        in cluster.kvctl("cluster", "add-shard", "--observe", 0, code=1).stderr
+    )
+
+    cluster.kvctl("cluster", "add-shard", "--observe", 0, "--force")
+    assert node.ask("EVAL", UNDECLARED, 1, "order") == 2
+    assert (
+        "kvctl shard pin order"
+        in cluster.kvctl("shard", "rebalance", "--dry-run").stderr
+    )
+    assert check(cluster, "--apply")["applied"] == report["proposedRules"]
+    assert "warning" not in cluster.kvctl("shard", "rebalance").stderr
+    assert cluster.leader(1).ask("EVAL", UNDECLARED, 1, "order") == 3
+
+
+def test_only_what_would_fail_stops_a_new_shard(new_cluster):
+    cluster = new_cluster(nodes=1, spare=1).up()
+    node = cluster.leader()
+    node.ask("EVAL", "return redis.call('DBSIZE')", 0)
+    assert check(cluster, "--apply", code=1)["applied"] == []
+    assert check(cluster, "--forget")["findings"] == []
+    for number in range(5):
+        node.client().pipeline().rpush(f"bill:{number}", "x").incr("total").execute()
+    assert [
+        (finding["kind"], finding["fails"])
+        for finding in check(cluster, code=1)["findings"]
+    ] == [("transaction", False)]
+    cluster.kvctl("cluster", "add-shard", "--observe", 0)
+
+
+@pytest.mark.full
+def test_the_check_names_a_log_archive_and_an_export(
+    new_cluster, new_redis, tmp_path, cleanup
+):
+    cluster, target = new_cluster(nodes=1).up(), new_redis()
+    for name, words, text in (
+        (
+            "schedule",
+            ["snapshot", "schedule", "--every", "1h", tmp_path / "backups"],
+            "verified",
+        ),
+        ("export", ["export", "--follow", target.endpoint], "in sync"),
+    ):
+        cleanup.enter_context(
+            Process(*cluster.kvctl_command(*words), log=tmp_path / f"{name}.log")
+        ).wait_for(text)
+    assert {finding["kind"] for finding in check(cluster, code=1)["findings"]} == {
+        "archive",
+        "export",
+    }
