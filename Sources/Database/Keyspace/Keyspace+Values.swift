@@ -176,7 +176,9 @@ extension Keyspace {
         let fixed = key.count + StoredKey.headerBytes + (expiryTime != nil ? StoredKey.expiryBytes : 0)
         // A string that grew once will probably grow again. A new one gets no spare capacity.
         let slack = old == nil ? 0 : min(byteCount, max(1 << 20, byteCount / 4))
-        let capacity = min(StoredKey.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
+        var capacity: Int = min(StoredKey.capacity(for: byteCount + slack, fixed: fixed), Int(UInt32.max))
+        // It is copied only because a view needs the old bytes. No budget covers more capacity, which other replicas don't have.
+        if let plain, byteCount <= plain.capacityField { capacity = plain.capacityField }
         let entry = StoredKey.allocate(
             key: key, type: .string, flags: expiryTime == nil ? [.raw] : [.raw, .hasExpiry], capacity: capacity,
             usage: stamp.usage)

@@ -39,6 +39,19 @@ import Testing
         }
     }
 
+    @Test func aStringThatIsCopiedForAViewDoesNotGrow() throws {
+        for change in [["SETRANGE", "s0", "0", "begin"], ["SETBIT", "s0", "7", "0"]] {
+            let machine = LogDriver()
+            machine.call(["SET", "s0", long("a")])
+            let before = machine.machine.dataBytes
+            let record = try #require(machine.machine.openView())
+            machine.call(change)
+            #expect(record.pendingBytes >= 100_000)
+            expectEqual(machine.machine.dataBytes, before)
+            record.cancel()
+        }
+    }
+
     @Test func retainedDataIsCountedAndFreed() throws {
         let machine = LogDriver()
         machine.call(["SET", "s0", long("a")])
