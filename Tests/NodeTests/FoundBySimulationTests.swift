@@ -157,4 +157,56 @@ import Testing
         cluster.run(milliseconds: 2_000)
         expectEqual(cluster.take(client, reader), (0..<count).map { "$1\r\n\($0 % 10)\r\n" }.joined())
     }
+
+    /// The node measured its memory while it was empty, and let a digest's view keep more old values than the data left room for.
+    @Test func aNodeThatCatchesUpInOneTurnStaysWithinItsMemory() throws {
+        let cluster = try MiniCluster(3)
+        let place = cluster.elect()
+        try #require(place >= 0)
+        let (leader, follower) = (cluster.machines[place], cluster.machines[(place + 1) % 3])
+        cluster.run(milliseconds: 20)
+        cluster.crash((place + 1) % 3)
+        func write(keys count: Int) {
+            let commands = (0..<count).map { "SETRANGE k\($0) 199999 x" }.joined(separator: "\r\n")
+            expectEqual(cluster.ask(commands, leader), String(repeating: ":200000\r\n", count: count))
+        }
+        write(keys: 60)
+        leader.node?.components.replication.proposer.propose(.digestRequested, 1, 2, 3)
+        cluster.run(milliseconds: 5)
+        write(keys: 30)
+        let last = try #require(leader.node).machine.appliedIndex
+        try cluster.start(follower)
+        let node = try #require(follower.node)
+        var sample = MemorySample()
+        sample.privateFreeBytes = 16 << 20
+        node.handle(.memory(sample), now: cluster.now, into: &follower.effects)
+        var peak = 0
+        for _ in 0..<5_000 where node.machine.appliedIndex < last {
+            cluster.now.instant = cluster.now.instant + .milliseconds(1)
+            cluster.settle(rounds: 1)
+            peak = max(peak, node.machine.usedMemory)
+        }
+        #expect((12_000_000..<(16 << 20)).contains(peak))
+    }
+
+    /// A strict snapshot held back the close of an idle connection, whose client meanwhile sent a command that was dropped.
+    @Test func noClientTimesOutWhileRepliesAreHeld() throws {
+        let cluster = try MiniCluster(3)
+        let leader = cluster.elect()
+        try #require(leader >= 0)
+        let machine = cluster.machines[leader]
+        let client = cluster.connect(machine)
+        expectEqual(cluster.ask("CONFIG SET timeout 1", machine, milliseconds: 900), "+OK\r\n")
+        cluster.paused = [(leader + 1) % 3]
+        cluster.send("KV.SNAPSHOT TAKE\r\n", cluster.connect(machine), machine)
+        cluster.run(milliseconds: 150)
+        let node = try #require(machine.node)
+        #expect(node.components.clients.gate.isHolding && node.nextDeadline > cluster.now.instant)
+        cluster.send("INCR n\r\n", client, machine)
+        cluster.run(milliseconds: 100)
+        expectEqual(cluster.take(client, machine), ":1\r\n")
+        #expect(!machine.closed.contains(client.rawValue))
+        cluster.run(milliseconds: 2_100)
+        #expect(machine.closed.contains(client.rawValue))
+    }
 }

@@ -123,7 +123,10 @@ final class ConnectionEvents: NodeComponent {
         watchesIdleClients && clients.count > 0 ? idleCheckedAt + ConnectionEvents.idleCheckInterval : .never
     }
 
-    private var watchesIdleClients: Bool { context.configuration.timeoutSeconds > 0 || context.account.isTight }
+    /// Not while replies are held: no client can read then, and one whose close is held would send commands that nobody takes.
+    private var watchesIdleClients: Bool {
+        (context.configuration.timeoutSeconds > 0 || context.account.isTight) && !gate.isHolding
+    }
 
     /// Applies the `timeout` parameter, and takes memory back from clients that have stalled.
     private func closeIdleClients() {
@@ -135,8 +138,7 @@ final class ConnectionEvents: NodeComponent {
             let isWaiting: Bool =
                 connection.flow.isSlowReader
                 ? !connection.requests.hasOnly(.read) : !connection.isIdle || connection.flow.isStalled
-            let holdsMemory: Bool =
-                context.account.isTight && !gate.isHolding && connection.heldBytes > ClientTable.harmlessBytes
+            let holdsMemory: Bool = context.account.isTight && connection.heldBytes > ClientTable.harmlessBytes
             let mayTimeOut: Bool = seconds > 0 && !connection.isMonitor && !subscribers.isSubscribed(connection)
             if isWaiting || !mayTimeOut && !holdsMemory {
                 connection.idleTimer.mark = nil

@@ -11,15 +11,13 @@ final class MemoryManager: NodeComponent {
     private let transport: PeerTransport
     private let replica: Replica
     private let proposer: Proposer
+    private let accountLimit: AccountLimit
     private let clients: ClientTable
     private let shardComponents: ShardComponents
     private var sharding: ShardComponents? { context.topology.hasLinks ? shardComponents : nil }
     private var gauge: MemoryGauge = MemoryGauge()
     /// The state machine's memory other than the data, at the last measurement.
     private var heldBytes: Int = 0
-    /// The account's limit and the size of the state at the last measurement, and the applied index up to which the limit has followed.
-    private var atMeasurement: (limitBytes: Int, stateBytes: Int) = (MemoryAccount.unlimited, 0)
-    private var followedIndex: LogIndex = .zero
     private var allowance: AnnouncedAllowance = AnnouncedAllowance()
     /// `MemoryAccount.shareBytes` when the allowances were last checked; 0 after a measurement.
     private var followedShare: Int = 0
@@ -41,6 +39,7 @@ final class MemoryManager: NodeComponent {
         transport = replication.transport
         replica = replication.replica
         proposer = replication.proposer
+        accountLimit = replication.accountLimit
         self.clients = clients.table
         shardComponents = sharding
     }
@@ -74,10 +73,8 @@ final class MemoryManager: NodeComponent {
         }
         gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data, nodesInPool: nodesInPool)
         let own: MemoryReport = gauge.report
-        // Half of the memory that is free, or would be without what the account holds.
-        account.limitBytes = own.limitBytes == 0 ? MemoryAccount.unlimited : 2 * own.workBytes(data: data) + account.usedBytes / 2
+        accountLimit.measured(own, data: data)
         heldBytes = machine.usedMemory - data
-        atMeasurement = (account.limitBytes, machine.usedMemory - machine.bytesHeldForViews)
         // The pages that changes to large collections copy for a view are not charged.
         if let free = own.measured?.freeBytes, free < min(own.reserveBytes / 4, machine.bytesHeldForViews) {
             machine.abandonViews()
@@ -117,7 +114,8 @@ final class MemoryManager: NodeComponent {
 
     /// Acts within the turn if the account has changed much, because a measurement may be 250 ms away.
     func prepareTurn() {
-        if followedIndex != replica.appliedIndex && report.limitBytes != 0 { followState() }
+        // A state file may have been installed.
+        accountLimit.followState()
         if account.shareBytes >= followedShare / 4 * 3 && account.shareBytes <= followedShare + followedShare / 2
             && !account.isTight
         {
@@ -126,14 +124,6 @@ final class MemoryManager: NodeComponent {
         if account.isTight && context.now.instant - releasedAt >= .milliseconds(1) { releaseSpareCapacity() }
         followedShare = account.shareBytes
         announceAllowances()
-    }
-
-    /// The state and the account draw on the same free memory.
-    private func followState() {
-        let machine: StateMachine = replica.machine
-        followedIndex = machine.appliedIndex
-        let growth: Int = max(0, machine.usedMemory - machine.bytesHeldForViews - atMeasurement.stateBytes)
-        account.limitBytes = max(2 * MemoryReport.workBytesMin, atMeasurement.limitBytes - growth / 2)
     }
 
     private func logChanges(_ own: MemoryReport, data: Int) {

@@ -13,6 +13,7 @@ final class Applier: NodeComponent {
     private let scripts: ScriptSupervisor
     private let digests: DigestCheck
     private let budget: BackgroundBudget
+    private let accountLimit: AccountLimit
     private let upgrader: ClusterUpgrader
     private let absentNodes: AbsentNodeTracker
     private let snapshots: SnapshotCoordinator
@@ -29,6 +30,7 @@ final class Applier: NodeComponent {
         scripts = replication.scripts
         digests = replication.digests
         budget = replication.budget
+        accountLimit = replication.accountLimit
         upgrader = replication.upgrader
         absentNodes = replication.absentNodes
         self.snapshots = snapshots.coordinator
@@ -83,6 +85,7 @@ final class Applier: NodeComponent {
             if case .empty = entry.kind { upgrader.raiseVersionIfSupported() }
             if case .command = entry.kind { replica.stampedTerm = entry.term }
             count += 1
+            accountLimit.followState()
             if digests.isRequested {
                 digests.beginRound(of: machine, now: context.now.instant)
                 budget.begin(stateBytes: machine.usedMemory)

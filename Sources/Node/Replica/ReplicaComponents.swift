@@ -8,6 +8,7 @@ struct ReplicaComponents {
     let replica: Replica
     let digests: DigestCheck
     let budget: BackgroundBudget
+    let accountLimit: AccountLimit
     let archive: SnapshotArchive
     let entries: EntryBuilder
     let proposer: Proposer
@@ -36,6 +37,7 @@ struct ReplicaComponents {
         replica = Replica(context, disk, raft: consensus, machine: recovered.machine)
         digests = DigestCheck(id: context.id, interval: options.digestCheckInterval, now: context.now.instant)
         budget = BackgroundBudget(options.stateFiles)
+        accountLimit = AccountLimit(context, replica)
         archive = SnapshotArchive()
         entries = EntryBuilder(context, transport, replica)
         proposer = Proposer(context, transport, replica, entries)
