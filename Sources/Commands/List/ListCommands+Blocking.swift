@@ -9,13 +9,15 @@ extension ListCommands {
         CommandDefinition(
             "blmove", "source:k destination:k (LEFT | RIGHT) (LEFT | RIGHT) timeout:d",
             arity: 6, [.write, .denyOOM, .blocking], [.list],
-            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], sharding: .gathered,
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])],
+            sharding: .elements(.listMove(namesEnds: true)),
             blocking: .move(namesEnds: true), group: .list, since: "6.2.0", complexity: "O(1)",
             summary: "Like LMOVE, but blocks while the source list is empty.", traits: [.movesElement, .noScriptInVersion1],
             body: .write(blmove, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "blmpop", "timeout:d numkeys:i key:k... (LEFT | RIGHT) [COUNT count:i]",
-            arity: -5, [.write, .blocking], [.list], keys: [.counted(2, [.readWrite, .access, .delete])], sharding: .gathered,
+            arity: -5, [.write, .blocking], [.list], keys: [.counted(2, [.readWrite, .access, .delete])],
+            sharding: .elements(.pop),
             blocking: .countedPop(.list, ends: ("left", "right")), group: .list, since: "7.0.0",
             complexity: "O(N+M) for N keys examined and M elements returned",
             summary: "Like LMPOP, but blocks while all the lists are empty.",
@@ -23,7 +25,7 @@ extension ListCommands {
         CommandDefinition(
             "blpop", "key:k... timeout:d",
             arity: -3, [.write, .blocking], [.list],
-            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .gathered, blocking: .pop(.list),
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .elements(.pop), blocking: .pop(.list),
             group: .list, since: "2.0.0", complexity: "O(N) for N keys examined",
             summary: "Pops the head of the first non-empty list, blocking while all are empty.",
             traits: [.noScriptInVersion1],
@@ -31,7 +33,7 @@ extension ListCommands {
         CommandDefinition(
             "brpop", "key:k... timeout:d",
             arity: -3, [.write, .blocking], [.list],
-            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .gathered, blocking: .pop(.list),
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .elements(.pop), blocking: .pop(.list),
             group: .list, since: "2.0.0", complexity: "O(N) for N keys examined",
             summary: "Pops the tail of the first non-empty list, blocking while all are empty.",
             traits: [.noScriptInVersion1],
@@ -39,7 +41,8 @@ extension ListCommands {
         CommandDefinition(
             "brpoplpush", "source:k destination:k timeout:d",
             arity: 4, [.write, .denyOOM, .blocking], [.list],
-            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], sharding: .gathered,
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])],
+            sharding: .elements(.listMove(namesEnds: false)),
             blocking: .move(namesEnds: false), group: .list, since: "2.2.0", complexity: "O(1)",
             summary: "Like RPOPLPUSH, but blocks while the source list is empty.", traits: [.movesElement, .noScriptInVersion1],
             deprecation: CommandDeprecation(since: "6.2.0", replacement: "`BLMOVE` with the `RIGHT` and `LEFT` arguments"),

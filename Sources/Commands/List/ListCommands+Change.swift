@@ -17,7 +17,8 @@ extension ListCommands {
         CommandDefinition(
             "lmove", "source:k destination:k (LEFT | RIGHT) (LEFT | RIGHT)",
             arity: 5, [.write, .denyOOM], [.list],
-            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], sharding: .gathered, group: .list,
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])],
+            sharding: .elements(.listMove(namesEnds: true)), group: .list,
             since: "6.2.0", complexity: "O(1)",
             summary: "Pops an element from either end of a list and pushes it to either end of a destination list.",
             traits: [.movesElement],
@@ -43,7 +44,8 @@ extension ListCommands {
         CommandDefinition(
             "rpoplpush", "source:k destination:k",
             arity: 3, [.write, .denyOOM], [.list],
-            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], sharding: .gathered, group: .list,
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])],
+            sharding: .elements(.listMove(namesEnds: false)), group: .list,
             since: "1.2.0", complexity: "O(1)",
             summary: "Pops the tail of a list and pushes it to the head of a destination list.",
             traits: [.movesElement],

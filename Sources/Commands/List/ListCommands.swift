@@ -23,7 +23,8 @@ enum ListCommands {
             body: .read(llen, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "lmpop", "numkeys:i key:k... (LEFT | RIGHT) [COUNT count:i]",
-            arity: -4, [.write], [.list], keys: [.counted(1, [.readWrite, .access, .delete])], sharding: .gathered, group: .list,
+            arity: -4, [.write], [.list], keys: [.counted(1, [.readWrite, .access, .delete])], sharding: .elements(.pop),
+            group: .list,
             since: "7.0.0",
             complexity: "O(N+M) for N keys examined and M elements returned",
             summary: "Pops elements from the first non-empty list.",

@@ -43,7 +43,8 @@ enum SetCommands {
         CommandDefinition(
             "smove", "source:k destination:k member",
             arity: 4, [.write, .fast], [.set],
-            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], sharding: .gathered, group: .set,
+            keys: [.key(1, [.readWrite, .access, .delete]), .key(2, [.readWrite, .insert])], sharding: .elements(.setMove),
+            group: .set,
             since: "1.0.0",
             complexity: "O(1)",
             summary: "Moves a member from one set to another.",

@@ -9,14 +9,14 @@ extension SortedSetCommands {
         CommandDefinition(
             "bzmpop", "timeout:d numkeys:i key:k... (MIN | MAX) [COUNT count:i]",
             arity: -5, [.write, .blocking], [.sortedSet], keys: [.counted(2, [.readWrite, .access, .delete])],
-            sharding: .gathered, blocking: .countedPop(.sortedSet, ends: ("min", "max")), group: .sortedSet, since: "7.0.0",
+            sharding: .elements(.pop), blocking: .countedPop(.sortedSet, ends: ("min", "max")), group: .sortedSet, since: "7.0.0",
             complexity: "O(K + M log N) for K keys examined and M members returned",
             summary: "Like ZMPOP, but blocks while all the sorted sets are empty.",
             body: .write(bzmpop, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
             "bzpopmax", "key:k... timeout:d",
             arity: -3, [.write, .fast, .blocking], [.sortedSet],
-            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .gathered, blocking: .pop(.sortedSet),
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .elements(.pop), blocking: .pop(.sortedSet),
             group: .sortedSet, since: "5.0.0", complexity: "O(log N)",
             summary: "Pops the highest-scored member of the first non-empty sorted set, blocking while all are empty.",
             traits: [.noScriptInVersion1],
@@ -24,7 +24,7 @@ extension SortedSetCommands {
         CommandDefinition(
             "bzpopmin", "key:k... timeout:d",
             arity: -3, [.write, .fast, .blocking], [.sortedSet],
-            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .gathered, blocking: .pop(.sortedSet),
+            keys: [.keys(from: 1, to: -2, [.readWrite, .access, .delete])], sharding: .elements(.pop), blocking: .pop(.sortedSet),
             group: .sortedSet, since: "5.0.0", complexity: "O(log N)",
             summary: "Pops the lowest-scored member of the first non-empty sorted set, blocking while all are empty.",
             traits: [.noScriptInVersion1],

@@ -8,7 +8,7 @@ extension SortedSetCommands {
     static let rangeDefinitions: [CommandDefinition] = [
         CommandDefinition(
             "zmpop", "numkeys:i key:k... (MIN | MAX) [COUNT count:i]",
-            arity: -4, [.write], [.sortedSet], keys: [.counted(1, [.readWrite, .access, .delete])], sharding: .gathered,
+            arity: -4, [.write], [.sortedSet], keys: [.counted(1, [.readWrite, .access, .delete])], sharding: .elements(.pop),
             group: .sortedSet, since: "7.0.0", complexity: "O(K + M log N) for K keys examined and M members returned",
             summary: "Pops members from the first non-empty sorted set.",
             body: .write(zmpop, reply: .storedData, work: .argumentsAndReply)),

@@ -12,7 +12,7 @@ extension StreamCommands {
             keys: [
                 KeySpecification(
                     [.readOnly, .access], begin: .keyword("STREAMS", from: 1), find: .range(last: -1, step: 1, limit: 2))
-            ], sharding: .gathered, blocking: .streams(inGroup: false),
+            ], sharding: .elements(.streams(inGroup: false)), blocking: .streams(inGroup: false),
             group: .stream, since: "5.0.0",
             complexity: "O(log N + M) for each stream, for M entries returned",
             summary: "Reads the entries after given IDs from one or more streams, and can block until there are some.",
@@ -25,7 +25,7 @@ extension StreamCommands {
             keys: [
                 KeySpecification(
                     [.readOnly, .access], begin: .keyword("STREAMS", from: 4), find: .range(last: -1, step: 1, limit: 2))
-            ], sharding: .gathered, blocking: .streams(inGroup: true),
+            ], sharding: .elements(.streams(inGroup: true)), blocking: .streams(inGroup: true),
             group: .stream, since: "5.0.0",
             complexity: "O(M log N) for each stream, for M entries returned",
             summary: "Reads new or pending entries as a consumer in a group, and can block until there are new ones.",

@@ -164,6 +164,12 @@ package enum ErrorText {
         text(.crossSlot, "\(reason); nothing was executed. Give the keys the same {hash tag} to keep them in one shard")
     }
 
+    /// Adds the `kvctl` command for a placement rule to an error that suggests a hash tag. Returns any other error as it is.
+    package static func suggesting(rule: @autoclosure () -> String, in error: String) -> String {
+        let suggestsTag: Bool = error.hasSuffix("{hash tag}") || error.hasSuffix("{hash tag} to keep them in one shard")
+        return suggestsTag ? "\(error), or add a rule: \(rule())" : error
+    }
+
     package static var channelsOfSeveralShards: String {
         text(.crossSlot, "on the cluster port, the shard channels of a command must belong to one shard")
     }

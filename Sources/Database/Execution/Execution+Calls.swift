@@ -21,8 +21,7 @@ extension Execution {
         reply = innerReply
         blocking.mayBlock = innerMayWait
         charge(inner, commandArguments)
-        if isSharded && inner.addsData { shard?.gathering?.hasAddedData = true }
-        inner.body?(self)
+        if !isSharded || shard?.gathering?.admits(inner, commandArguments, innerReply) != false { inner.body?(self) }
         if isSuspended {
             return afterScriptEnds { [unowned self] in
                 endCall(of: outerCommand, outerArguments, outerReply, mayWait: outerMayWait)

@@ -28,7 +28,7 @@ final class ReplyAllowances {
     /// For the clients of nodes that have less memory than this shard (`InternalCommand.replyAllowance`).
     private var nodes: [(node: NodeID, allowance: Allowance)] = []
 
-    /// While a `ShareRun` has an `AnnouncedLimit`: what is left of it.
+    /// While a `ShareRun` has a limit for replies with stored data: what is left of it.
     var shareBytesRemaining: Int = .max
     /// Set while replies go to no client.
     fileprivate var isSuspended: Bool = false
@@ -119,7 +119,9 @@ extension Execution {
     }
 
     /// How many bytes the running item should return at most.
-    package var replyBytesRemaining: Int { replyAllowance?.remainingBytes ?? .max }
+    package var replyBytesRemaining: Int {
+        replyAllowance.map { min($0.remainingBytes, indexes.replyAllowances.shareBytesRemaining) } ?? .max
+    }
 
     /// Whether earlier replies of this entry have used much of the allowance, or the client's node is short of memory.
     package var isReplyAllowanceLow: Bool { replyBytesRemaining < budget.workBytes / 4 * 3 }

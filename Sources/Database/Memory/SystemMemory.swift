@@ -15,7 +15,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
         case .waiter: self = .blockedCommands
         case .watch: self = .watches
         case .script: self = .scripts
-        case .parkedCommand, .share, .transaction, .skippedKey: self = .transactions
+        case .parkedCommand, .share, .transaction, .skippedKey, .messagePart: self = .transactions
         case .slotMove, .changedKey, .largeKey, .arrivingKey: self = .move
         default: self = .other
         }

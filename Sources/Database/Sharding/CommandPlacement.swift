@@ -34,7 +34,7 @@ package enum CommandPlacement: UInt8, Sendable {
     init(_ definition: CommandDefinition) {
         switch definition.sharding {
         case .placed(let placement): self = placement
-        case .gathered, .split, .splitValues: self = .keys
+        case .gathered, .elements, .split, .splitValues: self = .keys
         case .allShards: self = .allShards
         }
     }

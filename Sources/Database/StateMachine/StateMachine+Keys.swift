@@ -13,6 +13,11 @@ extension StateMachine {
     /// Looks up a key; nil if it does not exist.
     package func entry(of key: ByteView, _ database: Int) -> StoredKey? { execution.keyspaces[database].find(key) }
 
+    /// The memory that a key takes in all databases. It differs between replicas.
+    package func memoryBytes(ofKey key: ByteView) -> Int {
+        execution.databases.indices.reduce(0) { $0 + (entry(of: key, $1)?.memoryBytes ?? 0) }
+    }
+
     /// The digest of a key's type, value and expiry time. The caller chooses the seed, so keys of clusters with different seeds
     /// can be compared.
     package func digest(of entry: StoredKey, seed: UInt64) -> Digest {

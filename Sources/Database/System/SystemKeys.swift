@@ -56,6 +56,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case largeKey = 34
     /// What the target of a move keeps about such a key until the seal.
     case arrivingKey = 35
+    /// The beginning of a transaction's large message. Since cluster version 6.
+    case messagePart = 36
     /// The stored data that one entry may return to the clients of a node. Since cluster version 6.
     case replyAllowance = 42
     /// The placement rules, and their current or last change. Since cluster version 6.

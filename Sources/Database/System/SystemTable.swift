@@ -74,6 +74,7 @@ enum SystemTables {
         ShareSystemTable.self,
         TransactionSystemTable.self,
         SkippedKeySystemTable.self,
+        MessagePartSystemTable.self,
         SlotMoveSystemTable.self,
         ChangedKeySystemTable.self,
         BouncedClientSystemTable.self,

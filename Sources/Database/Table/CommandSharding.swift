@@ -7,6 +7,8 @@ package enum CommandSharding: Sendable {
     /// If its keys are in several shards, their values travel to one shard, which executes it (`Gathering`). This is correct for
     /// any command with keys.
     case gathered
+    /// Only the elements that it takes or adds travel (`ElementCommand`). Where that is not possible, it is gathered.
+    case elements(ElementForm)
     /// Each shard executes it for its own keys (`CommandSplit`). All its arguments are keys, or keys with their values.
     case split(ReplyMerge)
     /// As `split`, for a reply that is an array with an element for each key.
@@ -35,6 +37,7 @@ package enum CommandSharding: Sendable {
         case .split, .splitValues: keys.count == 1 && keys[0].stepThroughAllArguments != nil
         case .allShards: keys.isEmpty
         case .gathered: true
+        case .elements: !keys.isEmpty
         }
     }
 }

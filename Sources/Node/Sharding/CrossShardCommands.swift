@@ -3,7 +3,7 @@ import Database
 import RESP
 
 /// Starts the commands and MULTI blocks whose keys are in several shards (docs/internals/cross-shard-commands.md). The state machine of
-/// the first key's shard, the *home*, coordinates them, so they don't depend on this node.
+/// one of their shards, the *home*, coordinates them, so they don't depend on this node.
 final class CrossShardCommands {
     private let context: NodeContext
     private let replica: Replica
@@ -17,10 +17,11 @@ final class CrossShardCommands {
     private let watches: ShardWatches
     private let reads: CrossShardReads
     private let waits: CrossShardWaits
+    private let homes: HomeChooser
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, sources: ScriptSources,
-        watches: ShardWatches, reads: CrossShardReads, waits: CrossShardWaits
+        watches: ShardWatches, reads: CrossShardReads, waits: CrossShardWaits, homes: HomeChooser
     ) {
         self.context = context
         replica = replication.replica
@@ -34,6 +35,7 @@ final class CrossShardCommands {
         self.watches = watches
         self.reads = reads
         self.waits = waits
+        self.homes = homes
     }
 
     /// Takes a request that no other of its connection precedes.
@@ -60,9 +62,9 @@ final class CrossShardCommands {
 
     /// The parts of a new read that needs no locks; nil for other requests. A bounced read has already met a moving slot.
     func splitRead(_ request: Request) -> CommandSplit? {
-        guard request.isNew, request.command.scope == .read, request.arguments.count <= CrossShardParameters.keysMax + 1 else {
-            return nil
-        }
+        guard request.isNew, request.command.scope == .read,
+            request.arguments.count <= CrossShardParameters.keysMax + 1 || replica.clusterVersion >= .sixth
+        else { return nil }
         return CommandSplit(request.command, request.arguments, context.topology.slots, context.topology.rules)
     }
 
@@ -72,7 +74,7 @@ final class CrossShardCommands {
             return ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
         }
         let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
-        if bytes > limits.bytesMax { return limits.refusal(ofLarge: "arguments") }
+        if bytes > limits.bytesMax && !haveVersion6(all) { return limits.refusal(ofLarge: "arguments") }
         // A `TransactionRequest` has two arguments of its own, and a MULTI block a third.
         if request.arguments.count - (request.isBlock ? 1 : 0) > CommandBatch.argumentsMax - 3 {
             return ErrorText.needsOneShard("a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
@@ -84,29 +86,49 @@ final class CrossShardCommands {
     // MARK: transactions
 
     /// Sends a waiting request to its home.
-    private func transact(_ command: Command, _ request: StoredRequest, scripts: [[UInt8]], for connection: ClientConnection) {
+    ///
+    /// - Parameters:
+    ///   - home: nil until the values that would travel have been measured.
+    ///   - isOldFormat: one of its shards can't read `TransactionOptions`.
+    private func transact(
+        _ command: Command, _ request: StoredRequest, scripts: [[UInt8]], at home: ShardID? = nil, isOldFormat: Bool = false,
+        for connection: ClientConnection
+    ) {
         let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
-        encode(request, limit: nil, into: arguments)
-        guard let decoded = TransactionRequest(arguments, replica.table) else {
-            unreachable("a node's own request is well-formed")
-        }
+        let hasOptions: Bool = !isOldFormat && replica.clusterVersion >= .sixth
+        // The limits depend on the shards, which only the plan tells.
+        encode(request, limit: nil, options: hasOptions ? TransactionOptions(workBytes: 0, home: home) : nil, into: arguments)
+        let decoded: TransactionRequest = decode(arguments)
         let plan: TransactionPlan
         do throws(TransactionPlan.Refusal) {
             plan = try TransactionPlan(decoded, database: request.item.database, replica.table, context.topology.rules)
         } catch {
-            watches.release(request.watched, of: id)
-            return responder.endShardWait(of: id) {
-                $0.error(text: request.item.kind == .transaction ? TransactionNeeds.abortError(error.text) : error.text)
+            return refuse(request, error.text, of: id)
+        }
+        if hasOptions && !haveVersion6(plan.shards) {
+            return transact(command, request, scripts: scripts, isOldFormat: true, for: connection)
+        }
+        // A shard may have failed while it was asked for sizes.
+        if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
+        let measured: [(shard: ShardID, keys: [[UInt8]])] = home == nil ? plan.keysToMeasure(decoded) : []
+        if !measured.isEmpty {
+            return homes.choose(among: measured, preferring: plan.home, item: request.item, for: connection) { [unowned self] in
+                transact(command, request, scripts: scripts, at: $0, for: $1)
             }
         }
-        if let limit = announcedLimit(for: plan.shards) { encode(request, limit: limit, into: arguments) }
+        if hasOptions {
+            let bytes: Int = workBytes(of: plan.shards)
+            encode(
+                request, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard),
+                options: TransactionOptions(workBytes: bytes, home: home), into: arguments)
+        }
         context.statistics.crossShardTransactions += 1
         sources.supply(scripts, to: shards[plan.home])
         for session in plan.shards.compactMap(shards.session) { connection.shardRouting.noteWrite(in: session) }
         var item: CommandBatch.Item = request.item
         item.kind = .internalCommand
         // The home passes the mark of CLIENT NO-TOUCH on to the other shards.
-        if !item.tracksAccess && !allShardsHaveVersion6 { item.tracksAccess = true }
+        if !item.tracksAccess && !hasOptions { item.tracksAccess = true }
         let mayOvertakeReplica: Bool = plan.home != context.id.shard && plan.shards.contains(context.id.shard)
         // Until the reply, the request is kept for a retry, and another copy for the slow log.
         let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * arguments.byteCount)
@@ -126,25 +148,58 @@ final class CrossShardCommands {
         guard case .reply(let reply, let database) = outcome else { return responder.giveUp(on: id) }
         if let connection = clients.open(id.rawValue), waits.takesReply(reply, for: connection) { return }
         if let database, database != request.item.database { clients[id]?.database = database }
+        // Only a refusal has no database.
+        if database == nil && reply.count > 3 {
+            let error: String = reply.slice(1, reply.count - 3).text
+            let extended: String = suggestingRule(in: error, for: request)
+            if extended != error { return responder.endShardWait(of: id) { $0.error(text: extended) } }
+        }
         responder.endShardWait(of: id) { $0.preformatted(reply) }
     }
 
-    private func encode(_ request: StoredRequest, limit: AnnouncedLimit?, into arguments: Arguments) {
+    private func refuse(_ request: StoredRequest, _ reason: String, of id: ConnectionID) {
+        watches.release(request.watched, of: id)
+        let error: String = suggestingRule(in: reason, for: request)
+        responder.endShardWait(of: id) {
+            $0.error(text: request.item.kind == .transaction ? TransactionNeeds.abortError(error) : error)
+        }
+    }
+
+    private func suggestingRule(in error: String, for request: StoredRequest) -> String {
+        func rule() -> String {
+            let arguments: Arguments = Arguments()
+            encode(request, limit: nil, options: nil, into: arguments)
+            return withExtendedLifetime(arguments) {
+                context.topology.rules.command(joining: decode(arguments).keys(replica.table))
+            }
+        }
+        return replica.clusterVersion >= .sixth ? ErrorText.suggesting(rule: rule(), in: error) : error
+    }
+
+    private func decode(_ arguments: Arguments) -> TransactionRequest {
+        guard let decoded = TransactionRequest(arguments, replica.table) else {
+            unreachable("a node's own request is well-formed")
+        }
+        return decoded
+    }
+
+    private func encode(_ request: StoredRequest, limit: AnnouncedLimit?, options: TransactionOptions?, into arguments: Arguments)
+    {
         arguments.replace(with: request.words)
         arguments.replace(
             with: TransactionRequest.words(
                 request.item.kind, arguments, connection: request.item.connection, watched: request.watched,
-                context.topology.slots, replica.table, context.topology.rules, limit: limit))
+                context.topology.slots, replica.table, context.topology.rules, limit: limit, options: options))
     }
 
-    /// Nil unless one of the shards is short of memory, and all can read the limit.
-    private func announcedLimit(for all: [ShardID]) -> AnnouncedLimit? {
-        let execution: Execution = replica.machine.execution
-        let workBytes: Int = all.reduce(execution.budget.workBytes) {
+    /// The least working memory among the shards and this node's own.
+    private func workBytes(of all: [ShardID]) -> Int {
+        all.reduce(replica.machine.execution.budget.workBytes) {
             min($0, shards.session(of: $1)?.leaderStatus?.workBytes ?? .max)
         }
-        return AnnouncedLimit(workBytes: workBytes, execution.crossShard).flatMap { allShardsHaveVersion6 ? $0 : nil }
     }
 
-    private var allShardsHaveVersion6: Bool { replica.clusterVersion >= .sixth && shards.sessions.allSatisfy(\.hasVersion6) }
+    private func haveVersion6(_ all: [ShardID]) -> Bool {
+        replica.clusterVersion >= .sixth && all.compactMap(shards.session).allSatisfy(\.hasVersion6)
+    }
 }

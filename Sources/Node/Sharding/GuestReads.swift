@@ -164,6 +164,10 @@ final class GuestReads: NodeComponent {
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
             return query.answer(arguments, for: guest, machine, writer)
         }
+        if options.contains(.sizes) {
+            let bytes: Int = command.routingKeys(in: arguments).reduce(0) { $0 + machine.memoryBytes(ofKey: arguments[$1]) }
+            return ReadStamp(high: UInt64(clamping: bytes), low: 0).append(to: replies)
+        }
         // An empty reply is the encoding of `ShardReply.locked`.
         if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
         if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }

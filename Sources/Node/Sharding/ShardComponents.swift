@@ -51,7 +51,8 @@ final class ShardComponents {
         waits = CrossShardWaits(context, replication, clients, remoteInterests)
         let reads: CrossShardReads = CrossShardReads(context, replication.replica, clients.responder, clients.endpoints, rounds)
         let crossShard: CrossShardCommands = CrossShardCommands(
-            context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits)
+            context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits,
+            homes: HomeChooser(replication.replica, rounds))
         killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
         killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)
         let destinations: Destinations = Destinations(context, replication.replica, clients.table, replication.shardLinks)

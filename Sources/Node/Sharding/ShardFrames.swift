@@ -190,6 +190,8 @@ struct GuestReadOptions: OptionSet {
     static let covered: GuestReadOptions = GuestReadOptions(rawValue: 16)
     /// The reply is a `KeyProbe`.
     static let probe: GuestReadOptions = GuestReadOptions(rawValue: 32)
+    /// With `stampOnly`: the stamp holds the memory that the keys take (`HomeChooser`). Since cluster version 6.
+    static let sizes: GuestReadOptions = GuestReadOptions(rawValue: 1 << 8)
 }
 
 extension ByteBuffer {

@@ -165,7 +165,8 @@ import Testing
             """
             CONFIG SET cross-shard-max-bytes 128 => +OK
             RPUSH a \(String(repeating: "v", count: 1_000)) => :1
-            COPY b a => -CROSSSLOT the values…
+            COPY a b => -CROSSSLOT the changed values…
+            COPY b a => :0
             MULTI\r\nEXISTS b a\r\nTOUCH b a\r\nMGET b a\r\nUNLINK b a\r\nEXEC => …[:1 :1 [nil nil] :1]
             """)
     }

@@ -15,15 +15,23 @@ final class ThreeShards {
     var rules: PlacementRules { shards[0].execution.rules }
     /// What the origin announces.
     var limit: AnnouncedLimit?
+    var options: TransactionOptions?
     private var replies: [String] = []
     private var nextConnection: UInt64 = 100
 
     init(reloads: Bool = false) { self.reloads = reloads }
 
     /// A new shard starts at cluster version 5.
-    static func upgraded() -> ThreeShards {
-        let cluster: ThreeShards = ThreeShards()
+    static func upgraded(reloads: Bool = false) -> ThreeShards {
+        let cluster: ThreeShards = ThreeShards(reloads: reloads)
         for shard in cluster.shards { shard.tell(.clusterVersion, UInt64(ClusterVersion.newest.rawValue)) }
+        return cluster
+    }
+
+    /// Upgraded, with requests as an origin sends them once it knows that.
+    static func withOptions(reloads: Bool = false) -> ThreeShards {
+        let cluster: ThreeShards = upgraded(reloads: reloads)
+        cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited)
         return cluster
     }
 
@@ -54,13 +62,17 @@ final class ThreeShards {
         start(.transaction, words, connection: connection, watched: watched)
     }
 
+    func startMulti(all commands: [String]) {
+        start(.transaction, LogDriver.transaction(commands, watches: false, once: ""), connection: nil, watched: [])
+    }
+
     private func start(_ kind: CommandBatch.ItemKind, _ words: [[UInt8]], connection: UInt64?, watched: [Int]) {
         nextConnection += 1
         var (request, home): ([[UInt8]], ShardID) = ([], .first)
         withArguments(words) {
             request = TransactionRequest.words(
                 kind, $0, connection: connection ?? nextConnection, watched: watched.map(ShardID.init), slots,
-                shards[0].execution.table, rules, limit: limit)
+                shards[0].execution.table, rules, limit: limit, options: options)
         }
         withArguments(request) { arguments in
             let table = shards[0].execution.table

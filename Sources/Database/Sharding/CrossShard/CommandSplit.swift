@@ -19,7 +19,7 @@ package struct CommandSplit {
     package init?(_ command: Command, _ arguments: Arguments, _ slots: SlotMap, _ rules: PlacementRules) {
         self.command = command
         switch command.definition.sharding {
-        case .placed, .gathered: return nil
+        case .placed, .gathered, .elements: return nil
         case .allShards:
             parts = slots.owners.map { Part(shard: $0, indexes: Array(0..<arguments.count)) }
             return

@@ -52,15 +52,15 @@ final class Coordinator {
         guard let record = execution.shard?.record, record.status == .member,
             transaction.plan.shards.allSatisfy({ $0.rawValue < record.slots.shardCount })
         else { return .moved }
-        if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: encoded.count, to: $0, execution) })
-            .first
-        {
+        // An outbox that has room for one part takes them all.
+        let bytes: Int = request.options == nil ? encoded.count : min(encoded.count, MessageParts.bytesMax)
+        if let error = transaction.plan.shards.lazy.compactMap({ self.mail.refusal(ofBytes: bytes, to: $0, execution) }).first {
             return .refused(Coordinator.error(error, for: request))
         }
         if transaction.scripts(for: nil, execution) == nil {
             return .refused(Coordinator.error(execution.crossShard.refusal(ofLarge: "scripts"), for: request))
         }
-        transaction.time = execution.now.microseconds
+        transaction.startTimeout(at: execution.now)
         store.add(transaction, execution)
         advance(transaction, execution)
         return nil
@@ -74,9 +74,12 @@ final class Coordinator {
 
     private func refusal(of request: TransactionRequest, _ execution: Execution) -> String? {
         if let reason = request.onceID.flatMap(Execution.rejectionReason) { return reason.description }
-        let limit: TransactionLimit = TransactionLimit(execution, announced: request.limit)
+        let limit: TransactionLimit = TransactionLimit(execution, announced: request.limit, bytesMax: request.options?.bytesMax)
         if request.arguments.byteCount > limit.bytes { return limit.refusal(ofLarge: "arguments") }
-        if store.byteCount + OpenTransaction.cost(of: request) > execution.transactionBytesMax {
+        let (cost, largeLimit): (Int, TransactionLimit?) = (
+            OpenTransaction.cost(of: request), request.options == nil ? nil : limit
+        )
+        if !execution.mayStore(bytes: cost, beside: store.byteCount, largest: store.largestBytes, limit: largeLimit) {
             return execution.refusal(ofStoring: "open transactions", in: shard)
         }
         if !execution.checksPermissions { return nil }
@@ -152,13 +155,22 @@ final class Coordinator {
     private func excess(of transaction: OpenTransaction, _ what: String, _ execution: Execution) -> String? {
         let limit: TransactionLimit = TransactionLimit(execution, announced: transaction.request.limit)
         // Replies that have arrived are kept, because they can't be refused any more.
-        let bytesMax: Int = transaction.isCommitted ? execution.crossShard.bytesMax : limit.bytes
+        let bytesMax: Int = transaction.isCommitted ? replyBytesMax(of: transaction, execution) : limit.bytes
         // Each payload has a few bytes of its own.
         if transaction.payloadBytes > bytesMax + 256 * transaction.steps.count {
             return limit.refusal(ofLarge: what)
         }
         if store.byteCount <= execution.transactionBytesMax || transaction.payloadBytes < 4096 { return nil }
+        if transaction.request.options != nil && store.byteCount - store.largestBytes <= execution.transactionBytesMax {
+            return nil
+        }
         return execution.refusal(ofStoring: "open transactions", in: shard)
+    }
+
+    /// The limit for the replies of all shards together. With options it is the working memory, as for a reply in one shard.
+    private func replyBytesMax(of transaction: OpenTransaction, _ execution: Execution) -> Int {
+        let workBytes: Int = min(4 * (transaction.request.options?.bytesMax ?? 0), StateMachine.guestReplyBytesMax / 2)
+        return max(execution.crossShard.bytesMax, workBytes)
     }
 
     /// Takes the next step once all shards have answered. It tries the remaining shards all at once. If one is busy, it gives
@@ -183,7 +195,7 @@ final class Coordinator {
         transaction.steps[position] = .asked
         mail.send(
             TransactionMessage(kind: kind, id: transaction.id, payload: transaction.share(of: target, execution).encoded),
-            to: target, execution)
+            to: target, inParts: transaction.request.options != nil, execution)
     }
 
     private func release(_ position: Int, of transaction: OpenTransaction, _ execution: Execution) {
@@ -197,43 +209,57 @@ final class Coordinator {
     // MARK: deciding
 
     private func decide(_ transaction: OpenTransaction, _ execution: Execution) {
-        if transaction.plan.gatheredKeys.isEmpty { return commit(transaction, replies: [], changes: [:], execution) }
+        let (plan, request): (TransactionPlan, TransactionRequest) = (transaction.plan, transaction.request)
         var votes: [Gathering.Vote] = []
-        for target in transaction.plan.shards where target != shard {
+        for target in plan.shards where !plan.gatheredKeys.isEmpty || plan.elementShards.contains(target) {
             let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction, execution) ?? ByteView("\0")
-            let watches: Bool = transaction.request.watched.contains(target)
-            guard let vote = Gathering.Vote(payload, of: target, watches: watches, seed: execution.seed) else {
+            let (watches, hasFindings): (Bool, Bool) = (request.watched.contains(target), plan.elementShards.contains(target))
+            guard let vote = Gathering.Vote(payload, of: target, watches: watches, hasFindings: hasFindings, seed: execution.seed)
+            else {
                 return abort(
                     transaction, "ERR the values from shard \(target) can't be read; the command was not executed", execution)
             }
             votes.append(vote)
         }
+        let limit: TransactionLimit = TransactionLimit(execution, announced: request.limit)
+        var elements: ElementWork = ElementWork()
+        if let error = elements.resolve(plan, votes, limit: limit) { return abort(transaction, error, execution) }
+        if plan.gatheredKeys.isEmpty { return commit(transaction, elements, replies: [], changes: [:], execution) }
         let gathering: Gathering = Gathering(
-            execution, home: shard, keys: transaction.gatheredKeys, votes: votes,
-            limit: TransactionLimit(execution, announced: transaction.request.limit), mail)
+            execution, home: shard, keys: transaction.gatheredKeys, votes: votes.filter { $0.shard != shard }, limit: limit,
+            ownLimit: request.options.map { TransactionLimit(execution, announced: request.limit, bytesMax: $0.bytesMax) }, mail)
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
-            [self, unowned execution] outcome in
+            [self, elements, unowned execution] outcome in
             switch outcome {
-            case .executed(let replies, let changes): commit(transaction, replies: replies, changes: changes, execution)
+            case .executed(let replies, let changes): commit(transaction, elements, replies: replies, changes: changes, execution)
             case .refused(let error): abort(transaction, error, execution)
             case .lostWatch: abortForWatch(transaction, execution)
             }
         }
     }
 
-    private func commit(_ transaction: OpenTransaction, replies: [UInt8], changes: [ShardID: [UInt8]], _ execution: Execution) {
+    private func commit(
+        _ transaction: OpenTransaction, _ elements: ElementWork, replies: [UInt8], changes: [ShardID: [UInt8]],
+        _ execution: Execution
+    ) {
         execution.statistics.transactionsCommitted += 1
-        (transaction.isCommitted, transaction.time) = (true, execution.now.microseconds)
+        transaction.isCommitted = true
+        transaction.startTimeout(at: execution.now)
         transaction.mayWaitAgain = transaction.plan.steps.contains { $0.command.runsScript }
         store.removePayloads(of: transaction, execution)
         store.setPayload(OpenTransaction.gatheredField, of: transaction, to: replies, execution)
+        store.setPayload(OpenTransaction.elementField, of: transaction, to: elements.sources, execution)
         for (position, target) in transaction.plan.shards.enumerated() {
             // The reply need not wait for a shard that has nothing to do.
-            let hasWork: Bool = changes[target] != nil || transaction.hasCommands(in: target)
+            let hasWork: Bool = changes[target] != nil || elements.calls[target] != nil || transaction.hasCommands(in: target)
             transaction.steps[position] = hasWork ? .asked : .done
+            var payload: [UInt8] = changes[target] ?? []
+            if hasWork && transaction.plan.elementShards.contains(target) {
+                payload = elements.encodedCalls(of: target) + payload
+            }
             mail.send(
-                TransactionMessage(kind: hasWork ? .commit : .release, id: transaction.id, payload: changes[target] ?? []),
-                to: target, execution)
+                TransactionMessage(kind: hasWork ? .commit : .release, id: transaction.id, payload: payload), to: target,
+                execution)
         }
         advance(transaction, execution)
     }
@@ -248,6 +274,9 @@ final class Coordinator {
 
     private func lostRepliesError(of transaction: OpenTransaction, _ execution: Execution) -> String {
         if let limit = transaction.request.limit { return ErrorText.replyTooLarge(limit: limit.bytes, wasExecuted: true) }
+        if let options = transaction.request.options {
+            return ErrorText.replyTooLarge(limit: options.bytesMax, wasExecuted: true)
+        }
         return ErrorText.repliesLostAcrossShards(limit: execution.crossShard.bytesMax)
     }
 

@@ -2,14 +2,14 @@
 package struct CrossShardParameters: Equatable, Sendable {
     package static let timeoutRange: ClosedRange<Int64> = 10...60_000
     package static let bytesRange: ClosedRange<Int64> = 128...32 << 20
-    /// The most keys that one transaction may name.
+    /// The most keys that the gathered and element commands of one transaction may name. Without `TransactionOptions` all count.
     package static let keysMax: Int = 65_536
     /// The most bytes that a shard stores for each of these: parked commands, shares, and the transactions that it coordinates.
     static let storedBytesMax: Int = 64 << 20
 
     /// `cross-shard-timeout-ms`: how long a command waits for locks.
     package var timeoutMilliseconds: Int = 5_000
-    /// `cross-shard-max-bytes`: the limit for each of a transaction's arguments, fetched values, changed values and replies.
+    /// `cross-shard-max-bytes`: the limit for each of a transaction's fetched values, changed values and elements.
     package var bytesMax: Int = 8 << 20
 
     package init() {}
@@ -38,6 +38,16 @@ extension Execution {
     /// `CrossShardParameters.storedBytesMax` on nodes of this size. The arguments and values of one transaction always fit.
     var transactionBytesMax: Int {
         min(CrossShardParameters.storedBytesMax, queuedBytesMax, max(share(of: .transactions), 2 * crossShard.bytesMax + 1 << 20))
+    }
+
+    /// Whether another transaction or share may be stored. One large one does not count, so that it neither needs an idle shard
+    /// nor keeps small ones out.
+    ///
+    /// - Parameter limit: for the size of that one; nil without `TransactionOptions`.
+    func mayStore(bytes: Int, beside stored: Int, largest: @autoclosure () -> Int, limit: TransactionLimit?) -> Bool {
+        if stored + bytes <= transactionBytesMax { return true }
+        guard let limit, bytes <= limit.bytes else { return false }
+        return stored + bytes - max(bytes, largest()) <= transactionBytesMax
     }
 
     /// A limit for each queue of commands or messages that follows the free memory. Those can fill between two measurements.

@@ -75,7 +75,7 @@ package final class CrossShardTransactions {
     /// Executes `InternalCommand.transactionMessage`.
     func receive(_ arguments: Arguments, from owner: NodeID, _ execution: Execution) {
         guard owner == owner.shard.sender, owner.shard.rawValue < execution.shard?.record.slots.shardCount ?? 0,
-            let message = TransactionMessage(arguments)
+            let message = TransactionMessage(arguments).flatMap({ MessageParts.join($0, from: owner.shard, execution) })
         else { return }
         if message.kind.isFromHome {
             participant.receive(message, from: owner.shard, execution)

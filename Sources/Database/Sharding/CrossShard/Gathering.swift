@@ -5,20 +5,24 @@ import Structures
 /// Executes a transaction's gathered commands at its home, once all keys are locked.
 ///
 /// The other shards' values are in the home's keyspace only while the commands run. Whether their results may be sent is known
-/// only afterwards, so the home's own keys are saved and all messages are held, to be able to undo everything.
+/// only afterwards, so the home's own keys are saved and all messages are held, to be able to undo everything. A saved
+/// collection shares its pages with the original. A string must be copied, so that waits until a command is about to write it.
 final class Gathering {
     /// What a shard has sent with its vote.
     struct Vote {
         let shard: ShardID
         /// The error if its data may not grow; otherwise empty.
         let memoryError: String
+        let findings: [KeyNeed.Finding]
         let records: [ShippedValues.Record]
         let watches: Bool
 
-        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, seed: UInt64) {
+        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, hasFindings: Bool, seed: UInt64) {
             var reader: ByteReader = ByteReader(payload)
-            guard let error = reader.word(), let records = ShippedValues.records(in: payload.dropFirst(reader.offset), seed: seed)
+            guard let error = reader.word(), let answers = hasFindings ? reader.words() : [],
+                let records = ShippedValues.records(in: payload.dropFirst(reader.offset), seed: seed)
             else { return nil }
+            findings = answers.compactMap(KeyNeed.Finding.init(encoded:))
             (self.shard, memoryError, self.records, self.watches) = (shard, error.text, records, watches)
         }
     }
@@ -41,7 +45,12 @@ final class Gathering {
     private let votes: [Vote]
     private let mail: TransactionMail
     private let limit: TransactionLimit
+    /// For the replies and the saved strings, which stay in this shard. Nil without `TransactionOptions`.
+    private let ownLimit: TransactionLimit?
     private var saved: [Slot: DetachedValue] = [:]
+    private var savedStringBytes: Int = 0
+    /// The databases of the home's strings that no command has written yet.
+    private var unsaved: [[UInt8]: [Int]] = [:]
     /// The home's hidden copies of the other shards' keys, which a move has brought or left. They make room while the commands run.
     private var displaced: [(slot: Slot, value: DetachedValue)] = []
     /// The encoded size of each value that has arrived.
@@ -52,20 +61,41 @@ final class Gathering {
     /// Set if a command was refused for lack of memory.
     var memoryError: String?
     /// Whether a command with `Command.addsData` has run.
-    var hasAddedData: Bool = false
+    private var hasAddedData: Bool = false
     /// Whether the commands have only consumed or moved elements and set TTLs. One shard accepts that at its limit, so several do too.
     private var onlyDrains: Bool { !hasAddedData && execution.clusterVersion >= .sixth }
 
     init(
         _ execution: Execution, home: ShardID, keys: [(name: [UInt8], owner: ShardID)], votes: [Vote], limit: TransactionLimit,
-        _ mail: TransactionMail
+        ownLimit: TransactionLimit?, _ mail: TransactionMail
     ) {
         self.limit = limit
+        self.ownLimit = ownLimit
         (self.execution, self.home, self.keys, self.votes, self.mail) = (execution, home, keys, votes, mail)
     }
 
     /// Takes a message that a command publishes.
     func hold(_ channel: ByteView, _ text: ByteView, isEvent: Bool) { messages.append((channel.array, text.array, isEvent)) }
+
+    /// Call before each command, also of a script. Returns false after replying with an error, which will abort the transaction.
+    @inline(never)
+    func admits(_ command: Command, _ views: Arguments.Views, _ reply: ReplyWriter) -> Bool {
+        if command.addsData { hasAddedData = true }
+        guard let ownLimit, !unsaved.isEmpty, !command.runsScript else { return true }
+        let arguments: Arguments = Arguments()
+        arguments.take(views, from: 0, count: views.count)
+        for (index, flags) in command.keysToAuthorize(in: arguments) where index < views.count && !flags.contains(.readOnly) {
+            let name: [UInt8] = views[index].array
+            for database in unsaved[name] ?? [] {
+                guard let entry = execution.keyspaces[database].find(views[index]) else { continue }
+                savedStringBytes += entry.stringCount
+                if savedStringBytes > ownLimit.bytes { return !execution.refuse(ownLimit.refusal(ofLarge: "values"), reply) }
+                saved[Slot(database: database, key: name)] = DetachedValue(entry)
+            }
+            unsaved[name] = nil
+        }
+        return true
+    }
 
     /// - Parameter share: the gathered commands.
     func run(_ share: Share, at time: WallTime, _ completion: @escaping (Outcome) -> Void) {
@@ -76,11 +106,11 @@ final class Gathering {
         // The watch has held at its shard's time, but the commands would find the key expired.
         let hasExpired: (ShippedValues.Record) -> Bool = { $0.value?.expiryTime ?? .max <= time.milliseconds }
         if votes.contains(where: { $0.watches && $0.records.contains(where: hasExpired) }) { return completion(.lostWatch) }
-        if !saveOwnKeys() { return completion(.refused(limit.refusal(ofLarge: "values"))) }
+        if !saveOwnKeys(at: time) { return completion(.refused((ownLimit ?? limit).refusal(ofLarge: "values"))) }
         install()
         before = (execution.changes, execution.budget.charged)
         execution.shard?.gathering = self
-        ShareRun(share, replyBytesMax: limit.bytes, execution).start(at: time) { [self] replies in
+        ShareRun(share, replyBytesMax: (ownLimit ?? limit).bytes, execution).start(at: time) { [self] replies in
             let outcome: Outcome = collect(replies, at: time)
             execution.shard?.gathering = nil
             finish(outcome)
@@ -100,14 +130,18 @@ final class Gathering {
     }
 
     /// Returns false if too much would have to be copied.
-    private func saveOwnKeys() -> Bool {
-        var stringBytes: Int = 0
+    private func saveOwnKeys(at time: WallTime) -> Bool {
+        let bytesMax: Int = (ownLimit ?? limit).bytes
         forEachSlot(of: home) { slot, key, keyspace in
             guard let entry = keyspace.find(key) else { return }
-            if entry.isString { stringBytes += entry.stringCount }
-            if stringBytes <= limit.bytes { saved[slot] = DetachedValue(entry) }
+            // Even a read removes an expired key.
+            if entry.isString && ownLimit != nil && entry.expiryTime ?? .max > time.milliseconds {
+                return unsaved[slot.key, default: []].append(slot.database)
+            }
+            if entry.isString { savedStringBytes += entry.stringCount }
+            if savedStringBytes <= bytesMax { saved[slot] = DetachedValue(entry) }
         }
-        return stringBytes <= limit.bytes
+        return savedStringBytes <= bytesMax
     }
 
     private func install() {
@@ -135,7 +169,7 @@ final class Gathering {
 
     private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
         if let memoryError { return .refused(memoryError) }
-        guard let replies else { return .refused(limit.refusal(ofLarge: "replies")) }
+        guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }
         var changes: [ShardID: [UInt8]] = [:]
         var (room, totalGrowth): (Int, Int) = (limit.bytes, 0)
         for vote in votes {
@@ -221,6 +255,7 @@ final class Gathering {
 
     private func undo() {
         forEachSlot(of: home) { slot, key, keyspace in
+            if unsaved[slot.key]?.contains(slot.database) == true { return }
             if isChanged(keyspace.find(key), existed: saved[slot] != nil) {
                 execution.replace(key, in: keyspace, with: saved[slot])
             }

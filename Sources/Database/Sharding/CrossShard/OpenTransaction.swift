@@ -9,6 +9,7 @@ import Structures
 ///     255      client (20 bytes) | UInt64 item number | Digest of a KV.ONCE | the item of the `TransactionRequest`
 ///     254      Int64 time in µs | UInt8 flags | the `Step` of each shard
 ///     253      the replies of the gathered commands
+///     252      `ElementWork.sources`
 ///     a shard  its vote or, after the commit, its replies
 final class OpenTransaction {
     /// How far one shard is. Raw values are part of the state file format.
@@ -24,15 +25,18 @@ final class OpenTransaction {
     static let requestField: UInt8 = 255
     static let progressField: UInt8 = 254
     static let gatheredField: UInt8 = 253
+    static let elementField: UInt8 = 252
 
     let id: UInt64
     let item: StateMachine.Item
     let request: TransactionRequest
     let plan: TransactionPlan
     let once: OnceID?
+    /// `cost(of:)` its request.
+    let cost: Int
     /// The value of the system key for the request, which `request` points into.
     let encoded: ByteBuffer
-    /// When it began or, if it is committed, when that happened.
+    /// When its timeout began: at its start, and again at its commit.
     var time: Int64 = 0
     var isCommitted: Bool = false
     /// Its origin waits for no reply.
@@ -68,6 +72,7 @@ final class OpenTransaction {
         (self.id, self.item, self.request) = (id, item, request)
         let plan: TransactionPlan = try TransactionPlan(request, database: item.database, table, rules)
         self.plan = plan
+        cost = OpenTransaction.cost(of: request)
         once = request.onceID.map {
             OnceID(id: $0.array, digest: Digest(high: high, low: low), user: item.user, slot: plan.firstSlot)
         }
@@ -78,6 +83,9 @@ final class OpenTransaction {
     static func cost(of request: TransactionRequest) -> Int {
         request.arguments.byteCount + request.arguments.count * MemoryBudget.overheadBytes + 256
     }
+
+    /// A large transaction gets another millisecond for each 16 KiB.
+    func startTimeout(at now: WallTime) { time = now.microseconds + (request.options == nil ? 0 : Int64(cost >> 14) * 1000) }
 
     static func key(_ id: UInt64, _ field: UInt8) -> [UInt8] { withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } + [field] }
 
@@ -137,9 +145,21 @@ final class OpenTransaction {
     func share(of shard: ShardID, _ execution: Execution) -> Share {
         var share: Share = emptyShare
         share.watches = request.watched.contains(shard)
-        share.gatheredKeys = plan.gatheredKeys.filter { $0.owner == shard }.map { request.arguments[$0.index].array }
+        share.bytesMax = request.options?.bytesMax
+        for (index, owner) in plan.gatheredKeys where owner == shard {
+            share.gatheredKeys.append(request.arguments[index].array)
+            if share.bytesMax != nil {
+                share.needs.append(KeyNeed(kind: plan.overwrittenKeys.contains(index) ? .standIn : .value))
+            }
+        }
         if shard != plan.home { share.scripts = scripts(for: shard, execution) ?? [] }
         for step in plan.steps {
+            if case .elements(let command) = step.place {
+                for position in command.owners.indices where command.owners[position] == shard {
+                    share.gatheredKeys.append(command.key(position))
+                    share.needs.append(command.need(of: position, in: step.database))
+                }
+            }
             guard let words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
             if step.command.placement == .allShards { share.coverage = request.slots.slots(of: shard).coverage }
             let isPart: Bool = if case .split = step.place { true } else { false }
@@ -162,6 +182,14 @@ final class OpenTransaction {
             isComplete = false
             return []
         }
+        // The shards have executed the calls of element commands first.
+        var (sources, elementReplies): (ByteReader, ArraySlice<[UInt8]>) = (
+            ByteReader(stored(OpenTransaction.elementField) ?? .empty), []
+        )
+        for case .elements(let command)? in plan.steps.lazy.map(\.place) {
+            guard let reply = ElementWork.reply(of: command, &sources, next: next) else { return nil }
+            elementReplies.append(reply)
+        }
         let reply: [UInt8] = ByteBuffer.bytes { buffer in
             let writer: ReplyWriter = ReplyWriter(versionNeutralIn: buffer)
             if request.isMulti { writer.array(plan.steps.count) }
@@ -172,6 +200,7 @@ final class OpenTransaction {
                     split.merge(
                         split.parts.map { next(UInt8($0.shard.rawValue)) }, execution, random: execution.random.next(), to: writer
                     )
+                case .elements: buffer.append(elementReplies.removeFirst())
                 default: buffer.append(next(OpenTransaction.gatheredField))
                 }
             }
@@ -205,8 +234,9 @@ struct TransactionSystemTable: SystemTable {
         progress.count == transactions.count
             && progress.allSatisfy { id, value in value.withView { transactions[id]?.restore(progress: $0) == true } }
             && payloads.allSatisfy { id, field in
-                transactions[id].map { field == OpenTransaction.gatheredField || $0.plan.shards.contains(ShardID(Int(field))) }
-                    ?? false
+                guard let plan = transactions[id]?.plan else { return false }
+                if field == OpenTransaction.elementField { return !plan.elementShards.isEmpty }
+                return field == OpenTransaction.gatheredField || plan.shards.contains(ShardID(Int(field)))
             }
     }
 

@@ -63,7 +63,7 @@ final class Participant {
         switch message.kind {
         case .lock, .tryLock:
             if records[name] == nil { add(message.payload, as: name, mayWait: message.kind == .lock, execution) }
-        case .commit: if let record = records[name], record.isLocked { commit(record, name, changes: message.payload, execution) }
+        case .commit: if let record = records[name], record.isLocked { commit(record, name, message.payload, execution) }
         default: remove(name, execution)
         }
     }
@@ -74,7 +74,9 @@ final class Participant {
         guard let share = encoded.withView(Share.init) else {
             return refuse(name, "ERR shard \(shard) can't read the transaction", execution)
         }
-        if byteCount + encoded.count > execution.transactionBytesMax {
+        let limit: TransactionLimit? = share.bytesMax.map { TransactionLimit(execution, announced: share.limit, bytesMax: $0) }
+        var largest: Int { records.values.reduce(0) { max($0, $1.encodedShare.count) } }
+        if !execution.mayStore(bytes: encoded.count, beside: byteCount, largest: largest, limit: limit) {
             return refuse(name, execution.refusal(ofStoring: "open transactions", in: shard), execution)
         }
         if let refusal = refusal(of: share, execution) { return vote(refusal, name, execution) }
@@ -120,7 +122,10 @@ final class Participant {
         let memoryError: String = share.gatheredKeys.isEmpty ? "" : execution.growthRefusal
         Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
         let limit: TransactionLimit = TransactionLimit(execution, announced: share.limit)
-        if name.home != shard && !appendValues(of: share.gatheredKeys, to: payload, bytesMax: limit.bytes, execution) {
+        if share.wantsFindings && !appendFindings(of: share, to: payload, bytesMax: limit.bytes, execution) {
+            return refuse(name, limit.refusal(ofLarge: "elements"), execution)
+        }
+        if name.home != shard && !appendValues(of: share, to: payload, bytesMax: limit.bytes, execution) {
             return refuse(name, limit.refusal(ofLarge: "values"), execution)
         }
         if let error = mail.refusal(ofBytes: payload.count, to: name.home, execution) { return refuse(name, error, execution) }
@@ -132,16 +137,34 @@ final class Participant {
         vote(.locked, name, payload: withExtendedLifetime(payload) { payload.view.array }, execution)
     }
 
+    private func appendFindings(of share: Share, to buffer: ByteBuffer, bytesMax: Int, _ execution: Execution) -> Bool {
+        var room: Int = bytesMax
+        buffer.append(variable: UInt64(share.needs.count(where: \.wantsFinding)))
+        for (key, need) in zip(share.gatheredKeys, share.needs) where need.wantsFinding {
+            let finding: KeyNeed.Finding = key.withView { need.finding(for: $0, execution) }
+            room -= finding.element.count
+            if room < 0 { return false }
+            finding.encoded.withView { StoredArguments.append($0, to: buffer) }
+        }
+        return true
+    }
+
     /// Appends the keys in all databases, because a command may select any of them.
-    private func appendValues(of keys: [[UInt8]], to buffer: ByteBuffer, bytesMax: Int, _ execution: Execution) -> Bool {
+    private func appendValues(of share: Share, to buffer: ByteBuffer, bytesMax: Int, _ execution: Execution) -> Bool {
         let limit: Int = buffer.count + bytesMax
         return execution.databases.indices.allSatisfy { database in
             let keyspace: Keyspace = execution.keyspaces[database]
             return keyspace.count == 0
-                || keys.allSatisfy { name in
-                    name.withView { key in
+                || share.gatheredKeys.indices.allSatisfy { position in
+                    let need: KeyNeed = share.needs.isEmpty ? KeyNeed(kind: .value) : share.needs[position]
+                    if need.wantsFinding { return true }
+                    return share.gatheredKeys[position].withView { key in
                         // The home's time may be earlier, and must not bring expired data back.
                         guard let entry = execution.removingExpiredData(of: key, in: keyspace) else { return true }
+                        if need.kind == .standIn {
+                            ShippedValues.appendStandIn(key, for: entry, database: database, to: buffer)
+                            return buffer.count <= limit
+                        }
                         return ShippedValues.append(
                             key, entry, database: database, to: buffer, limit: limit, seed: execution.seed)
                     }
@@ -159,20 +182,30 @@ final class Participant {
 
     // MARK: committing
 
-    private func commit(_ record: Record, _ name: Name, changes: [UInt8], _ execution: Execution) {
-        if changes.count >= 8 {
+    private func commit(_ record: Record, _ name: Name, _ payload: [UInt8], _ execution: Execution) {
+        var share: Share = record.share
+        payload.withView { payload in
+            var reader: ByteReader = ByteReader(payload)
+            // No earlier command uses the keys of an element command, so its calls may run first.
+            if share.wantsFindings { share.calls.insert(contentsOf: reader.word().flatMap(Share.calls(in:)) ?? [], at: 0) }
+            if reader.remaining < 8 { return }
             let outer: StateMachine.Item = execution.item
             var item: StateMachine.Item = outer
-            item.tracksAccess = record.share.tracksAccess
+            item.tracksAccess = share.tracksAccess
             execution.origin.setItem(item)
-            changes.withView { storeChanges($0, execution) }
+            storeChanges(payload.dropFirst(reader.offset), execution)
             execution.origin.setItem(outer)
         }
         let room: Int = Outboxes.bytesMax - (execution.shard?.outboxes[name.home].byteCount ?? 0)
-        let run: ShareRun = ShareRun(
-            record.share, replyBytesMax: min(execution.crossShard.bytesMax, max(room, 64 << 10)), execution)
+        let inParts: Bool = share.bytesMax != nil
+        // As for any message, an outbox that has room takes parts of any total size.
+        let replyBytesMax: Int =
+            inParts && room > 0 ? StateMachine.guestReplyBytesMax : min(execution.crossShard.bytesMax, max(room, 64 << 10))
+        let run: ShareRun = ShareRun(share, replyBytesMax: replyBytesMax, execution)
         run.start(at: WallTime(microseconds: record.time)) { [self, unowned execution] replies in
-            vote(replies == nil ? .doneWithoutReplies : .done, name, payload: replies ?? [], execution)
+            let kind: TransactionMessage.Kind = replies == nil ? .doneWithoutReplies : .done
+            mail.send(
+                TransactionMessage(kind: kind, id: name.id, payload: replies ?? []), to: name.home, inParts: inParts, execution)
             remove(name, execution)
         }
     }

@@ -20,7 +20,8 @@ package enum ReplyMerge: Sendable {
     package init(_ command: Command) {
         switch command.definition.sharding {
         case .split(let merge), .allShards(let merge): self = merge
-        case .placed, .gathered, .splitValues: unreachable("only a command that declares a merge has its replies merged")
+        case .placed, .gathered, .elements, .splitValues:
+            unreachable("only a command that declares a merge has its replies merged")
         }
     }
 

@@ -4,17 +4,20 @@ import RESP
 /// What one shard does for a transaction.
 ///
 ///     client (20 bytes) | varint user | UInt8 flags | UInt64 coverage | the gathered keys | the scripts |
-///     the commands
+///     with flag 128: UInt32 `bytesMax`, and a `KeyNeed` for each gathered key | the commands
 ///
-/// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH. The other bits hold the `AnnouncedLimit`.
+/// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH. The next five bits hold the `AnnouncedLimit`.
 /// Keys and scripts are a count (varint), then each after its length.
-/// Each command is its database (UInt8), 1 if it is a part of a `CommandSplit` (UInt8), and its `StoredArguments`.
+/// Each command is its database (UInt8), 1 if it is a part of a `CommandSplit` or 2 if it is silent (UInt8),
+/// and its `StoredArguments`.
 struct Share {
     struct Call {
         let database: Int
         /// Its reply is merged with others, and so is written in RESP2.
         let isPart: Bool
         let words: [[UInt8]]
+        /// The home has its reply already (`ElementCommand`).
+        var isSilent: Bool = false
     }
 
     let client: ClientReference
@@ -22,10 +25,14 @@ struct Share {
     var watches: Bool = false
     var tracksAccess: Bool = true
     var limit: AnnouncedLimit?
+    /// `TransactionOptions.bytesMax`, if the request has options.
+    var bytesMax: Int?
     /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
     var coverage: UInt64 = 0
-    /// The keys that the home's commands use. The shard sends their values with its vote.
+    /// The keys that the home's commands use. The shard sends their values with its vote, unless `needs` asks for less.
     var gatheredKeys: [[UInt8]] = []
+    /// One for each gathered key if `bytesMax` is set; otherwise empty.
+    var needs: [KeyNeed] = []
     /// The sources for EVALSHA that only the home may have: EVAL caches a script where it runs, and the origin supplies it to the home.
     var scripts: [[UInt8]] = []
     var calls: [Call] = []
@@ -34,18 +41,43 @@ struct Share {
         ByteBuffer.bytes { buffer in
             client.append(to: buffer)
             buffer.append(variable: user)
-            buffer.append(byte: (watches ? 1 : 0) | (tracksAccess ? 0 : 2) | (limit?.exponent ?? 0) << 2)
+            let flags: UInt8 = (watches ? 1 : 0) | (tracksAccess ? 0 : 2) | (bytesMax == nil ? 0 : 128)
+            buffer.append(byte: flags | (limit?.exponent ?? 0) << 2)
             buffer.append(integer: coverage)
             for list in [gatheredKeys, scripts] {
                 buffer.append(variable: UInt64(list.count))
                 for word in list { word.withView { StoredArguments.append($0, to: buffer) } }
             }
-            for call in calls {
-                buffer.append([UInt8(call.database), call.isPart ? 1 : 0])
-                StoredArguments.append(count: call.words.count, to: buffer)
-                for word in call.words { word.withView { StoredArguments.append($0, to: buffer) } }
+            if let bytesMax {
+                buffer.append(integer: UInt32(bytesMax))
+                for need in needs { need.append(to: buffer) }
             }
+            Share.append(calls, to: buffer)
         }
+    }
+
+    var wantsFindings: Bool { needs.contains(where: \.wantsFinding) }
+
+    static func append(_ calls: [Call], to buffer: ByteBuffer) {
+        for call in calls {
+            buffer.append([UInt8(call.database), call.isSilent ? 2 : call.isPart ? 1 : 0])
+            StoredArguments.append(count: call.words.count, to: buffer)
+            for word in call.words { word.withView { StoredArguments.append($0, to: buffer) } }
+        }
+    }
+
+    /// Nil if the bytes are malformed.
+    static func calls(in bytes: ByteView) -> [Call]? {
+        var (reader, calls): (ByteReader, [Call]) = (ByteReader(bytes), [])
+        let arguments: Arguments = Arguments()
+        while reader.remaining > 0 {
+            guard let head = reader.bytes(2), head[0] < Execution.databases, StoredArguments.read(&reader, into: arguments) else {
+                return nil
+            }
+            let words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
+            calls.append(Call(database: Int(head[0]), isPart: head[1] == 1, words: words, isSilent: head[1] == 2))
+        }
+        return calls
     }
 
     /// Calls `body` for each command that this release knows.
@@ -120,15 +152,15 @@ extension Share {
         else { return nil }
         self.init(
             client: client, user: user, watches: flags & 1 != 0, tracksAccess: flags & 2 == 0,
-            limit: AnnouncedLimit(exponent: flags >> 2), coverage: coverage,
+            limit: AnnouncedLimit(exponent: flags >> 2 & 31), coverage: coverage,
             gatheredKeys: keys, scripts: scripts)
-        let arguments: Arguments = Arguments()
-        while reader.remaining > 0 {
-            guard let head = reader.bytes(2), head[0] < Execution.databases, StoredArguments.read(&reader, into: arguments) else {
-                return nil
-            }
-            calls.append(
-                Call(database: Int(head[0]), isPart: head[1] == 1, words: (0..<arguments.count).map { arguments[$0].array }))
+        if flags & 128 != 0 {
+            guard let bytes = reader.integer(UInt32.self) else { return nil }
+            bytesMax = Int(bytes)
+            needs = keys.compactMap { _ in KeyNeed(&reader) }
+            if needs.count < keys.count { return nil }
         }
+        guard let calls = Share.calls(in: bytes.dropFirst(reader.offset)) else { return nil }
+        self.calls = calls
     }
 }

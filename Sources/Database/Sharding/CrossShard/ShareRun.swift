@@ -18,7 +18,8 @@ final class ShareRun {
 
     init(_ share: Share, replyBytesMax: Int, _ execution: Execution) {
         (self.execution, self.share) = (execution, share)
-        dataBytesMax = execution.clusterVersion < .sixth ? nil : share.limit?.bytes
+        let limit: Int? = share.limit?.bytes ?? share.bytesMax.map { min($0, replyBytesMax / 2) }
+        dataBytesMax = execution.clusterVersion < .sixth ? nil : limit
         bytesMax = dataBytesMax.map { min(replyBytesMax, 2 * $0 + 64 << 10) } ?? replyBytesMax
         for source in share.scripts { scripts[source.withView { SHA1.hash($0) }] = source }
     }
@@ -54,14 +55,14 @@ final class ShareRun {
                     run(from: position + 1, completion)
                 }
             }
-            collectReply()
+            if !share.calls[position].isSilent { collectReply() }
         }
         completion()
     }
 
     private func execute(_ call: Share.Call) {
         arguments.replace(with: call.words)
-        reply.limitGrowth(to: bytesMax)
+        if !call.isSilent { reply.limitGrowth(to: bytesMax) }
         if let dataBytesMax { execution.indexes.replyAllowances.shareBytesRemaining = dataBytesMax - (replies?.count ?? 0) }
         let writer: ReplyWriter = call.isPart ? ReplyWriter(reply) : ReplyWriter(versionNeutralIn: reply)
         guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue() else {
@@ -69,6 +70,11 @@ final class ShareRun {
             return
         }
         execution.select(call.database)
+        // Another shard executes the other half of the command, so the size of a reply must not refuse this one.
+        if call.isSilent && !command.runsScript {
+            let silent: ReplyWriter = ReplyWriter(reply, discards: true)
+            return execution.withoutReplyAllowance { execution.call(command, arguments.views, reply: silent) }
+        }
         if command.kind == .evalSHA, let hash = SHA1.hash(digits: arguments[1]), let source = scripts[hash] {
             source.withView { _ = execution.storeScript(hash, $0, isLoaded: false) }
         }

@@ -92,6 +92,16 @@ enum ShippedValues {
         return buffer.count <= limit
     }
 
+    /// Appends an empty string with the expiry time of `entry`.
+    static func appendStandIn(_ key: ByteView, for entry: StoredKey, database: Int, to buffer: ByteBuffer) {
+        buffer.append(byte: UInt8(database))
+        StoredArguments.append(key, to: buffer)
+        let expiryBit: UInt8 = entry.hasExpiry ? StateFormat.expiryBit : 0
+        buffer.append(byte: StateFormat.entryItem | StateForm.plain << 4 | expiryBit | ValueType.string.rawValue)
+        if let expiryTime = entry.expiryTime { buffer.append(integer: expiryTime) }
+        StoredArguments.append(ByteView.empty, to: buffer)
+    }
+
     /// Nil if the bytes are malformed.
     static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
         var records: [Record] = []

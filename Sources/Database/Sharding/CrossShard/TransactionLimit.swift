@@ -1,14 +1,16 @@
-/// The limit for each of a transaction's arguments, fetched values, changed values and gathered replies: `cross-shard-max-bytes`, or
+/// The limit for each of a transaction's fetched values, changed values and elements: `cross-shard-max-bytes`, or
 /// less while a shard is short of memory. The log, the links and the state all hold copies of those bytes.
 struct TransactionLimit {
     let bytes: Int
     private let parameters: CrossShardParameters
 
-    /// - Parameter announced: the origin's limit, which also protects the other shards.
-    init(_ execution: Execution, announced: AnnouncedLimit?) {
+    /// - Parameters:
+    ///   - announced: the origin's limit, which also protects the other shards.
+    ///   - bytesMax: for arguments and replies, `TransactionOptions.bytesMax`. It takes the place of `cross-shard-max-bytes`.
+    init(_ execution: Execution, announced: AnnouncedLimit?, bytesMax: Int? = nil) {
         parameters = execution.crossShard
         let spare: Int = min(AnnouncedLimit.bytes(forWork: execution.budget.workBytes), announced?.bytes ?? .max)
-        bytes = execution.clusterVersion < .sixth ? parameters.bytesMax : min(parameters.bytesMax, spare)
+        bytes = execution.clusterVersion < .sixth ? parameters.bytesMax : min(bytesMax ?? parameters.bytesMax, spare)
     }
 
     /// - Parameter what: a plural noun.
@@ -38,5 +40,5 @@ package struct AnnouncedLimit {
 
     var bytes: Int { 1 << Int(exponent) }
 
-    fileprivate static func bytes(forWork workBytes: Int) -> Int { workBytes / 4 }
+    static func bytes(forWork workBytes: Int) -> Int { workBytes / 4 }
 }

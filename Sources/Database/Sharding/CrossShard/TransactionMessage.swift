@@ -13,6 +13,7 @@ package struct TransactionMessage {
         /// The same, but answer `busy` instead of waiting.
         case tryLock = 2
         /// Store the changed values, execute the share and unlock. The payload is their growth in bytes (Int64), then `ShippedValues`.
+        /// If the share asked for findings, the commands of `ElementWork` come first, after their length (varint).
         case commit = 3
         /// Forget the share.
         case release = 4
@@ -20,6 +21,7 @@ package struct TransactionMessage {
         // From a participant to the home.
 
         /// The payload is the length (varint) and text of the error for growing data, which may be empty; then `ShippedValues`.
+        /// If the share asks for findings (`KeyNeed`), their count and each after its length (varints) come between the two.
         case locked = 5
         case busy = 6
         /// A watched key has changed.
@@ -32,6 +34,9 @@ package struct TransactionMessage {
         case doneWithoutReplies = 10
         /// The shard does not serve the slots that the transaction expects.
         case moved = 11
+
+        /// In either direction: the beginning of the next message's payload (`MessageParts`).
+        case part = 12
 
         var isFromHome: Bool { rawValue <= Kind.release.rawValue }
     }
@@ -76,6 +81,12 @@ final class TransactionMail {
         defer { arguments.replace(with: []) }
         if target != shard { return execution.send(arguments, to: target) }
         addLocal(StateMachine.Item(kind: .internalCommand, owner: shard.sender, incarnation: Incarnation(1)), .execute)
+    }
+
+    /// - Parameter inParts: whether the receiver can join `MessageParts`.
+    func send(_ message: TransactionMessage, to target: ShardID, inParts: Bool, _ execution: Execution) {
+        if !inParts || target == shard { return send(message, to: target, execution) }
+        MessageParts.split(message) { send($0, to: target, execution) }
     }
 
     /// - Parameter request: the item of the `TransactionRequest`.

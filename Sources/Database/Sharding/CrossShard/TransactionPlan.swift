@@ -15,6 +15,7 @@ package struct TransactionPlan {
         case split(CommandSplit)
         /// The home executes it, on copies of the other shards' values.
         case gathered
+        case elements(ElementCommand)
     }
 
     struct Step {
@@ -29,7 +30,8 @@ package struct TransactionPlan {
     }
 
     private(set) var steps: [Step] = []
-    /// The shard that coordinates the transaction and stores its KV.ONCE id: that of its first key.
+    /// The shard that coordinates the transaction and stores its KV.ONCE id: that of its first key, or
+    /// `TransactionOptions.home`.
     package private(set) var home: ShardID = .first
     /// The slot of its first key.
     private(set) var firstSlot: Int?
@@ -37,6 +39,10 @@ package struct TransactionPlan {
     package private(set) var shards: [ShardID] = []
     /// The keys of the gathered commands, without duplicates.
     private(set) var gatheredKeys: [(index: Int, owner: ShardID)] = []
+    /// Those of them that the commands only overwrite or delete, as indexes like `gatheredKeys`.
+    private(set) var overwrittenKeys: Set<Int> = []
+    /// The shards with keys of element commands.
+    private(set) var elementShards: Set<ShardID> = []
     /// The connection's database afterwards.
     private(set) var database: Int
     private let rules: PlacementRules
@@ -60,14 +66,40 @@ package struct TransactionPlan {
                 self.database = number
             }
         }
+        if request.options == nil { try checkKeyCount(of: steps) }
+        if request.watched.contains(where: { $0.rawValue >= slots.shardCount }) { throw Refusal("a watched shard is unknown") }
+        chooseShards(request, slots)
+        try gather(request)
+        guard let options = request.options else { return }
+        try checkKeyCount(of: steps.filter(\.needsVotes))
+        findOverwrittenKeys(request.arguments)
+        for case .elements(let command)? in steps.map(\.place) { elementShards.formUnion(command.owners) }
+        if let wanted = options.home, mayChooseHome(request), shards.contains(wanted) { home = wanted }
+    }
+
+    private func checkKeyCount(of steps: [Step]) throws(Refusal) {
         let keyCount: Int = steps.reduce(0) { $0 + $1.keys.count }
         if keyCount > CrossShardParameters.keysMax {
             throw Refusal("a command across shards may name \(CrossShardParameters.keysMax) keys, not \(keyCount)")
         }
-        if request.watched.contains(where: { $0.rawValue >= slots.shardCount }) { throw Refusal("a watched shard is unknown") }
-        chooseShards(request, slots)
-        try gather(request.arguments, slots)
     }
+
+    // MARK: the home
+
+    /// A KV.ONCE id belongs to the first key's shard, and the patterns of SORT name keys that never travel.
+    private func mayChooseHome(_ request: TransactionRequest) -> Bool {
+        request.onceID == nil && !steps.contains { $0.isGathered && $0.command.access == .sort }
+    }
+
+    /// The keys whose sizes should decide `TransactionOptions.home`, for each shard that has some. Empty if there is no choice.
+    package func keysToMeasure(_ request: TransactionRequest) -> [(shard: ShardID, keys: [[UInt8]])] {
+        let fetched: [(index: Int, owner: ShardID)] = gatheredKeys.filter { !overwrittenKeys.contains($0.index) }
+        guard request.options != nil, fetched.contains(where: { $0.owner != home }), mayChooseHome(request) else { return [] }
+        return shards.map { shard in (shard, fetched.filter { $0.owner == shard }.map { request.arguments[$0.index].array }) }
+            .filter { !$0.1.isEmpty }
+    }
+
+    // MARK: placing the commands
 
     private func place(_ step: inout Step, _ arguments: Arguments, _ table: CommandTable, _ slots: SlotMap) throws(Refusal) {
         let command: Command = step.command
@@ -121,35 +153,79 @@ package struct TransactionPlan {
         }
     }
 
-    /// Also gathers every command that shares a hash tag with a gathered one, because their order matters.
-    private mutating func gather(_ arguments: Arguments, _ slots: SlotMap) throws(Refusal) {
-        var open: [Int] = steps.indices.filter { steps[$0].isGathered }
-        if open.isEmpty { return }
-        var users: [[UInt8]: [Int]] = [:]
+    /// Also gathers every command that shares a hash tag with a gathered one, because their order matters. With options, the later
+    /// ones stay in their shards, which execute them after storing the changed values.
+    private mutating func gather(_ request: TransactionRequest) throws(Refusal) {
+        if !steps.contains(where: \.isGathered) { return }
+        let (arguments, slots): (Arguments, SlotMap) = (request.arguments, request.slots)
+        var users: [[UInt8]: ArraySlice<Int>] = [:]
         for (position, step) in steps.enumerated() where !step.command.flags.contains(.pubsub) {
             if step.command.placement == .allShards {
                 throw Refusal("'\(step.command.fullName)' can't be in a transaction that moves values between shards")
             }
             for key in step.keys { users[rules.tag(of: arguments[key]).array, default: []].append(position) }
         }
+        // A vote can only describe keys that no earlier command may change.
+        for (position, step) in steps.enumerated() where request.options != nil && step.isGathered {
+            guard step.keys.allSatisfy({ users[rules.tag(of: arguments[$0]).array]?.first == position }) else { continue }
+            let inner: Arguments = Arguments()
+            inner.take(arguments.views, from: step.range.lowerBound, count: step.range.count)
+            let (keys, owners): ([Int], [ShardID]) = (
+                step.keys.map { $0 - step.range.lowerBound }, step.keys.map { slots.owner(of: arguments[$0], rules) }
+            )
+            if let command = ElementCommand(step.command, inner, keys: keys, owners: owners) {
+                steps[position].place = .elements(command)
+            }
+        }
+        var open: [Int] = steps.indices.filter { steps[$0].isGathered }
         var names: Set<[UInt8]> = []
         while let position = open.popLast() {
             if steps[position].command.kind == .once {
                 throw Refusal("KV.ONCE within MULTI can't use a key whose value moves between shards")
             }
-            for key in steps[position].keys where names.insert(arguments[key].array).inserted {
-                gatheredKeys.append((key, slots.owner(of: arguments[key], rules)))
-                for user in users.removeValue(forKey: rules.tag(of: arguments[key]).array) ?? [] where !steps[user].isGathered {
+            let end: Int = request.options == nil ? steps.count : position
+            for key in steps[position].keys {
+                if names.insert(arguments[key].array).inserted {
+                    gatheredKeys.append((key, slots.owner(of: arguments[key], rules)))
+                }
+                let tag: [UInt8] = rules.tag(of: arguments[key]).array
+                let affected: ArraySlice<Int> = users[tag, default: []].prefix { $0 < end }
+                users[tag] = users[tag]?.dropFirst(affected.count)
+                for user in affected where !steps[user].isGathered {
                     steps[user].place = .gathered
                     open.append(user)
                 }
             }
         }
     }
+
+    private mutating func findOverwrittenKeys(_ arguments: Arguments) {
+        var read: Set<[UInt8]> = []
+        let inner: Arguments = Arguments()
+        for step in steps where step.isGathered {
+            inner.take(arguments.views, from: step.range.lowerBound, count: step.range.count)
+            var overwritten: Set<Int> = []
+            for (index, flags) in step.command.keysToAuthorize(in: inner) where step.command.ignoresOldValue(ofKeyWith: flags) {
+                overwritten.insert(step.range.lowerBound + index)
+            }
+            for key in step.keys where !overwritten.contains(key) { read.insert(arguments[key].array) }
+        }
+        overwrittenKeys = Set(gatheredKeys.map(\.index).filter { !read.contains(arguments[$0].array) })
+    }
+}
+
+extension Command {
+    /// Whether the command depends on nothing but the key's existence and expiry time.
+    fileprivate func ignoresOldValue(ofKeyWith flags: KeyFlags) -> Bool {
+        if case .split = definition.sharding, flags.contains(.removes) { return true }
+        // The destinations of SORT and GEORADIUS have no other flag.
+        return flags == .update || flags.contains(.overwrite) && !flags.contains(.access)
+    }
 }
 
 extension TransactionPlan.Step {
     var isGathered: Bool { if case .gathered = place { true } else { false } }
+    var needsVotes: Bool { if case .elements = place { true } else { isGathered } }
 
     /// The arguments of the command that a shard executes for this step, as indexes into those of the request; nil for none.
     func indexes(in shard: ShardID) -> [Int]? {

@@ -5,9 +5,9 @@ import RESP
 ///
 /// The arguments are the internal command, a header, and those of the original item. The header is:
 ///
-///     UInt8 kind and limit | UInt64 connection | varint count, a byte for each shard with watches | `SlotMap`
+///     UInt8 kind and limit | UInt64 connection | `TransactionOptions`, if any | varint count, a byte for each shard with watches | `SlotMap`
 ///
-/// The first byte has the `CommandBatch.ItemKind` in its low three bits, and the `AnnouncedLimit` above them.
+/// The first byte has the `CommandBatch.ItemKind` in its low three bits, plus 1 if there are options, and the `AnnouncedLimit` above.
 /// The map is the origin's, for the slots that the request uses. So the plan stays the same while slots move.
 package struct TransactionRequest {
     /// The arguments of the original item. They point into the same bytes as those that were read.
@@ -15,6 +15,7 @@ package struct TransactionRequest {
     let isMulti: Bool
     let connection: UInt64
     let limit: AnnouncedLimit?
+    let options: TransactionOptions?
     let watched: [ShardID]
     let slots: SlotMap
     let onceID: ByteView?
@@ -23,12 +24,13 @@ package struct TransactionRequest {
 
     package static func words(
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID], _ slots: SlotMap,
-        _ table: CommandTable, _ rules: PlacementRules, limit: AnnouncedLimit? = nil
+        _ table: CommandTable, _ rules: PlacementRules, limit: AnnouncedLimit? = nil, options: TransactionOptions? = nil
     ) -> [[UInt8]] {
         let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, table, rules)
         let header: [UInt8] = ByteBuffer.bytes { header in
-            header.append(byte: kind.rawValue | (limit?.exponent ?? 0) << 3)
+            header.append(byte: kind.rawValue | (options == nil ? 0 : 1) | (limit?.exponent ?? 0) << 3)
             header.append(integer: connection)
+            options?.append(to: header)
             watched.map { UInt8($0.rawValue) }.withView { StoredArguments.append($0, to: header) }
             slots.routes(for: needs.usesAllKeys ? nil : needs.slots).append(to: header)
         }
@@ -44,7 +46,7 @@ package struct TransactionRequest {
         guard isRequest(all), all.count > 2, all[1].count >= 9 else { return nil }
         let arguments: Arguments = Arguments()
         arguments.take(all.views, from: 2, count: all.count - 2)
-        return (arguments, all[1][0] & 7 == CommandBatch.ItemKind.transaction.rawValue, all[1].integer(at: 1, as: UInt64.self))
+        return (arguments, all[1][0] & 6 == CommandBatch.ItemKind.transaction.rawValue, all[1].integer(at: 1, as: UInt64.self))
     }
 
     package init?(_ all: Arguments, _ table: CommandTable) {
@@ -52,6 +54,9 @@ package struct TransactionRequest {
         (arguments, isMulti, connection) = original
         limit = AnnouncedLimit(exponent: all[1][0] >> 3)
         var header: ByteReader = ByteReader(all[1].dropFirst(9))
+        let hasOptions: Bool = all[1][0] & 1 != 0
+        options = hasOptions ? TransactionOptions(&header) : nil
+        if hasOptions && options == nil { return nil }
         guard let shards = header.word(), let slots = SlotMap(header.view.dropFirst(header.offset)) else { return nil }
         (watched, self.slots) = (shards.array.map { ShardID(Int($0)) }, slots)
         if isMulti {
@@ -60,6 +65,16 @@ package struct TransactionRequest {
         } else {
             let isOnce: Bool = table.command(for: arguments.views)?.takeUnretainedValue().kind == .once
             (onceID, commands) = (isOnce ? arguments[1] : nil, [(isOnce ? 2 : 0)..<arguments.count])
+        }
+    }
+
+    /// The keys of all commands.
+    package func keys(_ table: CommandTable) -> [ByteView] {
+        let inner: Arguments = Arguments()
+        return commands.flatMap { range -> [ByteView] in
+            inner.take(arguments.views, from: range.lowerBound, count: range.count)
+            let indexes: [Int] = table.command(for: inner.views)?.takeUnretainedValue().routingKeys(in: inner) ?? []
+            return indexes.map { arguments[range.lowerBound + $0] }
         }
     }
 }

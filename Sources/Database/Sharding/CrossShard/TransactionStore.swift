@@ -23,6 +23,9 @@ final class TransactionStore {
     /// The transaction that has waited longest for a decision or a reply.
     var oldest: OpenTransaction? { timers.first.flatMap { transactions[$0.id] } }
 
+    /// What the largest transaction counts towards `byteCount`.
+    var largestBytes: Int { transactions.values.reduce(0) { max($0, $1.cost + $1.payloadBytes) } }
+
     subscript(id: UInt64) -> OpenTransaction? { transactions[id] }
 
     /// Whether a transaction will store a KV.ONCE reply that belongs to one of the slots.
@@ -42,7 +45,7 @@ final class TransactionStore {
     func remove(_ transaction: OpenTransaction, _ execution: Execution) {
         removePayloads(of: transaction, execution)
         for field in [OpenTransaction.requestField, OpenTransaction.progressField] { set(transaction.id, field, nil, execution) }
-        byteCount -= OpenTransaction.cost(of: transaction.request)
+        byteCount -= transaction.cost
         transactions[transaction.id] = nil
         if let timer = timerOf.removeValue(forKey: transaction.id) { timers.remove(timer) }
         if let tag = idTag(of: transaction, execution) { locks.release(id: tag) }
@@ -69,7 +72,7 @@ final class TransactionStore {
     }
 
     private func payloadFields(of transaction: OpenTransaction) -> [UInt8] {
-        transaction.plan.shards.map { UInt8($0.rawValue) } + [OpenTransaction.gatheredField]
+        transaction.plan.shards.map { UInt8($0.rawValue) } + [OpenTransaction.gatheredField, OpenTransaction.elementField]
     }
 
     // MARK: the index
@@ -90,7 +93,7 @@ final class TransactionStore {
 
     private func index(_ transaction: OpenTransaction, _ execution: Execution) {
         transactions[transaction.id] = transaction
-        byteCount += OpenTransaction.cost(of: transaction.request)
+        byteCount += transaction.cost
         if let tag = idTag(of: transaction, execution) { locks.acquire(id: tag) }
     }
 

@@ -45,7 +45,7 @@ package struct TransactionSummary {
             for number in stride(from: state.outboxes[target].acknowledged + 1, through: state.outboxes[target].last, by: 1) {
                 var reader: ByteReader = ByteReader(machine.execution.message(number, to: target))
                 guard CommandBatch.item(&reader, end: reader.view.count, arguments: arguments) != nil,
-                    let message = TransactionMessage(arguments)
+                    let message = TransactionMessage(arguments), message.kind != .part
                 else { continue }
                 sent.append(Sent(from: shard, to: target, number: number, message: message))
             }

@@ -9,12 +9,16 @@ import Testing
 /// Seeded fuzzing of the messages and system keys of transactions across shards.
 @Suite struct TransactionFuzzTests {
     /// Transactions at all their steps, with parked commands.
-    private func busyCluster(_ random: inout RandomGenerator) -> ThreeShards {
-        let cluster = ThreeShards()
+    private func busyCluster(_ random: inout RandomGenerator, hasOptions: Bool) -> ThreeShards {
+        let cluster: ThreeShards = hasOptions ? .withOptions() : ThreeShards()
         for command in ["rpush a 1 x", "hset c x 1", "set b 1 px 9000"] { cluster.run(command) }
         cluster.start("rename c a")
         cluster.startMulti("incr f", "mget b a", "lpop {c}x", once: "id")
         cluster.start("eval return(redis.call('copy',KEYS[2],KEYS[1],'replace')) 2 b a")
+        if hasOptions {
+            for command in ["rpush {c}l 1 2", "xadd {a}s 1 f v", "xadd {b}s 1 f v"] { cluster.run(command) }
+            cluster.startMulti("lmove {c}l d left left", "xread streams {a}s {b}s 0 0")
+        }
         for _ in 0..<random.index(below: 60) { cluster.deliver(from: random.index(below: 3), to: random.index(below: 3)) }
         for command in ["incr b", "get f", "get a"] { cluster.run(command) }
         return cluster
@@ -30,10 +34,10 @@ import Testing
         }
     }
 
-    @Test func corruptMessagesAreHarmless() throws {
+    @Test(arguments: [false, true]) func corruptMessagesAreHarmless(hasOptions: Bool) throws {
         var (random, corrupted) = (RandomGenerator(seed: 1), 0)
         for _ in 0..<150 {
-            let cluster = busyCluster(&random)
+            let cluster = busyCluster(&random, hasOptions: hasOptions)
             let pending = cluster.shards.compactMap { TransactionSummary($0.machine) }.flatMap(\.sent).filter {
                 $0.number == (cluster[$0.to.rawValue].machine.lastApplied(of: $0.from.sender)?.number ?? 0) + 1
             }
@@ -48,10 +52,10 @@ import Testing
         #expect(corrupted > 75)
     }
 
-    @Test func corruptSystemKeysAreRejectedOrHarmless() throws {
+    @Test(arguments: [false, true]) func corruptSystemKeysAreRejectedOrHarmless(hasOptions: Bool) throws {
         var (random, loads, rejections) = (RandomGenerator(seed: 2), 0, 0)
         for _ in 0..<200 {
-            let cluster = busyCluster(&random)
+            let cluster = busyCluster(&random, hasOptions: hasOptions)
             let (shard, kind) = (
                 cluster[random.index(below: 3)], [SystemKeyKind.parkedCommand, .share, .transaction][random.index(below: 3)]
             )

@@ -1,0 +1,44 @@
+import Testing
+
+@testable import Database
+@testable import Node
+@testable import TestSupport
+
+/// The origin sends a transaction to the shard with its largest values. `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.
+@Suite struct HomeChoiceTests {
+    private let cluster: MiniCluster
+    private let large: String = String(repeating: "v", count: 6_000)
+
+    init() throws {
+        cluster = try .serving(shards: 3)
+        // The shards report their versions with their next status.
+        cluster.skip(milliseconds: 2_000)
+        expectEqual(cluster.call("CONFIG SET cross-shard-max-bytes 1000"), "+OK")
+        expectEqual(cluster.call("RPUSH a job \(large)", "RPUSH b 1"), ":2 :1")
+    }
+
+    private var commits: [UInt64] {
+        cluster.machines.map { UInt64($0.node!.machine.execution.statistics.transactionsCommitted) }
+    }
+
+    @Test(arguments: 0..<3) func scriptRunsWhereMostOfTheBytesAre(origin: Int) {
+        let script: String = "\"redis.call('RPUSH',KEYS[1],2) return redis.call('LPOP',KEYS[2])\""
+        expectEqual(cluster.call("EVAL \(script) 2 b a", "LLEN b", on: origin), "job :2")
+        expectEqual(commits, [0, 0, 1])
+        expectEqual(cluster.call("EVAL \(script) 2 b c", on: origin), "$-1")
+        expectEqual(commits, [1, 0, 1])
+    }
+
+    @Test func valuesThatMustTravelAreRefusedWithARule() {
+        expectEqual(cluster.call("RPUSH {a}jobs:1 \(large)", "RPUSH b \(large)"), ":1 :2")
+        for reply in [cluster.call("EVAL \"return 1\" 2 b a"), cluster.call("MULTI", "INCR c", "RENAME {a}jobs:1 f", "EXEC")] {
+            #expect(reply.contains("CROSSSLOT the ") && reply.contains(", or add a rule: kvctl shard pin "))
+        }
+        expectEqual(cluster.call("EXISTS c f"), ":0")
+    }
+
+    @Test func commandsThatDivideIgnoreTheLimit() {
+        expectEqual(cluster.call("MSET f \(large) d \(large)"), "+OK")
+        #expect(cluster.call("MULTI", "MGET f d", "EXEC").hasSuffix("*1 *2 \(large) \(large)"))
+    }
+}
