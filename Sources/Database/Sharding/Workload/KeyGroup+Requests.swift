@@ -82,13 +82,11 @@ extension KeyGroup {
 
     private static func kind(of command: Command, _ arguments: Arguments) -> Kind {
         if command.runsScript { return .script }
-        guard case .gathered = command.definition.sharding else {
-            return command.scope(of: arguments) == .read ? .reads : .writes
+        switch command.definition.sharding {
+        case .elements: return .elements
+        case .gathered: return .values
+        default: return command.scope(of: arguments) == .read ? .reads : .writes
         }
-        // The pops delete from their keys, and return what they have deleted.
-        let isPop: Bool = command.definition.keys.first?.flags.isSuperset(of: [.access, .delete]) == true
-        let isElement: Bool = command.definition.blocking != nil || isPop && !command.definition.traits.contains(.movesValue)
-        return isElement ? .elements : .values
     }
 
     /// The literal beginnings of the patterns of SORT, KEYS and SCAN.
