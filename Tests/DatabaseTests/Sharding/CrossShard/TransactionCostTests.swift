@@ -1,6 +1,7 @@
 import Base
 import Commands
 import RESP
+import Structures
 import Testing
 
 @testable import Database
