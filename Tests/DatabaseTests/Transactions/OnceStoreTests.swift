@@ -33,7 +33,7 @@ import Testing
         execution.indexes.onceReplies.limits.replies = 1
         func travels() throws -> [Bool] {
             let entry: StoredKey = try #require(stored(kind, "a"))
-            return [0..<263, 263..<264].map { OnceReplyStore.travels(entry, with: SlotSet([$0])) }
+            return [0..<263, 263..<264].map { OnceReplyStore.travels(entry, with: SlotSet([$0]), driver.machine.execution) }
         }
         expectEqual(
             [adopt(kind, "a", "1", ttl: nil), adopt(kind, "a", "1\r\n?", ttl: 9), adopt(.script, "a", "1", ttl: 9)],
@@ -45,7 +45,10 @@ import Testing
         expectEqual(try travels(), [true, true])
         expectEqual(stored(kind, "a")?.bytes.integer(at: 16, as: UInt64.self), execution.changes)
         expectEqual(execution.indexes.onceReplies.sharedWindow.count, isShared ? 1 : 0)
-        expectEqual(driver.machine.entry(of: ByteView("k"), 0).map { OnceReplyStore.travels($0, with: SlotSet([0..<9])) }, false)
+        expectEqual(
+            driver.machine.entry(of: ByteView("k"), 0).map {
+                OnceReplyStore.travels($0, with: SlotSet([0..<9]), driver.machine.execution)
+            }, false)
         try driver.reload()
     }
 
