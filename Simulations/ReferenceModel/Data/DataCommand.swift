@@ -16,7 +16,7 @@ package struct DataCommand: Sendable {
             try $0.list($1, writes: $2)
         },
         family(reads: "HGET HGETALL HLEN HPEXPIRETIME", writes: "HSET HDEL HPEXPIRE HPERSIST") { try $0.hash($1, writes: $2) },
-        family(reads: "SMEMBERS SISMEMBER SCARD", writes: "SADD SREM SUNIONSTORE") { try $0.set($1, writes: $2) },
+        family(reads: "SMEMBERS SISMEMBER SCARD", writes: "SADD SREM SMOVE SUNIONSTORE") { try $0.set($1, writes: $2) },
         family(reads: "ZRANGE ZSCORE ZCARD", writes: "ZADD ZREM ZPOPMIN ZPOPMAX ZMPOP ZRANGESTORE") {
             try $0.sortedSet($1, writes: $2)
         },
@@ -49,7 +49,7 @@ package struct DataCommand: Sendable {
         case "DBSIZE", "KEYS", "SCAN", "RANDOMKEY", "FLUSHDB", "SWAPDB": []
         case "MGET", "DEL", "UNLINK", "EXISTS", "SUNIONSTORE": Array(words[1...])
         case "MSET": words.pairs(from: 1).map(\.0)
-        case "LMOVE", "RPOPLPUSH", "RENAME", "COPY", "ZRANGESTORE": Array(words[1...2])
+        case "LMOVE", "RPOPLPUSH", "SMOVE", "RENAME", "COPY", "ZRANGESTORE": Array(words[1...2])
         case "LMPOP", "ZMPOP": Array(words[2..<2 + words.number(1)])
         case "XREAD", "XREADGROUP": Array(words.rest(after: "STREAMS").prefix(words.rest(after: "STREAMS").count / 2))
         case "XGROUP": [words[2]]

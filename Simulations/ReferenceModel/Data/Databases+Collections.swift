@@ -118,6 +118,15 @@ extension Databases {
         case "SCARD": return .integer(members.count)
         case "SISMEMBER": return .integer(members.contains(words[2]) ? 1 : 0)
         case "SMEMBERS": return .set(members.map(Answer.text))
+        case "SMOVE":
+            // The destination's type matters only if the source exists.
+            if members.isEmpty { return .integer(0) }
+            let target: [String] = try value(words[2], or: .set([]), writes: true).names
+            if !members.contains(words[3]) { return .integer(0) }
+            if key == words[2] { return .integer(1) }
+            update(key, to: .set(members.filter { $0 != words[3] }), "srem")
+            if !target.contains(words[3]) { update(words[2], to: .set(target + [words[3]]), "sadd") }
+            return .integer(1)
         default:
             let result: [String] =
                 words[0] == "SADD" ? distinct(members + words[2...]) : members.filter { !words[2...].contains($0) }

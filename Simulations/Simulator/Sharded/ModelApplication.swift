@@ -27,6 +27,7 @@ final class ModelApplication: Application {
     }
 
     private func sendStep(_ keys: PrivateKeys, to buffer: ByteBuffer) {
+        if keys.oneIn(6) { return sendElementStep(keys, to: buffer) }
         var commands: [PrivateKeys.Command] = [keys.drawCommandOrScript()]
         switch keys.number(0...7) {
         case 0...2:
@@ -40,6 +41,19 @@ final class ModelApplication: Application {
         default: send(commands[0], keys, to: buffer)
         }
         if let key = commands.flatMap(\.keys).last, keys.oneIn(2) { send(keys.readBack(key), keys, to: buffer) }
+    }
+
+    private func sendElementStep(_ keys: PrivateKeys, to buffer: ByteBuffer) {
+        let draw: ElementDraw = ElementDraw(keys)
+        for words in draw.filling() { send(keys.command(words), keys, to: buffer) }
+        let command: PrivateKeys.Command = keys.command(draw.command())
+        // Outside of a transaction, a blocking command could wait for good.
+        if Wait(command.modelled) != nil || keys.oneIn(4) {
+            sendTransaction([command] + (keys.oneIn(2) ? [keys.drawCommandOrScript()] : []), keys, to: buffer)
+        } else {
+            send(command, keys, to: buffer)
+        }
+        send(keys.readBack(keys.choice(command.keys)), keys, to: buffer)
     }
 
     private func send(_ command: PrivateKeys.Command, _ keys: PrivateKeys, to buffer: ByteBuffer) {
