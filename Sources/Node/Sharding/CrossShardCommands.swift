@@ -71,7 +71,8 @@ final class CrossShardCommands {
     private func refusal(of request: Request, by all: [ShardID], needsLocks: Bool) -> String? {
         // It would store the reply of an attempt that got nothing.
         if !request.isBlock && request.command.kind == .once && blocked.mayBlock(request.command, request.arguments) {
-            return ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
+            let error: String = ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
+            return suggestingRule(in: error, for: StoredRequest(request, from: shards.own.shard))
         }
         let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
         if bytes > limits.bytesMax && !haveVersion6(all) { return limits.refusal(ofLarge: "arguments") }

@@ -37,6 +37,10 @@ import Testing
         expectEqual(cluster.call("EXISTS c f"), ":0")
     }
 
+    @Test func blockingCommandInOnceIsRefusedWithARule() {
+        #expect(cluster.call("KV.ONCE id BLPOP a b 1").contains(", or add a rule: kvctl shard pin "))
+    }
+
     @Test func commandsThatDivideIgnoreTheLimit() {
         expectEqual(cluster.call("MSET f \(large) d \(large)"), "+OK")
         #expect(cluster.call("MULTI", "MGET f d", "EXEC").hasSuffix("*1 *2 \(large) \(large)"))

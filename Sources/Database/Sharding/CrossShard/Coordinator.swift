@@ -80,6 +80,10 @@ final class Coordinator {
             OpenTransaction.cost(of: request), request.options == nil ? nil : limit
         )
         if !execution.mayStore(bytes: cost, beside: store.byteCount, largest: store.largestBytes, limit: largeLimit) {
+            // It would not fit in an idle shard either, so the client must not try again and again.
+            if let largeLimit, cost > max(largeLimit.bytes, execution.transactionBytesMax) {
+                return largeLimit.refusal(ofLarge: "arguments")
+            }
             return execution.refusal(ofStoring: "open transactions", in: shard)
         }
         if !execution.checksPermissions { return nil }

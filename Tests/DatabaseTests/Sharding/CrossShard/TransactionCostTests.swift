@@ -220,6 +220,13 @@ import Testing
         #expect(cluster.call("sunion " + keys).hasPrefix("-CROSSSLOT a command across shards may name"))
     }
 
+    @Test func tooManyShortArgumentsAreNotReportedAsABusyShard() {
+        let cluster: ThreeShards = .withOptions()
+        cluster[0].execution.budget.workBytes = 400_000
+        let count: Int = cluster[0].execution.transactionBytesMax / MemoryBudget.overheadBytes
+        #expect(cluster.call("del b" + String(repeating: " a", count: count)).hasPrefix("-OOM the arguments") && cluster.isIdle)
+    }
+
     @Test func memoryStillLimitsArgumentsAndPops() {
         let cluster: ThreeShards = filledCluster()
         let value: String = String(repeating: "v", count: 20_000)
