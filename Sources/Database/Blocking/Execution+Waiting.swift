@@ -125,15 +125,16 @@ extension Execution {
     func index(sequence: UInt64, _ record: ByteView, expiryTime: Int64?) {
         var reader = ByteReader(record)
         let arguments = Arguments()
-        guard var head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments),
+        guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments),
             head.keys.upperBound <= arguments.count
         else {
             unreachable("a blocked command's system key can be decoded")
         }
-        // The state may be loading, or become a shard while the command is blocked.
-        if head.once != nil { head.once?.slot = ItemSlots(arguments, isMulti: false, self).slots.first }
         let group = head.unblocksOnDelete ? Execution.group(in: arguments, before: head.keys.lowerBound) : nil
         let waiter = Waiter(head, group: group, sequence: sequence, expiryTime: expiryTime, byteCount: record.count)
+        if head.once != nil, let command = table.command(for: arguments.views)?.takeUnretainedValue() {
+            waiter.onceKey = command.routingKeys(in: arguments).first.map { arguments[$0].array }
+        }
         waiters.add(waiter, keys: head.keys.map { arguments[$0] })
         observersChanged()
     }
@@ -223,7 +224,7 @@ extension Execution {
         }
         deliveries.reply(to: waiter.client, version: waiter.version, readBytesMax: bytesMax) { writer in
             blocking.pendingDelivery = 0
-            if let id = waiter.once { once(id, writer, runCommands) } else { runCommands(writer) }
+            if let id = waiter.onceID(under: rules) { once(id, writer, runCommands) } else { runCommands(writer) }
             return blocking.pendingDelivery
         }
         blocking.pendingDelivery = 0
@@ -238,7 +239,11 @@ extension Execution {
     /// Replies to a client that is no longer blocked.
     private func answer(_ waiter: Waiter, _ reply: (ReplyWriter) -> Void) {
         deliveries.reply(to: waiter.client, version: waiter.version) {
-            if let once = waiter.once { onceUnblockedWithoutData(once, waiter.version, $0, reply) } else { reply($0) }
+            if let once = waiter.onceID(under: rules) {
+                onceUnblockedWithoutData(once, waiter.version, $0, reply)
+            } else {
+                reply($0)
+            }
             return 0
         }
         if let once = waiter.once { replyToDuplicates(with: once) }

@@ -18,8 +18,10 @@ package final class Waiter {
     let unblocksOnDelete: Bool
     /// The consumer group of an XREADGROUP.
     let group: [UInt8]?
-    /// The KV.ONCE id, if the command has one.
+    /// The KV.ONCE id without its slot, if the command has one.
     let once: OnceID?
+    /// The first key of such a command. Its slot is not kept, because the rules may change while the command is blocked.
+    var onceKey: [UInt8]?
     /// When the command times out, in milliseconds since 1970.
     let expiryTime: Int64?
     /// The size of its stored value.
@@ -39,6 +41,13 @@ package final class Waiter {
         once = head.once
         self.expiryTime = expiryTime
         self.byteCount = byteCount
+    }
+
+    /// The id under which its reply is stored.
+    func onceID(under rules: PlacementRules) -> OnceID? {
+        var id: OnceID? = once
+        id?.slot = onceKey?.withView { rules.slot(of: $0) }
+        return id
     }
 }
 
