@@ -106,6 +106,15 @@ import Testing
         expectEqual(advice([group(.elements, "4711.reply", "4712.reply")]).proposal, [])
     }
 
+    @Test func aScriptMayCountTheKeysIfAllArePinned() {
+        func count(_ command: String, under current: String...) -> Int {
+            advice([KeyGroup(.keyspace, command: command)], rules: rules(current)).findings.count
+        }
+        expectEqual(count("dbsize", under: "main=*"), 0)
+        expectEqual(count("dbsize", under: "main=*", "page:*"), 1)
+        expectEqual(count("numsub", under: "main=*"), 1)
+    }
+
     @Test func someScriptsNeedAChangeInsteadOfARule() {
         var (inner, outer): (KeyGroup, KeyGroup) = (group(.keyless, "a"), group(.wrappedKeyless, inBlock: true))
         inner.scripts = [Array("EVALSHA 1".utf8)]

@@ -17,6 +17,8 @@ package struct PlacementAdvice {
     private static let largeValueBytes: Int = 64 << 10
     /// Fewer requests are probably an operator's.
     private static let callsMin: Int = 3
+    /// A script may call them if all keys have its tag.
+    private static let commandsOnAllKeys: [String] = ["dbsize", "flushall", "flushdb", "randomkey", "swapdb"]
 
     package private(set) var findings: [Finding] = []
     /// What is worth knowing, but needs no action.
@@ -102,7 +104,10 @@ package struct PlacementAdvice {
         let group: KeyGroup = sighting.group
         let (seen, command): (String, String) = (PlacementAdvice.details(of: sighting), group.command.uppercased())
         if group.kind == .keyspace {
-            return add("script", "a script calls \(command), which involves all shards; no rule helps \(seen)", fails: true)
+            let usesOnlyKeys: Bool = PlacementAdvice.commandsOnAllKeys.contains(group.command)
+            if usesOnlyKeys && rules.tag(ofPrefix: .empty) != nil { return }
+            let remedy: String = usesOnlyKeys ? "it works only if all keys are pinned to one tag" : "no rule helps"
+            return add("script", "a script calls \(command), which involves all shards; \(remedy) \(seen)", fails: true)
         }
         if group.kind == .wrappedKeyless { return assess(wrapped: group, seen: seen) }
         let isVital: Bool = group.kind.rank >= KeyGroup.Kind.once.rank
