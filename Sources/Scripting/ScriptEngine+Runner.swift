@@ -10,6 +10,10 @@ extension ScriptEngine: ScriptRunner {
     func loadFunctions() -> Int { loadedLibraries().functionCount }
     func setScriptNode(_ node: any ScriptNode) { host.node = node }
 
+    func source(ofFunction name: ByteView, _ execution: Execution) -> ByteView? {
+        function(name).flatMap(loadedLibraries().owner).flatMap(execution.library)
+    }
+
     var callsCommands: Bool { host.isRunning }
     var hasWritten: Bool { host.hasWritten }
     var instructions: (used: Int, limit: Int) { (engine.instructionsUsed, engine.limits.instructionsMax) }

@@ -11,6 +11,8 @@ package protocol ScriptRunner: AnyObject {
     func flags(ofCalled digits: ByteView) -> ScriptFlags?
     /// The declared flags of a function; nil if it does not exist.
     func flags(ofFunction name: ByteView) -> ScriptFlags?
+    /// The source of a function's library; nil if the function does not exist.
+    func source(ofFunction name: ByteView, _ execution: Execution) -> ByteView?
     /// Loads the state's libraries if they are not loaded yet; returns the number of functions.
     func loadFunctions() -> Int
     /// Sets the node that answers node-local commands for scripts that run as reads.

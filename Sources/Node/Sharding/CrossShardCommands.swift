@@ -111,7 +111,8 @@ final class CrossShardCommands {
         }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
-        let measured: [(shard: ShardID, keys: [[UInt8]])] = home == nil ? plan.keysToMeasure(decoded) : []
+        let measured: [(shard: ShardID, keys: [[UInt8]])] =
+            home == nil ? plan.keysToMeasure(decoded, source: sources.source) : []
         if !measured.isEmpty {
             return homes.choose(among: measured, preferring: plan.home, item: request.item, for: connection) { [unowned self] in
                 transact(command, request, scripts: scripts, at: $0, for: $1)

@@ -46,6 +46,14 @@ final class ScriptSources {
         use(scripts[hash] ?? add(hash, source))
     }
 
+    /// The source of what a command runs, as far as this node knows it. `script` is the command's first argument.
+    func source(for command: Command, _ script: ByteView) -> [UInt8]? {
+        let execution: Execution = replica.machine.execution
+        if command.kind == .functionCall { return execution.preparedRunner().source(ofFunction: script, execution)?.array }
+        guard command.kind == .evalSHA else { return script.array }
+        return SHA1.hash(digits: script).flatMap { execution.script($0)?.array ?? scripts[$0]?.source }
+    }
+
     /// Makes sure that a shard has the scripts with these hashes in hexadecimal, as far as this node knows their sources.
     func supply(_ hashes: [[UInt8]], to shard: any ShardEndpoint) {
         for hash in hashes { hash.withView { supply($0, to: shard) } }

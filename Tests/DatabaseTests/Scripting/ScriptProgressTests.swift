@@ -17,6 +17,7 @@ import Testing
         func dropCompiled(_ hash: [UInt8]) { calls.append("forget \(hash)") }
         func flags(ofCalled digits: ByteView) -> ScriptFlags? { nil }
         func flags(ofFunction name: ByteView) -> ScriptFlags? { nil }
+        func source(ofFunction name: ByteView, _ execution: Execution) -> ByteView? { nil }
         func loadFunctions() -> Int { 0 }
         func setScriptNode(_ node: any ScriptNode) { calls.append("node") }
         func resumeScript(_ execution: Execution, _ willReply: () -> Void) { calls.append("resume") }

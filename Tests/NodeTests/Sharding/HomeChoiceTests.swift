@@ -29,6 +29,15 @@ import Testing
         expectEqual(commits, [1, 0, 1])
     }
 
+    @Test func scriptThatSortsByAPatternStaysAtItsFirstKey() {
+        expectEqual(cluster.call("CONFIG SET cross-shard-max-bytes 100000", "SET {b}1 one"), "+OK +OK")
+        let body: String = "return redis.call('SORT',KEYS[1],'GET','{b}*')"
+        let library: String = "#!lua name=l\\nredis.register_function('f',function(KEYS) \(body) end)"
+        let hash: String = cluster.call("SCRIPT LOAD \"\(body)\"")
+        expectEqual(cluster.call("FUNCTION LOAD \"\(library)\""), "l")
+        for call in ["EVAL \"\(body)\"", "EVALSHA \(hash)", "FCALL f"] { expectEqual(cluster.call("\(call) 2 b a"), "*1 one") }
+    }
+
     @Test func valuesThatMustTravelAreRefusedWithARule() {
         expectEqual(cluster.call("RPUSH {a}jobs:1 \(large)", "RPUSH b \(large)"), ":1 :2")
         for reply in [cluster.call("EVAL \"return 1\" 2 b a"), cluster.call("MULTI", "INCR c", "RENAME {a}jobs:1 f", "EXEC")] {

@@ -91,10 +91,25 @@ package struct TransactionPlan {
         request.onceID == nil && !steps.contains { $0.isGathered && $0.command.access == .sort }
     }
 
+    /// Whether a script has the name of SORT or SORT_RO in a string.
+    private func namesSort(_ source: ByteView) -> Bool {
+        (0..<max(0, source.count - 5)).contains {
+            (source[$0] == UInt8(ascii: "'") || source[$0] == UInt8(ascii: "\""))
+                && source.slice($0 + 1, 4).equalsIgnoringCase("sort")
+        }
+    }
+
     /// The keys whose sizes should decide `TransactionOptions.home`, for each shard that has some. Empty if there is no choice.
-    package func keysToMeasure(_ request: TransactionRequest) -> [(shard: ShardID, keys: [[UInt8]])] {
+    ///
+    /// - Parameter source: the source of the script that a command runs, given its first argument.
+    package func keysToMeasure(_ request: TransactionRequest, source: (Command, ByteView) -> [UInt8]?)
+        -> [(shard: ShardID, keys: [[UInt8]])]
+    {
         let fetched: [(index: Int, owner: ShardID)] = gatheredKeys.filter { !overwrittenKeys.contains($0.index) }
         guard request.options != nil, fetched.contains(where: { $0.owner != home }), mayChooseHome(request) else { return [] }
+        for step in steps where step.isGathered && step.command.runsScript {
+            if source(step.command, request.arguments[step.range.lowerBound + 1])?.withView(namesSort) == true { return [] }
+        }
         return shards.map { shard in (shard, fetched.filter { $0.owner == shard }.map { request.arguments[$0.index].array }) }
             .filter { !$0.1.isEmpty }
     }
