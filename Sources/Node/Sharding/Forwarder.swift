@@ -42,7 +42,7 @@ final class Forwarder: NodeComponent {
     func noteChange(of shard: ShardID) {
         guard let session = shards.session(of: shard) else { return }
         let leader: RemoteNode? = links[shard].leader
-        session.isBusy = leader?.status?.role.isBusy == true
+        session.noteLeaderStatus()
         guard let attachment = session.attachment else { return }
         if leader?.link !== attachment.link || leader?.status?.role.term != attachment.term { session.detach() }
     }

@@ -105,13 +105,15 @@ final class ShardSession {
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
     /// Whether the shard's log may hold what cluster version 6 has added, such as the mark for CLIENT NO-TOUCH.
-    var hasVersion6: Bool {
-        if !hadVersion6 { hadVersion6 = leaderStatus?.role.clusterVersion ?? .fifth >= .sixth }
-        return hadVersion6
-    }
+    var hasVersion6: Bool { hadVersion6 || leaderStatus?.role.clusterVersion ?? .fifth >= .sixth }
 
     /// A shard's version never decreases, so a failover must not bring the older limits back.
     private var hadVersion6: Bool = false
+
+    func noteLeaderStatus() {
+        isBusy = leaderStatus?.role.isBusy == true
+        hadVersion6 = hasVersion6
+    }
 
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
     var isRefusingCommands: Bool { unavailableSince.map { context.now.instant - $0 >= context.options.noLeaderGrace } ?? false }
