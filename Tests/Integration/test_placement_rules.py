@@ -181,7 +181,7 @@ def test_only_what_would_fail_stops_a_new_shard(new_cluster):
         node.client().pipeline().rpush(f"bill:{number}", "x").incr("total").execute()
     assert [
         (finding["kind"], finding["fails"])
-        for finding in check(cluster, code=1)["findings"]
+        for finding in check(cluster)["findings"]
     ] == [("transaction", False)]
     cluster.kvctl("cluster", "add-shard", "--observe", 0)
 
@@ -202,7 +202,7 @@ def test_the_check_names_a_log_archive_and_an_export(
         cleanup.enter_context(
             Process(*cluster.kvctl_command(*words), log=tmp_path / f"{name}.log")
         ).wait_for(text)
-    assert {finding["kind"] for finding in check(cluster, code=1)["findings"]} == {
+    assert {finding["kind"] for finding in check(cluster)["findings"]} == {
         "archive",
         "export",
     }

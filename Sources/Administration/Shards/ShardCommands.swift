@@ -18,7 +18,7 @@ enum ShardCommands {
         }
         let fields: [(String, String)] = check.fields + [("applied", RuleCommands.json(applied))]
         report(fields + (try warnOfSharedHosts(service)), applied.isEmpty ? check.text : check.findingsText, values)
-        return check.findings.isEmpty ? 0 : 1
+        return check.findings.contains(where: \.fails) ? 1 : 0
     }
 
     static func add(_ values: Values) throws(Failure) -> Int32 {

@@ -63,7 +63,7 @@ enum ShardOptions {
                 "check", on: .server, abstract: "Finds what doesn't suit several shards, and proposes placement rules.",
                 discussion: """
                     It measures the data by key prefix, and asks every node which keys its clients and scripts have used \
-                    together since it started. The exit code is 1 if it has findings.
+                    together since it started. The exit code is 1 if something would fail.
                     """,
                 declares: [observe, apply, forget, Tool.wait], action: .checkShards),
             RuleOptions.pin, RuleOptions.spread, RuleOptions.unpin, RuleOptions.list,
