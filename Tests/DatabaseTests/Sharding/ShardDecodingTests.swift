@@ -208,7 +208,7 @@ import Testing
         let id = wire.u64(1).bytes
         for words: [[UInt8]] in [
             [[199], [1], id], [[199], [1], id, [], []], [[199], [1, 1], id, []], [[199], [1], id + [0], []],
-            [[199], [16], id, []],
+            [[199], [20], id, []],
         ] {
             #expect(ShardMessage(arguments(words)) == nil)
             #expect(TransactionMessage(arguments(words)) == nil)

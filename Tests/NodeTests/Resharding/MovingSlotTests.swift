@@ -28,7 +28,6 @@ import Testing
 
     @Test(arguments: [0, 1], [false, true]) func heldCommandsRunOnceAndInOrder(origin: Int, aborts: Bool) {
         let hash: String = source.ask("SCRIPT LOAD 'return 7'")
-        let local: String = aborts && origin == 1 ? "[:0 nil]" : "-EXECABORT…"
         let rows: KeyValuePairs<[String], String> = [
             ["CLIENT REPLY SKIP", "INCR {c}1", "INCR {c}1", "GET {c}1"]: ":2 2",
             ["INCR {c}2", "SET g x", "INCR {c}2", "EVALSHA \(hash) 0", "EVALSHA \(hash) 1 c"]: ":1 +OK :2 :7 :7",
@@ -38,8 +37,8 @@ import Testing
             ["DEL c", "MULTI", "EVALSHA \(hash) 0", "EXEC", "KEYS none"]: ":0 +OK +QUEUED [:7] []",
             ["DEL c", "SSUBSCRIBE c", "SUNSUBSCRIBE"]: ":0 [ssubscribe c :1] [sunsubscribe c :0]",
             ["KV.ONCE id BLPOP {c}6 {g}6 0.001"]: aborts ? "nil" : "-CROSSSLOT…",
-            ["MULTI", "DEL c", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED \(local)",
-            ["MULTI", "DEL c {g}x", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED \(local)",
+            ["MULTI", "DEL c", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED [:0 nil]",
+            ["MULTI", "DEL c {g}x", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED [:0 nil]",
         ]
         seal()
         let (clients, direct) = (Console(cluster, on: origin), Console(cluster, on: 1, to: .cluster))

@@ -52,9 +52,11 @@ import Testing
     @Test func scriptWithoutDeclaredKeysRunsAtItsFirstKey() {
         func increment(_ key: String) -> String { #"EVAL "return redis.call('incr',ARGV[1])" 0 \#(key)"# }
         let pipeline = ["{a}n", "{c}n", "{a}n", "{b}n", "{c}n"].map(increment) + ["GET {c}n"]
+        let early: String = second.ask(pipeline.joined(separator: "\r\n"))
+        second.wait(50)
+        expectEqual([early, second.ask("")].filter { !$0.isEmpty }.joined(separator: " "), ":1 :1 :2 :1 :2 2")
         second.expect(
             """
-            \(pipeline.joined(separator: "\r\n")) => …:1…:1…:2…:1…:2…2
             2> EVAL_RO "return redis.call('get','{a}n')" 0 => 2
             EVAL "return redis.call('keys','{b}*')" 0 => [{b}n]
             EVAL "redis.call('get','{a}n') return redis.call('get','{c}n')" 0 => -ERR in a sharded cluster a script may only use…

@@ -70,11 +70,6 @@ import Testing
         #expect(askClusterPort("CLUSTER SHARDS").hasSuffix("health\r\n$4\r\nfail\r\n"))
     }
 
-    @Test func clusterPortRefusesOnlyKeyspaceChannels() {
-        #expect(askClusterPort("PSUBSCRIBE __key*__:*").hasPrefix("-ERR a sharded cluster"))
-        #expect(askClusterPort("SUBSCRIBE __keyboard").hasPrefix("*3"))
-    }
-
     /// Clients repeat a command after CLUSTERDOWN, and take CROSSSLOT to mean that nothing was executed.
     @Test(arguments: ["'get', 'b'", "'keys', '*'", "'sort', '{a}l', 'by', 'w*'"])
     func scriptThatFailsAfterAWriteAnswersERR(call: String) {

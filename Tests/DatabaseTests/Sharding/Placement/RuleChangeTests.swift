@@ -53,6 +53,8 @@ import Testing
             for shard in cluster.shards { shard.tell(.moveStep, shard.state.moves.move.id, 1_000, 1 << 20) }
             cluster.settle()
         }
+        expectEqual(cluster[source].state.moves.move.failure, "")
+        #expect(cluster[target].state.record.slots.slots(of: ShardID(target)).contains(slots.ranges[0].lowerBound))
         cluster.slots = cluster[target].state.record.slots
     }
 

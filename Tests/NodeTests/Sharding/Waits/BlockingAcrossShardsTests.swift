@@ -214,12 +214,12 @@ import Testing
     @Test func waitOnLockedKeysSeesTheWholeTransaction() throws {
         let cluster: MiniCluster = try .serving(shards: 3)
         let (waiter, home) = (Console(cluster, on: 0), Console(cluster, on: 1))
-        home.expect("RPUSH a 1 2 => :2\nRPUSH b 3 => :1")
+        home.expect("RPUSH b 3 => :1")
         cluster.paused = [2]
-        home.expect("MULTI\r\nSET {c}k v\r\nRENAME a c\r\nEXEC => +OK +QUEUED +QUEUED")
+        home.expect("MULTI\r\nRPUSH c 1 2\r\nSET a v\r\nEXEC => +OK +QUEUED +QUEUED")
         waiter.expect("BLPOP c b 0 =>\n2> BLPOP {c}none b 0 =>\n3> XREAD BLOCK 0 STREAMS {b}s {c}s 0 $ =>")
         cluster.paused = []
-        home.expect("=> [+OK +OK]")
+        home.expect("=> [:2 +OK]")
         cluster.run(milliseconds: 30)
         waiter.expect("=> [c 1]\n2> => [b 3]\n3> =>\nXADD {c}s 1 f v => 1-0\n3> => [[{c}s [[1-0 [f v]]]]]")
     }
