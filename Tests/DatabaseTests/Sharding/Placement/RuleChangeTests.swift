@@ -52,6 +52,8 @@ import Testing
         for _ in 0..<10 {
             for shard in cluster.shards { shard.tell(.moveStep, shard.state.moves.move.id, 1_000, 1 << 20) }
             cluster.settle()
+            // The seal waits until shard 0 has the source's votes.
+            if source != 0 { cluster[source].tell(.messagesAcknowledged, 0, cluster[source].state.outboxes[.first].last) }
         }
         expectEqual(cluster[source].state.moves.move.failure, "")
         #expect(cluster[target].state.record.slots.slots(of: ShardID(target)).contains(slots.ranges[0].lowerBound))
