@@ -7,13 +7,18 @@ import Base
 final class ChannelApplication: Application {
     override class var name: String { "channels" }
 
+    /// How many state files a node has installed, and a number that grows when time jumps.
+    private typealias Lag = (installs: Int, jumps: UInt64)
+
     private struct Subscription {
         let channel: String
         let link: Link
         /// The number of messages that had been sent to any channel when the subscription was confirmed.
         let since: Int
+        /// That of its node at the same moment.
+        let lag: Lag
         var received: [String] = []
-        /// A gap has interrupted its replay, and another `Subscription` continues it.
+        /// A gap has interrupted it, and another `Subscription` continues it.
         var isInterrupted: Bool = false
     }
 
@@ -55,7 +60,7 @@ final class ChannelApplication: Application {
             send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
                 guard let reply else { return }
                 if reply.texts != [words[0].lowercased(), words[1]] { throw unexpected(reply, to: words[0]) }
-                subscriptions.append(Subscription(channel: words[1], link: link, since: numbers.count))
+                subscriptions.append(Subscription(channel: words[1], link: link, since: numbers.count, lag: lag(of: link)))
             }
         }
     }
@@ -85,7 +90,7 @@ final class ChannelApplication: Application {
     override func takePush(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
         guard let words = reply.texts, words.count == 3, words[0] == "message" || words[0] == "smessage" else { return false }
         note("client \(client.index) gets \(reply)")
-        if words[1] == "__kv__:gap", mayResumeAfterGap(client, words[2]) { return true }
+        if words[1] == "__kv__:gap", mayResumeAfterGap(client, words[2]) || mayHaveLagged(client, words[2]) { return true }
         guard let place = subscriptions.lastIndex(where: { $0.link === client.link && $0.channel == words[1] }) else {
             throw Violation(.channel, "client \(client.index) gets \(reply) without a subscription")
         }
@@ -105,8 +110,24 @@ final class ChannelApplication: Application {
             return last.received.isEmpty && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
         }
         subscriptions[place].isInterrupted = true
-        subscriptions.append(Subscription(channel: last.channel, link: last.link, since: last.since))
+        subscriptions.append(Subscription(channel: last.channel, link: last.link, since: last.since, lag: last.lag))
         return last.received.allSatisfy { numbers[$0] ?? 0 < last.since }
+    }
+
+    /// A node that installs a state file sends the missed messages from the history. If time has jumped, they may have expired.
+    private func mayHaveLagged(_ client: Client, _ gap: String) -> Bool {
+        guard let place = subscriptions.lastIndex(where: { $0.link === client.link && gap.hasSuffix(" " + $0.channel) })
+        else { return false }
+        let (last, now): (Subscription, Lag) = (subscriptions[place], lag(of: subscriptions[place].link))
+        guard now.installs > last.lag.installs, now.jumps > last.lag.jumps else { return false }
+        subscriptions[place].isInterrupted = true
+        subscriptions.append(Subscription(channel: last.channel, link: last.link, since: numbers.count, lag: last.lag))
+        return true
+    }
+
+    private func lag(of link: Link) -> Lag {
+        let installs: Int = link.machines[1].flatMap { machines[$0].node }.map { Int($0.stateFilesInstalled) } ?? 0
+        return (installs, world.skippedTime.rawValue + world.jumpedMicroseconds)
     }
 
     /// What a subscriber has received, and the channel's messages from its first required one on.
