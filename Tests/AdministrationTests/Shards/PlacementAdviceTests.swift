@@ -50,6 +50,10 @@ import Testing
         expectEqual(proposal([group(.writes, ":1:a", ":1:b", inBlock: true)]), rules(["django=:1:*"]))
     }
 
+    @Test func keysWithAHashTagKeepIt() {
+        expectEqual(proposal([group(.undeclared, "other:1", "{q}id")]), rules(["q=other:*", "q={q}*"]))
+    }
+
     @Test func storedKeysRevealALibraryAfterARestart() {
         expectEqual(proposal([], [size("rq:*"), size("saq:*"), size(":1:*")]), rules(["rq=rq:*", "saq=saq:*"]))
         expectEqual(advice([], [size("rq:*")]).findings.map(\.fails), [true])

@@ -83,7 +83,8 @@ struct RulePlanner {
 
     /// The patterns that must have one tag for the group to have one.
     private func patterns(for group: KeyGroup) -> [[UInt8]] {
-        func choice(for name: [UInt8], usual: [UInt8], isPrefix: Bool) -> [UInt8] {
+        func choice(for name: [UInt8], usual narrow: [UInt8], isPrefix: Bool) -> [UInt8] {
+            let usual: [UInt8] = PlacementRule.widened(narrow)
             let matching: [PlacementRule] = rules.all.filter {
                 isPrefix ? RulePlanner.covers($0.pattern, name + KeyPrefix.any) : RulePlanner.matches($0.pattern, name)
             }
@@ -104,7 +105,7 @@ struct RulePlanner {
         var joined: Bundle = Bundle(patterns: [], name: need.tag.map { Array($0.utf8) }, wantsFirstShard: need.wantsFirstShard)
         let parts: [Bundle] = bundles.filter { $0.patterns.contains(where: patterns.contains) }
         joined.tag = parts.compactMap(\.tag).first
-        joined.name = parts.compactMap(\.name).first ?? joined.name ?? PlacementRule.tag(for: patterns.first ?? [])
+        joined.name = parts.compactMap(\.name).first ?? joined.name ?? PlacementRule.tag(for: patterns)
         if parts.contains(where: \.wantsFirstShard) { joined.wantsFirstShard = true }
         for pattern in parts.flatMap(\.patterns) + patterns where !joined.patterns.contains(pattern) {
             joined.patterns.append(pattern)

@@ -37,9 +37,23 @@ package struct PlacementRule: Equatable, Sendable {
         return head.prefix(end.map { $0 + 1 } ?? head.count) + [UInt8(ascii: "*")]
     }
 
-    /// A tag that is named after a pattern.
-    package static func tag(for pattern: [UInt8]) -> [UInt8] {
-        let name: [UInt8] = pattern.filter { !"*:./|{}".utf8.contains($0) && (0x21...0x7E).contains($0) }
+    /// A pattern that contains a hash tag ends behind it, so that a rule for it doesn't separate the keys with that tag.
+    package static func widened(_ pattern: [UInt8]) -> [UInt8] {
+        hashTag(in: pattern).map { pattern[...$0.upperBound] + [UInt8(ascii: "*")] } ?? pattern
+    }
+
+    private static func hashTag(in pattern: [UInt8]) -> Range<Int>? {
+        guard let open = pattern.firstIndex(of: UInt8(ascii: "{")),
+            let close = pattern[open...].firstIndex(of: UInt8(ascii: "}")),
+            close > open + 1, !pattern[(open + 1)..<close].contains(UInt8(ascii: "{"))
+        else { return nil }
+        return (open + 1)..<close
+    }
+
+    /// A tag for some patterns: a hash tag that one of them contains, whose keys then keep their slot, or else a name like the first.
+    package static func tag(for patterns: [[UInt8]]) -> [UInt8] {
+        for pattern in patterns { if let range = hashTag(in: pattern) { return Array(pattern[range]) } }
+        let name: [UInt8] = (patterns.first ?? []).filter { !"*:./|{}".utf8.contains($0) && (0x21...0x7E).contains($0) }
         return name.isEmpty ? Array("main".utf8) : name
     }
 

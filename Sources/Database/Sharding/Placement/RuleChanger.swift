@@ -93,16 +93,18 @@ struct RuleChanger {
     func step(of id: UInt64, visits: Int) {
         guard id == store.change.id, store.change.phase == .checking else { return }
         let proposed: PlacementRules = store.change.proposed
-        var (cursor, left, found): (KeyCursor, Int, [UInt8]?) = (store.change.cursor, visits, nil)
+        var (cursor, left, found, foundIn): (KeyCursor, Int, [UInt8]?, Int) = (store.change.cursor, visits, nil, 0)
         cursor.advance(in: execution) { entry, database in
             if database == Execution.databases { return false }
             if found == nil && proposed.differs(from: execution.rules, for: entry.key) {
-                found = entry.key.array
+                (found, foundIn) = (entry.key.array, database)
             }
             left -= 1
             return left > 0 && found == nil
         }
-        if let found { return found.withView { refuse("the key", $0, "exists") } }
+        if let found {
+            return found.withView { refuse("the key", $0, foundIn == 0 ? "exists" : "of database \(foundIn) exists") }
+        }
         if cursor.database >= Execution.databases { return vote(.checked) }
         store.change.cursor = cursor
         store.save(execution)

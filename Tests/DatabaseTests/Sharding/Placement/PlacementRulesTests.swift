@@ -45,6 +45,7 @@ extension PlacementRules {
         }
         expectEqual(command(PlacementRules(), "bull:q:wait", "bull:q:7"), "kvctl shard pin bull 'bull:*'")
         expectEqual(command(PlacementRules(), "unacked", "a'\n"), "kvctl shard pin unacked unacked $'a\\x27\\x0a'")
+        expectEqual(command(PlacementRules(), "other:1", "{q}id"), "kvctl shard pin q 'other:*' '{q}*'")
         expectEqual(command(rules, "page:1", "jobs:1"), "kvctl shard pin q 'page:*'")
         expectEqual(command(PlacementRules(texts: ["a:*=t", "a:b:*"]), "a:1", "a:b:1"), "kvctl shard pin t 'a:b:*'")
     }
