@@ -52,6 +52,8 @@ def test_rules_are_set_listed_and_removed(new_cluster):
         ["spread"],
     ):
         assert cluster.kvctl("shard", *words, code=None).code not in (0, 1)
+    assert "the tag comes first" in cluster.kvctl("shard", "pin", "a:*", "b:*", code=1).stderr
+    assert "a prefix ends with '*'" in cluster.kvctl("shard", "pin", "a", "a:").stderr
     assert "unsharded" in cluster.kvctl("shard", "list").stdout
 
 
@@ -78,10 +80,8 @@ def test_a_rule_for_existing_keys_is_refused_and_diff_follows_the_rules(
     node, keys = cluster.leader(), [f"user:{number}" for number in range(30)]
     fill = ["MSET", *(word for key in keys for word in (key, 1))]
     node.ask(*fill)
-    assert (
-        "would get another hash tag"
-        in cluster.kvctl("shard", "pin", "users", "user:*", code=1).stderr
-    )
+    refusal = cluster.kvctl("shard", "pin", "users", "user:*", code=1).stderr
+    assert "would get another hash tag" in refusal and "shard move 0-16383 0" in refusal
     assert "the last change failed" in cluster.kvctl("shard", "rules").stdout
     cluster.kvctl("snapshot", "take", tmp_path / "before")
     node.ask("DEL", *keys)

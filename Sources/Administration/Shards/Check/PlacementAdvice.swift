@@ -116,7 +116,8 @@ package struct PlacementAdvice {
             if !sharesHashTag { return isVital ? assess(failing: group, seen: seen) : assess(spanning: group, seen: seen) }
             add(separation: group, fails: isVital)
         } else if group.kind == .keyless {
-            notes.append("a script declares no keys, so it is sent on to the shard of the first that it uses \(seen)")
+            let note: String = "a script declares no keys, so it is sent on to the shard of the first that it uses \(seen)"
+            if !notes.contains(note) { notes.append(note) }
         } else if group.publishes, let key = group.keys.first, key.withView({ rules.tag(of: $0).count }) == key.count,
             key.withView({ rules.pinnedTag(of: $0) }) == nil
         {

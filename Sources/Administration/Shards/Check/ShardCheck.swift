@@ -171,6 +171,21 @@ struct ShardCheck {
         }
     }
 
+    private func isPartlyPinned(_ pattern: [UInt8]) -> Bool {
+        pattern.last == KeyPrefix.any.last && pattern != KeyPrefix.any
+            && rules.all.contains { $0.tag != nil && $0.pattern.starts(with: pattern.dropLast()) }
+    }
+
+    /// A warning if the proposal would put most of the data in one slot.
+    private var proposalWarning: String {
+        let (proposed, total): (PlacementRules, Int) = (proposedRules, prefixes.reduce(0) { $0 + $1.bytes })
+        var bytes: [[UInt8]: Int] = [:]
+        for size in prefixes { if let tag = ShardCheck.tag(of: size.pattern, proposed) { bytes[tag, default: 0] += size.bytes } }
+        guard let (tag, most) = bytes.first(where: { $0.value > total / 2 }) else { return "" }
+        return
+            "The tag \(PlacementRule.shellWord(tag)) would have \(100 * most / total) % of the data, which more shards can't divide.\n"
+    }
+
     private func spanning(under rules: PlacementRules) -> (commands: Int, transactions: Int) {
         let calls: (commands: Int, transactions: Int) = advice.spanningCalls(under: rules)
         return (min(calls.commands, report.commands), min(calls.transactions, report.transactions))
@@ -194,7 +209,8 @@ struct ShardCheck {
                     size.pattern == KeyPrefix.any ? "(others)" : PlacementRule.shellWord(size.pattern),
                     grouped(Double(size.keys)),
                     byteSize(Int64(size.bytes)), "\(100 * size.bytes / total) %", byteSize(Int64(size.largestBytes)),
-                    ShardCheck.tag(of: size.pattern, rules).map(PlacementRule.shellWord) ?? "-",
+                    ShardCheck.tag(of: size.pattern, rules).map(PlacementRule.shellWord)
+                        ?? (isPartlyPinned(size.pattern) ? "(in part)" : "-"),
                 ]
             }
             text += TextTable(["PREFIX", "KEYS", "DATA", "SHARE", "LARGEST", "PINNED TO"], rows).text
@@ -215,7 +231,7 @@ struct ShardCheck {
         if !advice.proposal.isEmpty {
             text += "\nThese rules keep the keys together; 'kvctl shard check --apply' applies them:\n"
             text += RuleCommands.commands(for: advice.proposal).map { "    \($0)\n" }.joined()
-            text += "With them, \(shares(under: proposedRules)).\n\n"
+            text += "With them, \(shares(under: proposedRules)).\n\(proposalWarning)\n"
         }
         let scripts: String =
             report.seconds.isEmpty ? "scripts were not checked" : "clients ran \(counted(report.scripts, "script"))"

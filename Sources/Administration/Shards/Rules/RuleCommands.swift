@@ -7,6 +7,9 @@ import Database
 enum RuleCommands {
     static func pin(_ values: Values) throws(Failure) -> Int32 {
         let tag: [UInt8] = Array(values[RuleOptions.tag].utf8)
+        if tag.contains(UInt8(ascii: "*")) {
+            throw Failure("\(PlacementRule.shellWord(tag)) looks like a pattern, but the tag comes first: shard pin TAG PATTERN…")
+        }
         return try change(patterns(values).map { .set(PlacementRule(pattern: $0, tag: tag)) }, try ShardService(values), values)
     }
 
@@ -19,7 +22,8 @@ enum RuleCommands {
         guard let known: [[UInt8]] = try service.rules()?.rules.all.map(\.pattern) else { throw RuleUpdate.unsupported }
         // It is no failure, so that the command can be repeated.
         for pattern in patterns(values) where !known.contains(pattern) {
-            Console.error("warning: no rule has the pattern \(PlacementRule.shellWord(pattern))\n")
+            Console.error(
+                "warning: no rule has the pattern \(PlacementRule.shellWord(pattern)); 'kvctl shard rules' lists them\n")
         }
         return try change(patterns(values).filter(known.contains).map(RuleEdit.remove), service, values)
     }
@@ -43,9 +47,19 @@ enum RuleCommands {
     private static func patterns(_ values: Values) -> [[UInt8]] { values[all: RuleOptions.patterns].map { Array($0.utf8) } }
 
     private static func change(_ edits: [RuleEdit], _ service: ShardService, _ values: Values) throws(Failure) -> Int32 {
+        for case .set(let rule) in edits { warnOfLikelyMistake(in: rule.pattern) }
         _ = try RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json]).apply(edits)
         try list(service, values)
         return 0
+    }
+
+    private static func warnOfLikelyMistake(in pattern: [UInt8]) {
+        let word: String = PlacementRule.shellWord(pattern)
+        if let last = pattern.last, ":./|".utf8.contains(last) {
+            Console.error("warning: \(word) matches only the key with exactly this name; a prefix ends with '*'\n")
+        } else if pattern.contains(where: "?[".utf8.contains) {
+            Console.error("warning: '?' and '[' in \(word) match only themselves\n")
+        }
     }
 
     private static func fields(of rule: PlacementRule) -> [(String, String)] {

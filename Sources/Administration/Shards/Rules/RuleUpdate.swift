@@ -26,6 +26,10 @@ enum RuleEdit {
 /// Changes the placement rules with KV.SHARD PLACE, and waits until all shards have them. It can be repeated after a failure.
 struct RuleUpdate {
     static let unsupported: Failure = Failure("placement rules need cluster version 6; upgrade all nodes first")
+    private static let remedyForExistingKeys: String = """
+        Stop the application, delete these keys and try again. To keep them, run 'kvctl shard move 0-16383 0' first and \
+        'kvctl shard rebalance' afterwards; all data must then fit shard 0.
+        """
 
     let service: ShardService
     let stop: StopSignals
@@ -75,7 +79,8 @@ struct RuleUpdate {
             if state.changeID > id { return nil }
             if state.changeID == id && state.isIdle {
                 if state.failure.isEmpty { return state.rules }
-                throw Failure("the rules were not changed: \(abortReason ?? state.failure)")
+                let remedy: String = state.failure.hasPrefix("the key ") ? ".\n" + RuleUpdate.remedyForExistingKeys : ""
+                throw Failure("the rules were not changed: \(abortReason ?? state.failure + remedy)")
             }
             if abortReason == nil && (stop.isPending || monotonicNow() >= deadline) {
                 abortReason =

@@ -117,10 +117,10 @@ extension InfoSection {
                 $0.machine.execution.budget.isExhausted ? 1 : 0
             },
             .text("memory_warning", "Warning about low memory, if any.") { $0.node.memory.warning },
-            .number("mem_fragmentation_ratio", .gauge, "`used_memory_rss` divided by `used_memory`.") {
+            .number("mem_fragmentation_ratio", .gauge, "`used_memory_rss` divided by this node's own `used_memory`.") {
                 .ratio($0.driver.residentBytes, of: $0.machine.usedMemory)
             },
-            .gauge("mem_fragmentation_bytes", "`used_memory_rss` minus `used_memory`.") {
+            .gauge("mem_fragmentation_bytes", "`used_memory_rss` minus this node's own `used_memory`.") {
                 $0.driver.residentBytes - $0.machine.usedMemory
             },
             .gauge("mem_not_counted_for_evict", "Part of `used_memory` that is not keys, or is waiting to be freed.") {
