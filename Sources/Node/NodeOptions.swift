@@ -120,6 +120,9 @@ package struct NodeLimits: Sendable {
     package var fragmentWindowBytes = 512 << 10
     /// The number of one client's proposals in flight. Above this, the client waits.
     package var clientProposalsMax = 10_000
+    /// Pipelined writes become one transaction if they change shards this often. Each change would cost a log round, and a
+    /// transaction that meets a lock wastes four.
+    package var writeRunChangesMin: Int = 32
     /// All of this node's proposals that are not yet applied. Above this, clients wait.
     package var proposalBytesMax = 64 << 20
     /// Proposals that were sent to the leader and are not yet applied. Above this, the rest stays queued on this node.

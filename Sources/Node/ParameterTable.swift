@@ -157,6 +157,7 @@ enum ParameterTable {
             parameter("read-max-staleness-ms", .integer(ReadParameters.stalenessMillisecondsRange), "1000", replicated: true),
             parameter("cross-shard-timeout-ms", .integer(CrossShardParameters.timeoutRange), "5000", replicated: true),
             parameter("cross-shard-max-bytes", .memory(CrossShardParameters.bytesRange), String(8 << 20), replicated: true),
+            parameter("pipeline-order", .choice(PipelineOrder.allCases.map(\.name.description)), "strict", replicated: true),
             parameter("volatile-channels", .text, "", replicated: true),
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
             parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),

@@ -68,6 +68,10 @@ enum ClusterCommands {
                     complexity: "O(N) for N nodes", summary: "Starts a snapshot of all nodes and returns its ID."),
             ]),
         CommandDefinition(
+            "kv.pipeline", "[DEFAULT | STRICT | PER-SLOT]",
+            arity: -1, [.noScript, .loading, .stale, .fast], [.connection], group: .coracle, since: "0.4.0", complexity: "O(1)",
+            summary: "Sets or returns the order in which shards execute the connection's pipelines.", version: .sixth),
+        CommandDefinition(
             "kv.shard", arity: -2, [], group: .coracle, since: "0.4.0", complexity: "Depends on the subcommand.",
             summary: "Moves slots, and adds and removes shards. It acts on the shard of this node.", version: .fifth,
             subcommands: [

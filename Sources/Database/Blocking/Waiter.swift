@@ -121,10 +121,10 @@ struct WaiterHeader {
 }
 
 /// The encoding of stored arguments: a count, then each argument's length and bytes.
-enum StoredArguments {
-    static func append(count: Int, to buffer: ByteBuffer) { buffer.append(variable: UInt64(count)) }
+package enum StoredArguments {
+    package static func append(count: Int, to buffer: ByteBuffer) { buffer.append(variable: UInt64(count)) }
 
-    static func append(_ word: ByteView, to buffer: ByteBuffer) {
+    package static func append(_ word: ByteView, to buffer: ByteBuffer) {
         buffer.append(variable: UInt64(word.count))
         buffer.append(word)
     }
@@ -136,7 +136,7 @@ enum StoredArguments {
     }
 
     /// Reads the next arguments, which point into the reader's view. Returns false if they are malformed.
-    static func read(_ reader: inout ByteReader, into arguments: Arguments) -> Bool {
+    package static func read(_ reader: inout ByteReader, into arguments: Arguments) -> Bool {
         arguments.removeAll(over: reader.view)
         guard let count = reader.variable(), count > 0, count <= CommandBatch.argumentsMax else { return false }
         for _ in 0..<count {

@@ -43,6 +43,7 @@ final class ClientConnection {
     var idleTimer: IdleTimer = IdleTimer()
     var login: Login = Login()
     var reads: HeldReads = HeldReads()
+    var runs: RunState = RunState()
     var deliveries: UnconfirmedDeliveries = UnconfirmedDeliveries()
     var subscriber: SubscriberState = SubscriberState()
     var sentinelSubscriptions: SentinelSubscriptions = SentinelSubscriptions()

@@ -165,6 +165,20 @@ final class ClientTable: NodeComponent {
         return total <= connection.output.capacity || total <= outputBytesMax(of: connection, wasExecuted: wasExecuted)
     }
 
+    /// Adds a finished reply from a shard to the output, or an error if there is no memory for it.
+    ///
+    /// - Parameter isOnlyCopy: it may hold data that a write has removed. The shard has admitted it by this node's allowance.
+    @inline(__always)
+    func appendReply(_ reply: ByteView, to connection: ClientConnection, wasExecuted: Bool, isOnlyCopy: @autoclosure () -> Bool) {
+        if reply.count <= MemoryAccount.shareBytesMin || hasMemory(for: reply.count, in: connection, wasExecuted: wasExecuted)
+            || isOnlyCopy()
+        {
+            return connection.output.append(reply)
+        }
+        let limit: Int = outputBytesMax(of: connection, wasExecuted: wasExecuted)
+        connection.writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: wasExecuted))
+    }
+
     /// The most unsent output that the account has room for.
     func outputBytesMax(of connection: ClientConnection, wasExecuted: Bool) -> Int {
         let held: Int = connection.output.chargedBytes

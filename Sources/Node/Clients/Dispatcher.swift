@@ -32,6 +32,7 @@ final class Dispatcher {
     private let responder: Responder
     private let large: LargeCommands
     private let router: Router
+    private let runs: PipelineRuns
     private let watches: ShardWatches
     /// The command that is being dispatched.
     private let arguments: Arguments = Arguments()
@@ -61,6 +62,7 @@ final class Dispatcher {
         responder = clients.responder
         large = clients.large
         router = sharding.router
+        runs = sharding.runs
         watches = sharding.watches
     }
 
@@ -109,6 +111,10 @@ final class Dispatcher {
 
     /// Takes commands from the front of `input` until one must wait or is incomplete; returns the number of bytes taken.
     private func dispatchCommands(_ connection: ClientConnection, _ input: ByteView) -> Int {
+        if connection.runs.isExpected && runs.begin(in: input, of: connection) {
+            clients.stall(connection, .mustWait)
+            return 0
+        }
         // The table changes only when an entry is applied.
         let table: CommandTable = replica.table
         var offset: Int = 0

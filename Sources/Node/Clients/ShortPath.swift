@@ -7,7 +7,7 @@ import RESP
 /// Those checks depend on the connection (permissions, MULTI, tracking, subscriptions, CLIENT REPLY), on the node (pause, monitors, a
 /// busy script, refusals) or on the kind of command. A plain command changes none of them, so `beginRun` decides once for a run of such
 /// commands, and `CommandTraits.Route` has decided for each kind. Only backpressure remains, in the methods of the endpoints that the general
-/// path also ends in. A new check in `Dispatcher.dispatch` or `Router.submit` needs its condition here too.
+/// path also ends in. A new check in `Dispatcher.dispatch` or `Router.submit` needs its condition here too, and in `RunCollector`.
 final class ShortPath {
     /// Consecutive commands from one connection's input.
     struct Run {

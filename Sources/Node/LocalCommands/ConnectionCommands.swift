@@ -112,6 +112,7 @@ struct ConnectionCommands: LocalCommandFamily {
         connection.isNoEvict = false
         connection.isNoTouch = false
         connection.readMode = ReadMode()
+        connection.runs.order = nil
         connection.writer.simple("RESET")
     }
 

@@ -105,6 +105,7 @@ enum LocalCommand: String, CaseIterable {
     case memberList = "kv.member|list"
     case memberRemove = "kv.member|remove"
     case kvConsistency = "kv.consistency"
+    case kvPipeline = "kv.pipeline"
     case kvShards = "kv.shards"
     case shardAbort = "kv.shard|abort"
     case shardAdd = "kv.shard|add"

@@ -76,6 +76,7 @@ final class LocalCommands: ScriptNode {
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
             ConfigurationCommands(call: call, recorder: clients.recorder, own: clients.own, clusterWide: settings).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
+        case .kvPipeline: PipelineCommand(call: call).run()
         case .kvShards: ShardCommands(call: call).run()
         case .shardAbort, .shardAdd, .shardEnable, .shardHelp, .shardMove, .shardRemove, .shardSizes, .shardStatus:
             ReshardingCommands(call: call, own: clients.own).run(local)

@@ -39,6 +39,9 @@ struct NodeStatistics {
     var crossShardTransactions: UInt64 = 0
     var crossShardReads: UInt64 = 0
     var crossShardReadFallbacks: UInt64 = 0
+    /// Runs of pipelined commands, and those that ended early (`PipelineRuns`).
+    package var pipelineRuns: UInt64 = 0
+    package var pipelineRunFallbacks: UInt64 = 0
     /// Commands that a shard had bounced, and that this node has sent again.
     package var commandsResent: UInt64 = 0
     var proposalsForwarded: UInt64 = 0
@@ -103,6 +106,8 @@ struct NodeStatistics {
         commandsDispatched = 0
         commandsForwardedToShards = 0
         commandsResent = 0
+        pipelineRuns = 0
+        pipelineRunFallbacks = 0
         (crossShardTransactions, crossShardReads, crossShardReadFallbacks) = (0, 0, 0)
         errors = []
         errorReplies = 0

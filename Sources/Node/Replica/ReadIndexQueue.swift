@@ -54,6 +54,9 @@ final class ReadIndexQueue: NodeComponent {
         return confirmedLane.open()
     }
 
+    /// The same for reads that accept a lease.
+    func openForLease() -> ReadQueue.Batch { confirmedLane.open() }
+
     /// The batch for a connection's next reads. Call it before they enter its `RequestQueue`.
     @inline(__always) func open(for connection: ClientConnection) -> ReadQueue.Batch {
         let consistency: ReadConsistency = connection.readMode.consistency ?? parameters.consistency

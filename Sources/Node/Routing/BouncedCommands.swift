@@ -40,9 +40,10 @@ final class BouncedCommands {
         guard let bounce = Bounce(bytes) else { unreachable("a bounce that this node encoded is well-formed") }
         switch ItemClient(rawValue: bounce.item.connection) {
         case .connection(let id): take(bounce, of: id, from: shards.own)
-        case .callback:
-            // It is a setting that this node has sent as if the cluster were not sharded.
+        case .callback(let id):
             shards.own.propose(.clientResumed, [bounce.item.connection])
+            if clients[id]?.requests.wait == .run { return bounce.complete { callbacks.complete(number, with: $0) } }
+            // It is a setting that this node has sent as if the cluster were not sharded.
             encodedError(ErrorText.justSharded).withView { callbacks.complete(number, with: .reply($0)) }
         }
     }
@@ -69,7 +70,16 @@ final class BouncedCommands {
 
     /// Has a waiting request routed as the given command. It has not been bounced, so it needs no pause.
     func submitAttempt(_ request: StoredRequest, of connection: ClientConnection) {
-        let attempts: Attempts = takeBack(request, from: .waiting, of: connection)
+        attemptAtOnce(takeBack(request, from: .waiting, of: connection))
+    }
+
+    /// Has a command of a run routed, which its shard has not executed.
+    func submit(leftOver request: StoredRequest, of connection: ClientConnection) {
+        connection.requests.append(bounced: request)
+        attemptAtOnce(listedAttempts(of: connection))
+    }
+
+    private func attemptAtOnce(_ attempts: Attempts) {
         attempts.position = nil
         attempts.notBefore = context.now.instant
     }
@@ -80,10 +90,23 @@ final class BouncedCommands {
 
     private func takeBack(_ request: StoredRequest, from stage: RequestQueue.Stage, of connection: ClientConnection) -> Attempts {
         connection.requests.takeBack(request, from: stage)
+        return listedAttempts(of: connection)
+    }
+
+    private func listedAttempts(of connection: ClientConnection) -> Attempts {
         let attempts: Attempts = connection.routing?.attempts ?? Attempts()
         connection.shardRouting.attempts = attempts
         list(attempts, of: connection.id)
         context.isTurnWanted = true
         return attempts
+    }
+}
+
+extension Bounce {
+    /// Tells a run that its command was not executed. The shard may stop bouncing at once, because the run's later commands are
+    /// already on their way, and none is sent again before all have been answered.
+    func complete(_ completion: ShardEndpoint.Completion) {
+        if error.isEmpty { return completion(.locked) }
+        encodedError(error).withView { completion(.reply($0)) }
     }
 }

@@ -70,6 +70,7 @@ final class CallbackWrites: NodeComponent {
         write.generation = replica.generation
         write.entry = machine.appliedIndex.next
         executed.append(write)
+        if case .command = item.kind { write.reply.limitGrowth(to: context.account.overdraftShareBytes) }
         return ReplyWriter(write.reply, version: item.version)
     }
 
@@ -82,6 +83,9 @@ final class CallbackWrites: NodeComponent {
         for write in exchange(&executed, with: []) where write.generation == generation {
             if applied < write.entry {
                 executed.append(write)
+            } else if write.reply.endLimit() {
+                let error: String = ErrorText.replyTooLarge(limit: context.account.overdraftShareBytes, wasExecuted: true)
+                encodedError(error).withView { complete(write.number, with: .reply($0)) }
             } else if !write.reply.isEmpty {
                 // The first execution of a transaction's request writes nothing.
                 withExtendedLifetime(write) { complete(write.number, with: .reply(write.reply.view)) }

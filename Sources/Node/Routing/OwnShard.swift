@@ -243,7 +243,9 @@ final class OwnShard: ShardEndpoint {
     // MARK: reads
 
     func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?) {
-        if let completion { return guestReads.submit(request, options: options, then: completion) }
+        if let completion {
+            return guestReads.submit(request, options: options.union(leaseOf: connection, replica), then: completion)
+        }
         let batch: ReadQueue.Batch = reads.open(for: connection)
         read(request.isBlock ? nil : .passUnretained(request.command), request.arguments, of: connection, into: batch)
         if request.command.runsScript { connection.reads.scriptBatch = reads.openBatch?.number ?? 0 }

@@ -64,6 +64,7 @@ final class Router {
         let mayOvertake: Bool =
             connection.requests.count(before: request.stage) > 0
             && (route.destination != .shard(connection.requests.shard) || route.isGuess && !request.isNew)
+        if mayOvertake { connection.runs.isExpected = true }
         switch route.destination {
         case .refused where route.destination.lacksClusterPort && shards.isStarting: return .noCapacity
         case .refused(let error): throw Refusal(error, isRejection: true)

@@ -53,7 +53,7 @@ enum Admission: Equatable {
 enum ShardReply {
     /// The bytes are valid only during the call.
     case reply(ByteView)
-    /// A key of the read is locked or has moved. Only a command in the log can wait for that.
+    /// A key of the read is locked or has moved. Only a command in the log can wait for that. A run also gets this for a bounce.
     case locked
     /// The write may or may not have been executed.
     case unknown

@@ -82,6 +82,7 @@ extension ShardSession: ShardEndpoint {
 
     func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?) {
         if completion == nil { connection.requests.append(.forwardedRead, in: shard) }
+        let options: GuestReadOptions = options.union(leaseOf: connection, replica)
         addRead(request, options: options, Pending(request.command, of: connection.id, context.now.instant, completion))
     }
 }

@@ -100,8 +100,20 @@ final class ClusterWideCommands: NodeComponent {
         if arguments.count >= CommandBatch.argumentsMax {
             return "ERR a command for all shards has at most \(CommandBatch.argumentsMax - 1) arguments; it was not executed"
         }
+        if command.access == .setParameter, let error = refusal(ofParameters: arguments) { return error }
         return shards.refusal(
             by: all, bytes: arguments.byteCount, isWrite: command.scope == .write, mayGrow: space.mayGrow(command, arguments))
+    }
+
+    /// A shard that doesn't know one parameter would ignore the whole change.
+    private func refusal(ofParameters arguments: Arguments) -> String? {
+        let parameters: [ClusterParameter] = stride(from: 1, to: arguments.count, by: 2).compactMap {
+            ClusterParameter.named(arguments[$0])
+        }
+        guard let newer = parameters.first(where: { $0.version >= .sixth }),
+            let older = shards.sessions.first(where: { !$0.hasVersion6 })
+        else { return nil }
+        return "ERR '\(newer.name)' needs cluster version 6, which shard \(older.shard) has not reported; nothing was changed"
     }
 
     // MARK: reads

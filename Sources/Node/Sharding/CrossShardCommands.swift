@@ -16,12 +16,13 @@ final class CrossShardCommands {
     private let sources: ScriptSources
     private let watches: ShardWatches
     private let reads: CrossShardReads
+    private let readOnly: ReadOnlyTransactions
     private let waits: CrossShardWaits
     private let homes: HomeChooser
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, sources: ScriptSources,
-        watches: ShardWatches, reads: CrossShardReads, waits: CrossShardWaits, homes: HomeChooser
+        watches: ShardWatches, reads: CrossShardReads, readOnly: ReadOnlyTransactions, waits: CrossShardWaits, homes: HomeChooser
     ) {
         self.context = context
         replica = replication.replica
@@ -34,6 +35,7 @@ final class CrossShardCommands {
         self.sources = sources
         self.watches = watches
         self.reads = reads
+        self.readOnly = readOnly
         self.waits = waits
         self.homes = homes
     }
@@ -45,7 +47,9 @@ final class CrossShardCommands {
         -> Dispatch
     {
         let (command, split): (Command, CommandSplit?) = (request.command, splitRead(request))
-        if let error = refusal(of: request, by: all, needsLocks: split == nil) { throw Refusal(error) }
+        let block: ReadOnlyTransactions.Block? =
+            request.isBlock && haveVersion6(all) ? readOnly.block(of: request, from: connection) : nil
+        if let error = refusal(of: request, by: all, needsLocks: split == nil && block == nil) { throw Refusal(error) }
         // While a shard has no leader, a transaction would only keep the other shards' keys locked.
         if shards.isCongested(all) { return .noCapacity }
         responder.beginWait(for: request, of: connection)
@@ -54,6 +58,8 @@ final class CrossShardCommands {
             reads.read(command, stored, split, for: connection) { [unowned self] in
                 transact(command, stored, scripts: [], for: $0)
             }
+        } else if let block {
+            readOnly.read(block, for: connection) { [unowned self] in transact(command, stored, scripts: [], for: $0) }
         } else if request.isBlock || !waits.begin(command, stored, for: connection) {
             transact(command, stored, scripts: scripts, for: connection)
         }
@@ -124,21 +130,52 @@ final class CrossShardCommands {
         }
         context.statistics.crossShardTransactions += 1
         sources.supply(scripts, to: shards[plan.home])
-        for session in plan.shards.compactMap(shards.session) { connection.shardRouting.noteWrite(in: session) }
         var item: CommandBatch.Item = request.item
-        item.kind = .internalCommand
         // The home passes the mark of CLIENT NO-TOUCH on to the other shards.
         if !item.tracksAccess && !hasOptions { item.tracksAccess = true }
-        let mayOvertakeReplica: Bool = plan.home != context.id.shard && plan.shards.contains(context.id.shard)
-        // Until the reply, the request is kept for a retry, and another copy for the slow log.
-        let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * arguments.byteCount)
-        shards[plan.home].write(Request(command: command, arguments: arguments, item: item), of: connection) {
-            [unowned self] reply in
-            charge.bytes = 0
-            let outcome: TransactionOutcome = if case .reply(let bytes) = reply { TransactionOutcome(bytes) } else { .unknown }
+        send(Request(command: command, arguments: arguments, item: item), to: plan.home, among: plan.shards, for: connection) {
+            [unowned self] outcome in
             if case .moved = outcome { return bounced.retry(request, of: id) }
-            if mayOvertakeReplica { clients[id]?.shardRouting.transactionEndedAt = context.now.instant }
             finish(request, outcome, of: id)
+        }
+    }
+
+    /// Sends the writes of a run as one transaction that waits for no lock. Its shards have cluster version 6.
+    func tryTransaction(
+        _ run: CommandRun, for connection: ClientConnection, then completion: @escaping (TransactionOutcome) -> Void
+    ) {
+        let (arguments, bytes): (Arguments, Int) = (Arguments(), workBytes(of: run.shards))
+        var item: CommandBatch.Item = run.item
+        item.kind = .transaction
+        encode(
+            StoredRequest(item, run.transactionWords, from: shards.own.shard),
+            limit: AnnouncedLimit(workBytes: bytes, replica.crossShard),
+            options: TransactionOptions(workBytes: bytes, isRun: true), into: arguments)
+        let request: Request = Request(command: run.entries[0].command, arguments: arguments, item: item)
+        send(request, to: run.entries[0].shard, among: run.shards, for: connection, then: completion)
+    }
+
+    /// - Parameter request: its arguments are those of a `TransactionRequest`.
+    private func send(
+        _ request: Request, to home: ShardID, among all: [ShardID], for connection: ClientConnection,
+        then completion: @escaping (TransactionOutcome) -> Void
+    ) {
+        var request: Request = request
+        request.item.kind = .internalCommand
+        for session in all.compactMap(shards.session) { connection.shardRouting.noteWrite(in: session) }
+        let mayOvertakeReplica: Bool = home != context.id.shard && all.contains(context.id.shard)
+        // Until the reply, the request is kept for a retry, and another copy for the slow log.
+        let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * request.arguments.byteCount)
+        shards[home].write(request, of: connection) { [unowned self, id = connection.id] reply in
+            charge.bytes = 0
+            let outcome: TransactionOutcome =
+                switch reply {
+                case .reply(let bytes): TransactionOutcome(bytes)
+                case .locked: .moved
+                case .unknown: .unknown
+                }
+            if case .reply = outcome, mayOvertakeReplica { clients[id]?.shardRouting.transactionEndedAt = context.now.instant }
+            completion(outcome)
         }
     }
 

@@ -116,8 +116,11 @@ final class ForwardedReplies {
             answer(request, .logged, record.bytes, delivery: record.detail)
         case .blocked: block(request)
         case .bounced:
-            guard request.completion == nil, let bounce = Bounce(record.bytes) else { return close([request], of: session) }
-            bounced.take(bounce, of: request.connection, from: session)
+            guard let bounce = Bounce(record.bytes) else { return close([request], of: session) }
+            guard let completion = request.completion else { return bounced.take(bounce, of: request.connection, from: session) }
+            guard clients[request.connection]?.requests.wait == .run else { return close([request], of: session) }
+            session.propose(.clientResumed, [request.connection.rawValue])
+            bounce.complete(completion)
         default: session.parked[request.number] = request
         }
     }
@@ -175,17 +178,9 @@ final class ForwardedReplies {
         let command: Command = request.command.takeUnretainedValue()
         let start: Int = connection.output.count
         if connection.getsReply(to: command) {
-            // A write's reply may hold the only copy of removed data. The shard has admitted it by this node's allowance.
-            if reply.count <= MemoryAccount.shareBytesMin
-                || clients.hasMemory(for: reply.count, in: connection, wasExecuted: !isRead)
-                || delivery != 0
-                || !isRead && command.flags.contains(.write)
-            {
-                connection.output.append(reply)
-            } else {
-                let limit: Int = clients.outputBytesMax(of: connection, wasExecuted: !isRead)
-                connection.writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: !isRead))
-            }
+            clients.appendReply(
+                reply, to: connection, wasExecuted: !isRead,
+                isOnlyCopy: delivery != 0 || !isRead && command.flags.contains(.write))
         }
         recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)
         if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }

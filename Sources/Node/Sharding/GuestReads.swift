@@ -4,7 +4,7 @@ import RESP
 import Structures
 
 /// Serves reads that have no connection on this node: those of guests, and this shard's part of a command for all shards. They share
-/// the read index of the node's own reads, and are linearizable.
+/// the read index of the node's own reads, and are never local.
 final class GuestReads: NodeComponent {
     /// Consecutive reads of one guest.
     struct Reads {
@@ -24,6 +24,8 @@ final class GuestReads: NodeComponent {
         /// The first request's next item.
         var offset: Int = 0
         var finished: Int = 0
+        /// Until this many are finished, one of the requests accepts no lease.
+        var needsRoundUntil: Int = 0
         /// For the requests' items.
         let charge: MemoryCharge
         /// It waits until the guest has taken its replies.
@@ -85,18 +87,20 @@ final class GuestReads: NodeComponent {
         if backlog.requests.isEmpty { backlogs.append(backlog) }
         backlog.requests.append(request)
         backlog.charge.bytes += request.items.count
-        if backlog.requests.count == 1 && !replica.holdsBackReads && wantsOnlyStamps(request) {
+        if !have(.acceptsLease, request) { backlog.needsRoundUntil = backlog.finished + backlog.requests.count }
+        if backlog.requests.count == 1 && !replica.holdsBackReads && have(.stampOnly, request) {
             serveFirstRequest(of: backlog, .confirmed(context.now.wall))
         } else if !backlog.isPaused {
             awaitReadIndex(for: backlog)
         }
     }
 
-    private func wantsOnlyStamps(_ request: Reads) -> Bool {
+    /// Whether all reads have the option.
+    private func have(_ option: GuestReadOptions, _ request: Reads) -> Bool {
         request.items.withView { items in
             var reader: ByteReader = ByteReader(items)
             while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
-                if !GuestReadOptions(rawValue: item.connection).contains(.stampOnly) { return false }
+                if item.connection & option.rawValue == 0 { return false }
             }
             return true
         }
@@ -104,7 +108,8 @@ final class GuestReads: NodeComponent {
 
     private func awaitReadIndex(for backlog: Backlog) {
         let end: Int = backlog.finished + backlog.requests.count
-        queue.open().tasks.append { [unowned self] outcome in
+        let batch: ReadQueue.Batch = backlog.finished < backlog.needsRoundUntil ? queue.open() : queue.openForLease()
+        batch.tasks.append { [unowned self] outcome in
             while backlog.finished < end && !backlog.isPaused { serveFirstRequest(of: backlog, outcome) }
         }
     }
@@ -157,10 +162,11 @@ final class GuestReads: NodeComponent {
         if GuestReadOptions(rawValue: item.connection).contains(.probe) {
             return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies)
         }
-        guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
-            command.scope(of: arguments) == .read, command.body != nil, !command.runsScript
-        else { return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read") }
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
+        if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
+        guard let command = readCommand else {
+            return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read")
+        }
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
             return query.answer(arguments, for: guest, machine, writer)
         }
@@ -170,30 +176,73 @@ final class GuestReads: NodeComponent {
         }
         // An empty reply is the encoding of `ShardReply.locked`.
         if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
-        if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }
+        if !options.isDisjoint(with: [.stamped, .stampOnly]) {
+            let stamp: Digest = stamp(of: command, database: item.database, machine)
+            ReadStamp(high: stamp.high, low: stamp.low).append(to: replies)
+        }
         if options.contains(.stampOnly) { return }
         if options.contains(.covered), let record = machine.shard?.record {
             ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: 0).append(to: replies)
         }
-        let start: Int = replies.count
+        if !read(command, item, at: wall, limit: limit, machine) {
+            writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
+        }
+    }
+
+    /// The command in `arguments`; nil if it needs the log.
+    private var readCommand: Command? {
+        guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
+            command.scope(of: arguments) == .read, command.body != nil, !command.runsScript
+        else { return nil }
+        return command
+    }
+
+    /// Answers the reads of a `ReadList`, up to the first one that meets a lock or whose reply does not fit.
+    private func executeList(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
+        let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
+        let (wantsStamps, wantsReplies): (Bool, Bool) = (
+            !options.isDisjoint(with: [.stamped, .stampOnly]), !options.contains(.stampOnly)
+        )
+        let end: Int = replies.count + (options.contains(.limited) ? min(limit, ReadList.limitedBytesMax) : limit)
+        var list: ByteReader = ByteReader(arguments[0])
+        replies.append(byte: ReadList.mark)
+        while StoredArguments.read(&list, into: arguments), let command = readCommand {
+            if wantsReplies && (replies.count >= end || machine.isLocked(command, arguments)) { return }
+            let (start, room): (Int, Int) = (replies.count, end - replies.count)
+            let stamp: Digest = wantsStamps ? stamp(of: command, database: item.database, machine) : Digest()
+            var fits: Bool = true
+            replies.append(integer: stamp.high ^ stamp.low)
+            replies.appendWithLength { if wantsReplies { fits = read(command, item, at: wall, limit: room, machine) } }
+            if !fits { return replies.truncate(to: start) }
+        }
+    }
+
+    /// Executes the read in `arguments`. Returns false, and leaves no reply, if the reply exceeds the limit.
+    @inline(__always)
+    private func read(_ command: Command, _ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine)
+        -> Bool
+    {
+        let (start, options): (Int, GuestReadOptions) = (replies.count, GuestReadOptions(rawValue: item.connection))
         context.statistics.reads += 1
         replies.limitGrowth(to: limit)
         machine.read(
-            command, arguments: arguments, database: item.database, readTime: wall, random: context.random.next(), reply: writer,
-            user: item.user, tracksAccess: !options.contains(.noTouch))
-        if replies.endLimit() {
-            replies.truncate(to: start)
-            writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
-        }
+            command, arguments: arguments, database: item.database, readTime: wall, random: context.random.next(),
+            reply: ReplyWriter(replies, version: item.version), user: item.user, tracksAccess: !options.contains(.noTouch),
+            context: options.contains(.inTransaction) ? .multi : .toplevel)
+        let fits: Bool = !replies.endLimit()
+        if !fits { replies.truncate(to: start) }
         if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
         if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
+        return fits
     }
 
-    private func appendStamp(of command: Command, database: Int, _ machine: StateMachine) {
+    private func stamp(of command: Command, database: Int, _ machine: StateMachine) -> Digest {
         var stamp: Digest = machine.readStamp(of: command, arguments, database: database)
         // Another state machine has counted other removals.
-        for number in [UInt64(context.id.rawValue), context.incarnation.rawValue, replica.generation] { stamp.append(number) }
-        ReadStamp(high: stamp.high, low: stamp.low).append(to: replies)
+        stamp.append(UInt64(context.id.rawValue))
+        stamp.append(context.incarnation.rawValue)
+        stamp.append(replica.generation)
         if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
+        return stamp
     }
 }

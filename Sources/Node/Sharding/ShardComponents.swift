@@ -23,6 +23,7 @@ final class ShardComponents {
     let killSender: ScriptKillSender
     let killReceiver: ScriptKillReceiver
     let router: Router
+    let runs: PipelineRuns
     let resender: Resender
     let frames: ShardFrameRouter
 
@@ -51,7 +52,8 @@ final class ShardComponents {
         waits = CrossShardWaits(context, replication, clients, remoteInterests)
         let reads: CrossShardReads = CrossShardReads(context, replication.replica, clients.responder, clients.endpoints, rounds)
         let crossShard: CrossShardCommands = CrossShardCommands(
-            context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits,
+            context, replication, clients, sources: sources, watches: watches, reads: reads,
+            readOnly: ReadOnlyTransactions(context, replication.replica, clients.responder, clients.endpoints, rounds), waits: waits,
             homes: HomeChooser(replication.replica, rounds))
         killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
         killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)
@@ -59,6 +61,8 @@ final class ShardComponents {
         router = Router(
             context, replication, clients, destinations: destinations, crossShard: crossShard, clusterWide: clusterWide,
             channels: channels, kills: killSender, waits: waits, watches: watches, sources: sources, interests: remoteInterests)
+        runs = PipelineRuns(
+            context, replication, clients, destinations: destinations, rounds: rounds, crossShard: crossShard, sources: sources)
         resender = Resender(context, replication, clients, watches, router)
         frames = ShardFrameRouter(
             context, replication, snapshots, directory: directory, host: host, forwarder: forwarder, killSender: killSender,

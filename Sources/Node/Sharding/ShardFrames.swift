@@ -190,8 +190,22 @@ struct GuestReadOptions: OptionSet {
     static let covered: GuestReadOptions = GuestReadOptions(rawValue: 16)
     /// The reply is a `KeyProbe`.
     static let probe: GuestReadOptions = GuestReadOptions(rawValue: 32)
+    /// The leader may serve it under its lease. An earlier release ignores this.
+    static let acceptsLease: GuestReadOptions = GuestReadOptions(rawValue: 64)
+    /// The only argument is a `ReadList`, and the other options apply to each of its reads. Since cluster version 6.
+    static let list: GuestReadOptions = GuestReadOptions(rawValue: 128)
     /// With `stampOnly`: the stamp holds the memory that the keys take (`HomeChooser`). Since cluster version 6.
     static let sizes: GuestReadOptions = GuestReadOptions(rawValue: 1 << 8)
+    /// With `list`: the reads are those of a MULTI block.
+    static let inTransaction: GuestReadOptions = GuestReadOptions(rawValue: 1 << 9)
+    /// With `list`: the replies end at `ReadList.limitedBytesMax`.
+    static let limited: GuestReadOptions = GuestReadOptions(rawValue: 1 << 10)
+
+    /// Adds `acceptsLease` if that is the connection's read consistency.
+    func union(leaseOf connection: ClientConnection, _ replica: Replica) -> GuestReadOptions {
+        let isLease: Bool = connection.readMode.consistency ?? replica.readParameters.consistency == .lease
+        return isLease ? GuestReadOptions(rawValue: rawValue | GuestReadOptions.acceptsLease.rawValue) : self
+    }
 }
 
 extension ByteBuffer {

@@ -10,7 +10,7 @@ final class ShardRounds {
     }
 
     enum Access {
-        /// The replies are in RESP2.
+        /// The replies are in RESP2, except those to a `ReadList`.
         case read(GuestReadOptions)
         case write
     }
@@ -66,7 +66,7 @@ final class ShardRounds {
             request.arguments.replace(with: part.words)
             switch access {
             case .read(let options):
-                request.item.version = .two
+                if !options.contains(.list) { request.item.version = .two }
                 shards[part.shard].read(request, of: connection, options: options, then: completion)
             case .write: shards[part.shard].write(request, of: connection, then: completion)
             }

@@ -139,6 +139,7 @@ final class Coordinator {
         case (.busy, false):
             transaction.steps[position] = .busy
             execution.statistics.lockConflicts += 1
+            if transaction.isRun { return abort(transaction, "ERR a key is locked; nothing was executed", execution) }
         case (.moved, false): return abort(transaction, .moved, execution)
         case (.lostWatch, false): return abortForWatch(transaction, execution)
         case (.refused, false): return abort(transaction, String(decoding: message.payload, as: UTF8.self), execution)
@@ -180,6 +181,13 @@ final class Coordinator {
         if transaction.isCommitted { return finish(transaction, execution) }
         guard let next = transaction.steps.firstIndex(where: { $0 != .locked }) else { return decide(transaction, execution) }
         let rest: Range<Int> = next..<transaction.steps.count
+        if transaction.isRun {
+            // Asking the home takes no round of messages, and a conflict there spares the other shards their locks.
+            let open: [Int] = rest.filter { transaction.steps[$0] != .locked }
+            let own: [Int] = open.filter { transaction.plan.shards[$0] == shard }
+            for position in own.isEmpty ? open : own { ask(position, of: transaction, .tryLock, execution) }
+            return store.saveProgress(of: transaction, execution)
+        }
         // Waiting at the home takes no round of messages.
         if transaction.steps[next] == .busy || rest.count == 1 || transaction.plan.shards[next] == shard {
             for later in rest.dropFirst() { release(later, of: transaction, execution) }

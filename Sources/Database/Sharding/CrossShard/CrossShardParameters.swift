@@ -11,6 +11,8 @@ package struct CrossShardParameters: Equatable, Sendable {
     package var timeoutMilliseconds: Int = 5_000
     /// `cross-shard-max-bytes`: the limit for each of a transaction's fetched values, changed values and elements.
     package var bytesMax: Int = 8 << 20
+    /// `pipeline-order`: the order of connections that have not chosen one. Only the nodes act on it.
+    package var pipelineOrder: PipelineOrder = .strict
 
     package init() {}
 
@@ -22,6 +24,13 @@ package struct CrossShardParameters: Equatable, Sendable {
         ClusterParameter(name: "cross-shard-max-bytes", range: bytesRange, version: .fifth) { values, value in
             if let value { values.crossShard.bytesMax = value }
             return values.crossShard.bytesMax
+        },
+        ClusterParameter(
+            name: "pipeline-order", range: 0...Int64(PipelineOrder.allCases.count - 1), words: PipelineOrder.allCases.map(\.name),
+            version: .sixth
+        ) { values, value in
+            if let order = value.flatMap(PipelineOrder.init) { values.crossShard.pipelineOrder = order }
+            return values.crossShard.pipelineOrder.rawValue
         },
     ]
 

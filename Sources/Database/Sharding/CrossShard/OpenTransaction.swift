@@ -105,6 +105,8 @@ final class OpenTransaction {
         return steps.count == plan.shards.count
     }
 
+    var isRun: Bool { request.options?.isRun == true }
+
     // MARK: shares
 
     private var emptyShare: Share {
@@ -146,6 +148,7 @@ final class OpenTransaction {
         var share: Share = emptyShare
         share.watches = request.watched.contains(shard)
         share.bytesMax = request.options?.bytesMax
+        share.isRun = isRun
         for (index, owner) in plan.gatheredKeys where owner == shard {
             share.gatheredKeys.append(request.arguments[index].array)
             if share.bytesMax != nil {

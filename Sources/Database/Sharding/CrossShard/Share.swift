@@ -4,7 +4,7 @@ import RESP
 /// What one shard does for a transaction.
 ///
 ///     client (20 bytes) | varint user | UInt8 flags | UInt64 coverage | the gathered keys | the scripts |
-///     with flag 128: UInt32 `bytesMax`, and a `KeyNeed` for each gathered key | the commands
+///     with flag 128: UInt32 `bytesMax` and `isRun` as in `TransactionOptions`, and a `KeyNeed` for each gathered key | the commands
 ///
 /// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH. The next five bits hold the `AnnouncedLimit`.
 /// Keys and scripts are a count (varint), then each after its length.
@@ -27,6 +27,8 @@ struct Share {
     var limit: AnnouncedLimit?
     /// `TransactionOptions.bytesMax`, if the request has options.
     var bytesMax: Int?
+    /// `TransactionOptions.isRun`.
+    var isRun: Bool = false
     /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
     var coverage: UInt64 = 0
     /// The keys that the home's commands use. The shard sends their values with its vote, unless `needs` asks for less.
@@ -49,7 +51,7 @@ struct Share {
                 for word in list { word.withView { StoredArguments.append($0, to: buffer) } }
             }
             if let bytesMax {
-                buffer.append(integer: UInt32(bytesMax))
+                buffer.append(integer: UInt32(bytesMax) | (isRun ? TransactionOptions.runFlag : 0))
                 for need in needs { need.append(to: buffer) }
             }
             Share.append(calls, to: buffer)
@@ -114,7 +116,9 @@ struct Share {
     func memoryRefusal(_ execution: Execution) -> String? {
         var (total, error): (Int, String?) = (0, nil)
         forEachCommand(execution.table) { error = error ?? execution.memoryRefusal(of: $0, $1.views, addingTo: &total) }
-        return error
+        // Sent one by one, the commands after the limit would be refused.
+        let remaining: Int = min(execution.budget.maxmemoryRemaining, execution.budget.nodeRemaining)
+        return error ?? (isRun && total > 0 && total >= remaining ? ErrorText.maxmemory : nil)
     }
 
     /// The error if a script could be refused at its first write, which would be after other shards have executed their shares.
@@ -156,7 +160,8 @@ extension Share {
             gatheredKeys: keys, scripts: scripts)
         if flags & 128 != 0 {
             guard let bytes = reader.integer(UInt32.self) else { return nil }
-            bytesMax = Int(bytes)
+            bytesMax = Int(bytes & ~TransactionOptions.runFlag)
+            isRun = bytes & TransactionOptions.runFlag != 0
             needs = keys.compactMap { _ in KeyNeed(&reader) }
             if needs.count < keys.count { return nil }
         }

@@ -119,12 +119,22 @@ extension StateMachine {
         stamp.append(UInt64(keyspace.identity))
         stamp.append(keyspace.removals.ofAllKeys)
         stamp.append(shard?.directoryChanges ?? 0)
-        for index in command.routingKeys(in: arguments) {
-            let entry: StoredKey? = keyspace.find(arguments[index])
-            stamp.append(entry.map { execution.isAlive($0) ? 2 : 1 } ?? 0)
-            stamp.append(entry?.version ?? keyspace.removals.count(near: keyspace.hashOf(arguments[index])))
+        if command.placement == .firstKey {
+            appendStamp(of: arguments[1], in: keyspace, to: &stamp)
+        } else {
+            for index in command.routingKeys(in: arguments) { appendStamp(of: arguments[index], in: keyspace, to: &stamp) }
         }
         return stamp
+    }
+
+    private func appendStamp(of key: ByteView, in keyspace: Keyspace, to stamp: inout Digest) {
+        let entry: StoredKey? = keyspace.find(key)
+        stamp.append(entry.map { execution.isAlive($0) ? 2 : 1 } ?? 0)
+        stamp.append(entry?.version ?? keyspace.removals.count(near: keyspace.hashOf(key)))
+        guard let entry else { return }
+        // The key's version changes neither with a consumer group, nor when the log's time hides a field.
+        if entry.type == .stream { stamp.append(unsafeDowncast(entry.collection, to: StreamValue.self).metadataVersion) }
+        if entry.hasFieldExpiries { stamp.append(UInt64(unsafeDowncast(entry.collection, to: HashValue.self).count)) }
     }
 }
 

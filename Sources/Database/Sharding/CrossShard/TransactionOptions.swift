@@ -3,31 +3,37 @@ import Base
 /// What an origin adds to a `TransactionRequest` once its shards all have cluster version 6. Only such a request runs element
 /// commands (`ElementCommand`), leaves overwritten values where they are, and may exceed `cross-shard-max-bytes` where it divides.
 ///
-///     UInt8 home, or 255 | UInt32 `bytesMax`
+///     UInt8 home, or 255 | UInt32 `bytesMax`, plus `runFlag` if `isRun`
 package struct TransactionOptions {
     /// The size of the largest MULTI block.
     private static let bytesLimit: Int = 576 << 20
     private static let noHome: UInt8 = 255
+    static let runFlag: UInt32 = 1 << 31
 
     /// The shard that should run the gathered commands; nil for that of the first key.
     package var home: ShardID?
     /// The limit for the arguments, and for the replies of one shard.
     let bytesMax: Int
+    /// The client has sent the commands as a pipeline, and the origin sends them one by one if they are refused. So the transaction
+    /// waits for no lock, and may not pass a memory limit.
+    let isRun: Bool
 
     /// - Parameter workBytes: the least `MemoryBudget.workBytes` of the origin and the transaction's shards.
-    package init(workBytes: Int, home: ShardID? = nil) {
+    package init(workBytes: Int, home: ShardID? = nil, isRun: Bool = false) {
         self.home = home
+        self.isRun = isRun
         bytesMax = max(0, min(TransactionOptions.bytesLimit, AnnouncedLimit.bytes(forWork: workBytes)))
     }
 
     init?(_ reader: inout ByteReader) {
         guard let shard = reader.integer(UInt8.self), let bytes = reader.integer(UInt32.self) else { return nil }
         home = shard == TransactionOptions.noHome ? nil : ShardID(Int(shard))
-        bytesMax = min(TransactionOptions.bytesLimit, Int(bytes))
+        bytesMax = min(TransactionOptions.bytesLimit, Int(bytes & ~TransactionOptions.runFlag))
+        isRun = bytes & TransactionOptions.runFlag != 0
     }
 
     func append(to buffer: ByteBuffer) {
         buffer.append(byte: home.map { UInt8($0.rawValue) } ?? TransactionOptions.noHome)
-        buffer.append(integer: UInt32(bytesMax))
+        buffer.append(integer: UInt32(bytesMax) | (isRun ? TransactionOptions.runFlag : 0))
     }
 }

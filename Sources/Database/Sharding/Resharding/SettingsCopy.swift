@@ -31,7 +31,10 @@ struct SettingsCopy {
             execution.send(ShardMessage(kind: .setting, number: part.rawValue, payload: payload), to: target)
         }
         var values: ClusterParameter.Values = execution.parameters
+        var defaults: ClusterParameter.Values = ClusterParameter.Values()
         for parameter in ClusterParameter.all {
+            // A replica of an earlier release must send the same messages.
+            if parameter.version >= .sixth && parameter.path(&values, nil) == parameter.path(&defaults, nil) { continue }
             send(
                 .parameter, ByteView(parameter.name), ByteBuffer.bytes { $0.append(integer: Int64(parameter.path(&values, nil))) }
             )

@@ -106,6 +106,14 @@ final class RequestQueue {
         shard = target
     }
 
+    /// Adds a request that a shard has sent back before it entered the queue.
+    func append(bounced request: StoredRequest) {
+        append(.unrouted, in: shard)
+        unrouted.append(request)
+        hasBounced = true
+        hold()
+    }
+
     /// Keeps the reply to a command that was answered on arrival, until the requests before it have left.
     func append(reply: ByteView, _ account: MemoryAccount) {
         check(!isEmpty, "a queued reply follows a request")

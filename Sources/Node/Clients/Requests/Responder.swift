@@ -109,6 +109,18 @@ final class Responder {
         return .taken
     }
 
+    /// Answers a command of a run with the reply from its shard.
+    func answer(
+        _ command: Command, _ arguments: Arguments, of connection: ClientConnection, with reply: ByteView, isRead: Bool,
+        takenAt: Instant
+    ) {
+        let start: Int = connection.output.count
+        clients.appendReply(reply, to: connection, wasExecuted: !isRead, isOnlyCopy: !isRead && command.flags.contains(.write))
+        connection.recentReply.note(reply.count)
+        recorder.noteAnswered(command.index, arguments, connection, taken: takenAt)
+        sendInOrder(connection, from: start, commandIndex: command.index)
+    }
+
     /// Answers a command that has no latency of its own, such as MULTI or one that is queued.
     func reply(to connection: ClientConnection, _ write: (ReplyWriter) -> Void) -> Dispatch {
         let start: Int = connection.output.count

@@ -10,6 +10,8 @@ enum Wait {
     case replicas
     /// The replies of several shards.
     case shards
+    /// The same for several commands, which are still in the input (`PipelineRuns`).
+    case run
     /// A blocking command has found no data, and a shard has stored it (`BlockedClients`).
     case data
     /// The same for keys in several shards, which store nothing (`CrossShardWaits`).
@@ -34,6 +36,7 @@ enum Wait {
         case .scriptKill: .needsOwnLog
         case .replicas: .blocks
         case .shards: [.executes, .mayChangeUsers]
+        case .run: .executes
         case .data: [.blocks, .takesData, .inShard]
         case .dataInShards: [.blocks, .takesData]
         case .claim: [.executes, .inShard]

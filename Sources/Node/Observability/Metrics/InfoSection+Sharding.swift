@@ -30,12 +30,18 @@ extension InfoSection {
             ) {
                 $0.statistics.crossShardTransactions
             },
-            .counter("cross_shard_reads", "MGET, EXISTS and TOUCH across shards that this node tried without locks.") {
+            .counter("cross_shard_reads", "Reads and read-only transactions across shards that this node tried without locks.") {
                 $0.statistics.crossShardReads
             },
             .counter("cross_shard_read_fallbacks", "Those of them that needed locks, because a key was locked or kept changing.")
             {
                 $0.statistics.crossShardReadFallbacks
+            },
+            .counter("pipeline_runs", "Groups of pipelined commands that this node sent to several shards at once.") {
+                $0.statistics.pipelineRuns
+            },
+            .counter("pipeline_run_fallbacks", "Those of them that ended early, because of a lock, a move or a limit.") {
+                $0.statistics.pipelineRunFallbacks
             },
             .counter("cross_shard_commits", "Transactions across shards that this shard coordinated and committed.") {
                 $0.machine.execution.statistics.transactionsCommitted
