@@ -4,7 +4,7 @@ import Node
 
 /// Pipelines of appends and reads on two lists and a string in each shard (`ListHistory`). An append is a plain command, a script, a
 /// KV.ONCE that is retried until it has a reply, or part of a transaction on any shards. The strings are lists of tokens of one length,
-/// which MGET reads. One client uses the cluster port and follows redirections.
+/// which MGET reads. One client uses the cluster port and follows redirections, and one asks for per-slot order.
 final class ListApplication: Application {
     override class var name: String { "lists" }
 
@@ -21,14 +21,27 @@ final class ListApplication: Application {
     private static let stringTokenBytes: Int = 8
     private var stringTokenCount: Int = 0
 
-    override func addClients() { addClients(4)[3].listener = .cluster }
+    private var perSlotClient: Int?
+
+    override func addClients() {
+        let added: [Client] = addClients(5)
+        added[3].listener = .cluster
+        perSlotClient = added[4].index
+    }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if let retry = retries[client.index] { return sendOnce(retry, from: client, to: buffer) }
         if client.listener == .cluster { return sendToClusterPort(client, link, to: buffer) }
-        for _ in 0...client.random.index(below: min(options.pipelineMax + 1, 6)) {
+        let isPerSlot: Bool = client.index == perSlotClient
+        if isPerSlot { client.send("KV.PIPELINE PER-SLOT", .any, to: buffer) }
+        // Only reads or only appends make a run in strict order. Per-slot order says nothing about commands on several lists.
+        let kinds: [Int] =
+            isPerSlot
+            ? client.random.choice(of: [[3], [0, 0, 0, 3, 3, 3, 3, 9, 9, 15]])
+            : client.random.choice(of: [[3], [0, 10], Array(0..<16), Array(0..<16), Array(0..<16)])
+        for _ in 0...client.random.index(below: kinds.count < 16 ? 10 : min(options.pipelineMax + 1, 6)) {
             let list: Int = client.random.index(below: keys.count)
-            switch client.random.index(below: 16) {
+            switch client.random.choice(of: kinds) {
             case 0...2: append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] }
             case 3...6: read(list, from: client, to: buffer)
             case 7...8: sendTransaction(from: client, to: buffer)
@@ -48,6 +61,11 @@ final class ListApplication: Application {
         }
     }
 
+    /// The history's connection for a command on one list. In per-slot order each list counts as a connection of its own.
+    private func lane(of client: Client, for list: Int) -> Int {
+        client.index == perSlotClient ? -1 - (client.connection * keys.count + list) : client.connection
+    }
+
     /// A few tokens are long enough to be sent in fragments, and to fill feeds and windows when they are read.
     private func drawToken(_ client: Client) -> String {
         client.nextToken() + (client.random.chance(1, in: 16) ? filler("x", count: client.random.index(below: 2_000)) : "")
@@ -58,7 +76,7 @@ final class ListApplication: Application {
         onSuccess: (() -> Void)? = nil, _ words: (_ key: String, _ token: String) -> [String]
     ) {
         let token: String = drawToken(client)
-        let number: Int = history.invoke([.append(list: list, token: token)], connection: client.connection)
+        let number: Int = history.invoke([.append(list: list, token: token)], connection: lane(of: client, for: list))
         send(words(keys[list], token), from: client, to: buffer) { [unowned self] reply throws(Violation) in
             guard let reply else { return history.refuse(number) }
             if reply.isError, let onError {
@@ -76,7 +94,7 @@ final class ListApplication: Application {
     }
 
     private func read(_ list: Int, from client: Client, to buffer: ByteBuffer) {
-        let number: Int = history.invoke([], connection: client.connection)
+        let number: Int = history.invoke([], connection: lane(of: client, for: list))
         let readsLength: Bool = client.random.chance(1, in: 2)
         send(readsLength ? ["LLEN", keys[list]] : ["LINDEX", keys[list], "-1"], from: client, to: buffer) {
             [unowned self] reply throws(Violation) in
@@ -90,8 +108,9 @@ final class ListApplication: Application {
     private func sendTransaction(from client: Client, to buffer: ByteBuffer) {
         var lists: [Int] = Array(keys.indices)
         client.random.permute(&lists)
+        let mayWrite: Bool = client.random.chance(3, in: 4)
         let steps: [(list: Int, token: String?)] = lists.prefix(2 + client.random.index(below: 3)).map {
-            ($0, client.random.chance(2, in: 3) ? drawToken(client) : nil)
+            ($0, mayWrite && client.random.chance(2, in: 3) ? drawToken(client) : nil)
         }
         let appends: [ListHistory.Step] = steps.compactMap { step in step.token.map { .append(list: step.list, token: $0) } }
         let number: Int = history.invoke(appends, connection: client.connection)

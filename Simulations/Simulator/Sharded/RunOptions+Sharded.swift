@@ -50,6 +50,8 @@ extension RunOptions {
         options.drawMoves(&random)
         options.adaptEviction()
         options.drawRules(&random)
+        // Few simulated pipelines are long enough for the default.
+        if random.chance(3, in: 4) { options.node.limits.writeRunChangesMin = random.choice(of: [1, 2, 4]) }
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options

@@ -56,9 +56,11 @@ struct ReshardingCommands: LocalCommandFamily {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")
         }
         let hasVersion6: Bool = min(status.role.clusterVersion, machine.clusterVersion) >= .sixth
-        if machine.execution.ruleChange.id != 0 && !hasVersion6 {
+        let hasRules: Bool = machine.execution.ruleChange.id != 0
+        if !hasVersion6 && (hasRules || machine.execution.crossShard.pipelineOrder != .strict) {
+            let feature: String = hasRules ? "placement rules" : "pipeline-order per-slot"
             let reason: String =
-                "the cluster has placement rules, so all nodes of the new shard must be running, on a release with cluster version 6"
+                "the cluster has \(feature), so all nodes of the new shard must be running, on a release with cluster version 6"
             return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
         }
         propose(.add(members, hasVersion6: hasVersion6))

@@ -53,7 +53,8 @@ final class ShardComponents {
         let reads: CrossShardReads = CrossShardReads(context, replication.replica, clients.responder, clients.endpoints, rounds)
         let crossShard: CrossShardCommands = CrossShardCommands(
             context, replication, clients, sources: sources, watches: watches, reads: reads,
-            readOnly: ReadOnlyTransactions(context, replication.replica, clients.responder, clients.endpoints, rounds), waits: waits,
+            readOnly: ReadOnlyTransactions(context, replication.replica, clients.responder, clients.endpoints, rounds),
+            waits: waits,
             homes: HomeChooser(replication.replica, rounds))
         killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
         killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)

@@ -143,7 +143,8 @@ final class PipelineRuns {
             let shard: any ShardEndpoint = shards[entry.shard]
             run.select(position, into: arguments)
             if entry.command.placement != .firstKey {
-                let (source, hashes): (ByteView?, [[UInt8]]) = destinations.scripts(of: entry.command, arguments, from: connection)
+                let (source, hashes): (ByteView?, [[UInt8]]) = destinations.scripts(
+                    of: entry.command, arguments, from: connection)
                 sources.remember(source)
                 sources.supply(hashes, to: shard)
             }
@@ -174,7 +175,8 @@ final class PipelineRuns {
             if entry.shard.rawValue != shards.own.shard.rawValue { recorder.noteForwarded() }
             if entry.command.placement != .firstKey { replica.noteKeys(of: entry.command, arguments) }
             if let reply = run.reply(at: position) {
-                responder.answer(entry.command, arguments, of: connection, with: reply, isRead: entry.isRead, takenAt: run.takenAt)
+                responder.answer(
+                    entry.command, arguments, of: connection, with: reply, isRead: entry.isRead, takenAt: run.takenAt)
             } else {
                 bounced.submit(leftOver: StoredRequest(run.item, arguments.copies, from: entry.shard), of: connection)
             }

@@ -1,0 +1,75 @@
+"""A plain client's pipelines on three shards take few log entries."""
+
+import statistics
+
+import pytest
+from harness import shard_of
+
+KEYS = [f"item:{number * 7919}" for number in range(1000)]
+
+
+@pytest.fixture
+def shards(new_cluster):
+    assert {shard_of(key) for key in KEYS[:16]} == {0, 1, 2}
+    cluster = new_cluster(shards=3, nodes=1).start()
+    cluster.wait_until_ready()
+    return cluster
+
+
+def total(cluster, field):
+    return sum(int(node.info()[field]) for node in cluster)
+
+
+def entries(cluster, connection, commands, expected):
+    """The median for several pipelines. Acknowledgements between shards add entries at their own times."""
+    counts = []
+    for _ in range(7):
+        before = total(cluster, "entries_proposed")
+        assert connection.ask_all(commands) == expected
+        counts.append(total(cluster, "entries_proposed") - before)
+    return statistics.median(counts)
+
+
+def test_a_long_pipeline_of_writes_takes_few_entries(shards):
+    with shards.leader().connect() as connection:
+        assert (
+            entries(
+                shards,
+                connection,
+                [("SET", key, key) for key in KEYS],
+                ["OK"] * len(KEYS),
+            )
+            <= 30
+        )
+        assert connection.ask("MGET", *KEYS) == KEYS
+
+
+def test_reads_and_read_only_transactions_take_no_entries(shards):
+    with shards.leader().connect() as connection:
+        connection.ask("MSET", *(word for key in KEYS for word in (key, key)))
+        commits, reads = (
+            total(shards, "cross_shard_commits"),
+            [("GET", key) for key in KEYS],
+        )
+        assert entries(shards, connection, reads, KEYS) == 0
+        assert int(connection.info()["pipeline_runs"]) > 0
+        assert (
+            entries(
+                shards,
+                connection,
+                [("MULTI",), *reads, ("EXEC",)],
+                ["OK", *["QUEUED"] * len(KEYS), KEYS],
+            )
+            == 0
+        )
+        assert total(shards, "cross_shard_commits") == commits
+
+
+def test_per_slot_order_takes_one_entry_in_each_shard(shards):
+    commands = [
+        command for key in KEYS[:16] for command in (("SET", key, 1), ("INCR", key))
+    ]
+    with shards.leader().connect() as connection:
+        connection.ask("CONFIG", "SET", "pipeline-order", "per-slot")
+        assert entries(shards, connection, commands, ["OK", 2] * 16) <= 4
+        assert total(shards, "cross_shard_commits") == 0
