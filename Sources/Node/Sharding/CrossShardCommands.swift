@@ -77,7 +77,8 @@ final class CrossShardCommands {
     private func refusal(of request: Request, by all: [ShardID], needsLocks: Bool) -> String? {
         // It would store the reply of an attempt that got nothing.
         if !request.isBlock && request.command.kind == .once && blocked.mayBlock(request.command, request.arguments) {
-            return ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
+            let error: String = ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
+            return suggestingRule(in: error, for: StoredRequest(request, from: shards.own.shard))
         }
         let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
         if bytes > limits.bytesMax && !haveVersion6(all) { return limits.refusal(ofLarge: "arguments") }
@@ -116,7 +117,8 @@ final class CrossShardCommands {
         }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
-        let measured: [(shard: ShardID, keys: [[UInt8]])] = home == nil ? plan.keysToMeasure(decoded) : []
+        let measured: [(shard: ShardID, keys: [[UInt8]])] =
+            home == nil ? plan.keysToMeasure(decoded, source: sources.source) : []
         if !measured.isEmpty {
             return homes.choose(among: measured, preferring: plan.home, item: request.item, for: connection) { [unowned self] in
                 transact(command, request, scripts: scripts, at: $0, for: $1)
