@@ -1,4 +1,5 @@
 import Base
+import Database
 import Node
 
 /// One client that changes parameters with CONFIG SET, checks CONFIG GET against what it has set, and sends commands on both
@@ -145,7 +146,10 @@ final class ParameterWorkload: Component {
         let places: [Place] = positions.map { place(of: parameters[$0], at: node) }
         let words: [String] = ["CONFIG", "SET"] + zip(places, values).flatMap { [$0.name, $1] }
         for (place, value) in zip(places, values) { unconfirmed[place, default: []].append(value) }
-        let isUpgrading: Bool = machines[Int(node[0])].node.map { $0.machine.clusterVersion < .fourth } ?? true
+        let needed: ClusterVersion = places.reduce(.fourth) { version, place in
+            max(version, Array(place.name.utf8).withView { ClusterParameter.named($0) }?.version ?? .first)
+        }
+        let isUpgrading: Bool = machines[Int(node[0])].node.map { $0.machine.clusterVersion < needed } ?? true
         let check: Client.Expectation = .checked { [self] reply throws(Violation) in
             note("\(words.joined(separator: " ")) → \(reply)")
             for place in places { unconfirmed[place]?.removeLast() }

@@ -296,15 +296,15 @@ extension ShardedClient {
     }
 
     @Test func shardOfAnEarlierReleaseGetsNoRunsAndNoOrder() throws {
-        let bench: GuestBench = try GuestBench()
-        bench.report { $0.role.clusterVersion = .fifth }
-        let (command, arguments): (Command, Arguments) = bench.command("KV.SET-PARAMETER pipeline-order per-slot")
+        let old: Release = Release(name: "old", semantics: Array(Release.current.semantics.prefix(5)))
+        let cluster: MiniCluster = try .serving(shards: 2) { if $0.id.shard.rawValue == 1 { $0.release = old } }
+        cluster.skip(milliseconds: 1_500)
+        let client: ShardedClient = ShardedClient(cluster)
         expectLines(
-            [bench.sharding.clusterWide.refusal(of: command, arguments, in: [.first]) ?? ""],
-            "ERR 'pipeline-order' needs cluster version 6, which shard 1 has not reported…")
-        let client: ClientConnection = bench.client()
-        client.runs.isExpected = true
-        bench.send("GET b\r\nGET a\r\nGET b\r\nGET a", client)
-        expectEqual(bench.context.statistics.pipelineRuns, 0)
+            [client("CONFIG SET pipeline-order per-slot")],
+            "-ERR 'pipeline-order' needs cluster version 6, which shard 1 has not reported…")
+        expectEqual(client.pipeline(["GET b", "GET a", "GET b", "GET a"]), "$-1 $-1 $-1 $-1")
+        expectLines([client("MULTI", "GET b", "GET a", "EXEC")], "…*2 $-1 $-1")
+        expectEqual([client.statistics.pipelineRuns, client.statistics.crossShardReads], [0, 0])
     }
 }
