@@ -100,11 +100,9 @@ final class PipelineRuns {
     private func transact(_ run: CommandRun, for connection: ClientConnection) {
         crossShard.tryTransaction(run, for: connection) { [unowned self, id = connection.id] outcome in
             guard let connection = clients.open(id.rawValue) else { return }
-            switch outcome {
-            case .moved, .reply(_, database: nil): fallBack(after: 0..<0, of: run, for: connection)
-            case .reply(let replies, _) where unpack(replies, into: run): finish(run.entries.indices, of: run, for: connection)
-            case .reply, .unknown: responder.giveUp(on: id)
-            }
+            if outcome.isRefusalOfBlock { return fallBack(after: 0..<0, of: run, for: connection) }
+            guard case .reply(let replies, _) = outcome, unpack(replies, into: run) else { return responder.giveUp(on: id) }
+            finish(run.entries.indices, of: run, for: connection)
         }
     }
 
@@ -190,5 +188,17 @@ final class PipelineRuns {
         let skippedBytes: Int = run.isRead ? 1 : run.entries.reduce(0) { $0 + $1.inputBytes }
         connection.runs.resumesAt = connection.bytesIn - UInt64(connection.input.count) + UInt64(skippedBytes)
         context.statistics.pipelineRunFallbacks += 1
+    }
+}
+
+extension TransactionOutcome {
+    /// Whether it is certain that nothing of a MULTI block was executed. Another error may stand for a reply that the home's feed
+    /// had no room for.
+    var isRefusalOfBlock: Bool {
+        switch self {
+        case .moved: true
+        case .reply(let reply, let database): database == nil && reply.text.hasPrefix("-" + TransactionItem.abortPrefix)
+        case .unknown: false
+        }
     }
 }
