@@ -46,13 +46,18 @@ extension ShardSession: ShardEndpoint {
     func admit(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Admission {
         // As in this node's shard, a read follows its connection's writes through the log, and PUBSUB follows everyone's.
         let isRead: Bool =
-            request.isPlainRead && connection.requests.hasOnly(.forwardedRead)
+            mayBypassLog(request, of: connection) && connection.requests.hasOnly(.forwardedRead)
             && !(request.command.flags.contains(.pubsub) && !queue.isEmpty)
         if !isRead && !connection.requests.hasOnly(.logged) { return .wait(.mustWait) }
         if let wait = backpressure(on: connection, mayReplyLarge: request.repliesWithStoredData) { return .wait(wait) }
         let size: Int = request.block?.byteCount ?? request.arguments.byteCountBound
         if let error = refusal(bytes: size, isWrite: request.isWrite, mayGrow: request.mayGrow(space)) { throw Refusal(error) }
         return isRead ? .read : .write
+    }
+
+    /// A leader of an earlier release serves no MULTI block as a read.
+    private func mayBypassLog(_ request: Request, of connection: ClientConnection) -> Bool {
+        request.isPlainRead || request.block?.isRead == true && connection.tracking == nil && hasVersion6
     }
 
     /// Nil if the connection's next command may go to the shard now. It is queued while the shard has no leader.

@@ -45,6 +45,8 @@ final class GuestReads: NodeComponent {
     private let queue: ReadIndexQueue
     private let misses: MissedKeys
     private let arguments: Arguments = Arguments()
+    /// The current command of a MULTI block.
+    private let innerArguments: Arguments = Arguments()
     private let replies: ByteBuffer = ByteBuffer()
     private var backlogs: [Backlog] = []
 
@@ -58,7 +60,8 @@ final class GuestReads: NodeComponent {
     static func appendItem(_ request: Request, options: GuestReadOptions, to items: ByteBuffer) {
         let item: CommandBatch.Item = request.item
         CommandBatch.appendItem(
-            database: item.database, connection: options.union(item.tracksAccess ? [] : .noTouch).rawValue, version: item.version,
+            request.block == nil ? .command : .transaction, database: item.database,
+            connection: options.union(item.tracksAccess ? [] : .noTouch).rawValue, version: item.version,
             user: item.user, arguments: request.arguments, to: items)
     }
 
@@ -66,7 +69,8 @@ final class GuestReads: NodeComponent {
         var reader: ByteReader = ByteReader(items)
         let arguments: Arguments = Arguments()
         while reader.remaining > 0 {
-            if CommandBatch.item(&reader, end: items.count, arguments: arguments)?.kind != .command { return false }
+            let kind: CommandBatch.ItemKind? = CommandBatch.item(&reader, end: items.count, arguments: arguments)?.kind
+            if kind != .command && kind != .transaction { return false }
         }
         return true
     }
@@ -159,12 +163,13 @@ final class GuestReads: NodeComponent {
             if case .refused(let error) = outcome { writer.error(text: error) }
             return
         }
+        if case .transaction = item.kind { return executeBlock(item, at: wall, limit: limit, machine) }
         if GuestReadOptions(rawValue: item.connection).contains(.probe) {
             return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies)
         }
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
         if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
-        guard let command = readCommand else {
+        guard let command = readCommand(in: arguments) else {
             return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read")
         }
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
@@ -184,13 +189,13 @@ final class GuestReads: NodeComponent {
         if options.contains(.covered), let record = machine.shard?.record {
             ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: 0).append(to: replies)
         }
-        if !read(command, item, at: wall, limit: limit, machine) {
+        if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
     }
 
-    /// The command in `arguments`; nil if it needs the log.
-    private var readCommand: Command? {
+    /// Nil if the command needs the log.
+    private func readCommand(in arguments: Arguments) -> Command? {
         guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
             command.scope(of: arguments) == .read, command.body != nil, !command.runsScript
         else { return nil }
@@ -206,29 +211,51 @@ final class GuestReads: NodeComponent {
         let end: Int = replies.count + (options.contains(.limited) ? min(limit, ReadList.limitedBytesMax) : limit)
         var list: ByteReader = ByteReader(arguments[0])
         replies.append(byte: ReadList.mark)
-        while StoredArguments.read(&list, into: arguments), let command = readCommand {
+        while StoredArguments.read(&list, into: arguments), let command = readCommand(in: arguments) {
             if wantsReplies && (replies.count >= end || machine.isLocked(command, arguments)) { return }
             let (start, room): (Int, Int) = (replies.count, end - replies.count)
             let stamp: Digest = wantsStamps ? stamp(of: command, database: item.database, machine) : Digest()
             var fits: Bool = true
             replies.append(integer: stamp.high ^ stamp.low)
-            replies.appendWithLength { if wantsReplies { fits = read(command, item, at: wall, limit: room, machine) } }
+            replies.appendWithLength { if wantsReplies { fits = read(command, arguments, item, at: wall, limit: room, machine) } }
             if !fits { return replies.truncate(to: start) }
         }
     }
 
-    /// Executes the read in `arguments`. Returns false, and leaves no reply, if the reply exceeds the limit.
+    /// Answers a MULTI block of reads. It is atomic, because no entry is applied between its commands. Without a reply, the guest
+    /// sends it through the log.
+    @inline(never)
+    private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
+        guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
+        let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
+        writer.array(reader.commands)
+        for range in reader.ranges {
+            innerArguments.take(arguments.views, from: range.lowerBound, count: range.count)
+            guard let command = readCommand(in: innerArguments) else { return replies.truncate(to: start) }
+            let room: Int = limit - (replies.count - start)
+            if room <= 0 || !read(command, innerArguments, item, at: wall, limit: room, machine) {
+                replies.truncate(to: start)
+                return writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
+            }
+        }
+    }
+
+    /// Executes a read. Returns false, and leaves no reply, if the reply exceeds the limit.
     @inline(__always)
-    private func read(_ command: Command, _ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine)
+    private func read(
+        _ command: Command, _ arguments: Arguments, _ item: CommandBatch.Item, at wall: WallTime, limit: Int,
+        _ machine: StateMachine
+    )
         -> Bool
     {
         let (start, options): (Int, GuestReadOptions) = (replies.count, GuestReadOptions(rawValue: item.connection))
+        let isInBlock: Bool = if case .transaction = item.kind { true } else { options.contains(.inTransaction) }
         context.statistics.reads += 1
         replies.limitGrowth(to: limit)
         machine.read(
             command, arguments: arguments, database: item.database, readTime: wall, random: context.random.next(),
             reply: ReplyWriter(replies, version: item.version), user: item.user, tracksAccess: !options.contains(.noTouch),
-            context: options.contains(.inTransaction) ? .multi : .toplevel)
+            context: isInBlock ? .multi : .toplevel)
         let fits: Bool = !replies.endLimit()
         if !fits { replies.truncate(to: start) }
         if !machine.execution.events.isEmpty { misses.propose(database: item.database) }

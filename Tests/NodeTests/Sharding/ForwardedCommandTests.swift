@@ -54,10 +54,11 @@ import Testing
     @Test func replyThatIsLargerThanAFrameArrivesWhole() {
         origin.expect("SETRANGE a 1099999 x => :1100000")
         let client: ConnectionID = cluster.connect(origin.machine)
-        cluster.send("MULTI\r\nMGET a a a a\r\nEXEC\r\nSTRLEN a\r\n", client, origin.machine)
+        // After a write, the block goes through the log, and its reply through the feed.
+        cluster.send("PERSIST a\r\nMULTI\r\nMGET a a a a\r\nEXEC\r\nSTRLEN a\r\n", client, origin.machine)
         cluster.run(milliseconds: 10)
         let value: [UInt8] = Array("$1100000\r\n".utf8) + [UInt8](repeating: 0, count: 1_099_999) + "x\r\n".utf8
-        var expected: [UInt8] = Array("+OK\r\n+QUEUED\r\n*1\r\n*4\r\n".utf8)
+        var expected: [UInt8] = Array(":0\r\n+OK\r\n+QUEUED\r\n*1\r\n*4\r\n".utf8)
         for _ in 0..<4 { expected += value }
         expected += ":1100000\r\n".utf8
         let isWhole: Bool = origin.machine.received[client.rawValue] == expected

@@ -151,10 +151,12 @@ extension ShardedClient {
     @Test(arguments: 0..<3) func readOnlyTransactionTakesNoLocks(origin: Int) {
         fill()
         let (client, before): (ShardedClient, UInt64) = (ShardedClient(cluster, on: origin), entryCount)
+        let transactions: UInt64 = client.statistics.crossShardTransactions
         let block: String = "MULTI\r\nGET b\r\nMGET a f c\r\nLLEN c\r\nEXISTS a b g\r\nEXEC"
         expectLines([client(block)], "…*4 1 *3 3 $-1 2 -WRONGTYPE… :2")
         expectLines([client("HELLO 3", block)], "…*4 1 *3 3 _ 2 -WRONGTYPE… :2")
-        expectEqual([client.statistics.crossShardReads, client.statistics.crossShardTransactions, entryCount], [2, 0, before])
+        expectEqual(
+            [client.statistics.crossShardReads, client.statistics.crossShardTransactions, entryCount], [2, transactions, before])
     }
 
     @Test func readOnlyTransactionReadsAgainAfterAChange() {
@@ -176,7 +178,31 @@ extension ShardedClient {
         expectEqual(client.statistics.crossShardReadFallbacks, 1)
     }
 
+    @Test func readOnlyTransactionsInOneOtherShardWriteToNoLog() {
+        fill()
+        let (client, before): (ShardedClient, UInt64) = (ShardedClient(cluster), entryCount)
+        let block: String = "MULTI\r\nGET a\r\nLLEN a\r\nMGET d a\r\nEXEC"
+        let replies: String = "+OK +QUEUED +QUEUED +QUEUED *3 3 -WRONGTYPE… *2 $-1 3"
+        expectLines([client(block, "GET a", block)], "\(replies) 3 \(replies)")
+        expectEqual(entryCount, before)
+        expectEqual(client("INCR a", "MULTI", "GET a", "EXEC"), ":4 +OK +QUEUED *1 4")
+    }
+
+    @Test func readOnlyTransactionInOneOtherShardWaitsForALock() {
+        lockKeyAndPauseItsHome()
+        let client: ShardedClient = ShardedClient(cluster, on: 1)
+        expectEqual(client("MULTI", "GET d", "GET a", "EXEC", "GET d"), "+OK +QUEUED +QUEUED")
+        cluster.paused = []
+        expectEqual(client(), "*2 $-1 1 $-1")
+    }
+
     // MARK: writes
+
+    @Test func writeRunWhoseReplyWasLostIsNotSentAgain() {
+        func isRefusal(_ error: String) -> Bool { encodedError(error).withView { TransactionOutcome($0).isRefusalOfBlock } }
+        #expect(isRefusal(TransactionItem.abortPrefix + ErrorText.maxmemory))
+        #expect(!isRefusal(ErrorText.replyTooLarge(limit: 64 << 10, wasExecuted: true)))
+    }
 
     @Test(arguments: 0..<3) func longWritePipelineIsOneTransaction(origin: Int) {
         let (client, before): (ShardedClient, UInt64) = (ShardedClient(cluster, on: origin), entryCount)
@@ -305,6 +331,7 @@ extension ShardedClient {
             "-ERR 'pipeline-order' needs cluster version 6, which shard 1 has not reported…")
         expectEqual(client.pipeline(["GET b", "GET a", "GET b", "GET a"]), "$-1 $-1 $-1 $-1")
         expectLines([client("MULTI", "GET b", "GET a", "EXEC")], "…*2 $-1 $-1")
+        expectEqual(client("MULTI", "GET a", "EXEC"), "+OK +QUEUED *1 $-1")
         expectEqual([client.statistics.pipelineRuns, client.statistics.crossShardReads], [0, 0])
     }
 }
