@@ -4,7 +4,7 @@ import RESP
 import Structures
 
 /// Serves reads that have no connection on this node: those of guests, and this shard's part of a command for all shards. They share
-/// the read index of the node's own reads, and are linearizable.
+/// the read index of the node's own reads, and are never local.
 final class GuestReads: NodeComponent {
     /// Consecutive reads of one guest.
     struct Reads {
@@ -24,6 +24,8 @@ final class GuestReads: NodeComponent {
         /// The first request's next item.
         var offset: Int = 0
         var finished: Int = 0
+        /// Until this many are finished, one of the requests accepts no lease.
+        var needsRoundUntil: Int = 0
         /// For the requests' items.
         let charge: MemoryCharge
         /// It waits until the guest has taken its replies.
@@ -43,6 +45,8 @@ final class GuestReads: NodeComponent {
     private let queue: ReadIndexQueue
     private let misses: MissedKeys
     private let arguments: Arguments = Arguments()
+    /// The current command of a MULTI block.
+    private let innerArguments: Arguments = Arguments()
     private let replies: ByteBuffer = ByteBuffer()
     private var backlogs: [Backlog] = []
 
@@ -56,7 +60,8 @@ final class GuestReads: NodeComponent {
     static func appendItem(_ request: Request, options: GuestReadOptions, to items: ByteBuffer) {
         let item: CommandBatch.Item = request.item
         CommandBatch.appendItem(
-            database: item.database, connection: options.union(item.tracksAccess ? [] : .noTouch).rawValue, version: item.version,
+            request.block == nil ? .command : .transaction, database: item.database,
+            connection: options.union(item.tracksAccess ? [] : .noTouch).rawValue, version: item.version,
             user: item.user, arguments: request.arguments, to: items)
     }
 
@@ -64,7 +69,8 @@ final class GuestReads: NodeComponent {
         var reader: ByteReader = ByteReader(items)
         let arguments: Arguments = Arguments()
         while reader.remaining > 0 {
-            if CommandBatch.item(&reader, end: items.count, arguments: arguments)?.kind != .command { return false }
+            let kind: CommandBatch.ItemKind? = CommandBatch.item(&reader, end: items.count, arguments: arguments)?.kind
+            if kind != .command && kind != .transaction { return false }
         }
         return true
     }
@@ -85,18 +91,20 @@ final class GuestReads: NodeComponent {
         if backlog.requests.isEmpty { backlogs.append(backlog) }
         backlog.requests.append(request)
         backlog.charge.bytes += request.items.count
-        if backlog.requests.count == 1 && !replica.holdsBackReads && wantsOnlyStamps(request) {
+        if !have(.acceptsLease, request) { backlog.needsRoundUntil = backlog.finished + backlog.requests.count }
+        if backlog.requests.count == 1 && !replica.holdsBackReads && have(.stampOnly, request) {
             serveFirstRequest(of: backlog, .confirmed(context.now.wall))
         } else if !backlog.isPaused {
             awaitReadIndex(for: backlog)
         }
     }
 
-    private func wantsOnlyStamps(_ request: Reads) -> Bool {
+    /// Whether all reads have the option.
+    private func have(_ option: GuestReadOptions, _ request: Reads) -> Bool {
         request.items.withView { items in
             var reader: ByteReader = ByteReader(items)
             while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
-                if !GuestReadOptions(rawValue: item.connection).contains(.stampOnly) { return false }
+                if item.connection & option.rawValue == 0 { return false }
             }
             return true
         }
@@ -104,7 +112,8 @@ final class GuestReads: NodeComponent {
 
     private func awaitReadIndex(for backlog: Backlog) {
         let end: Int = backlog.finished + backlog.requests.count
-        queue.open().tasks.append { [unowned self] outcome in
+        let batch: ReadQueue.Batch = backlog.finished < backlog.needsRoundUntil ? queue.open() : queue.openForLease()
+        batch.tasks.append { [unowned self] outcome in
             while backlog.finished < end && !backlog.isPaused { serveFirstRequest(of: backlog, outcome) }
         }
     }
@@ -154,13 +163,15 @@ final class GuestReads: NodeComponent {
             if case .refused(let error) = outcome { writer.error(text: error) }
             return
         }
+        if case .transaction = item.kind { return executeBlock(item, at: wall, limit: limit, machine) }
         if GuestReadOptions(rawValue: item.connection).contains(.probe) {
             return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies)
         }
-        guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
-            command.scope(of: arguments) == .read, command.body != nil, !command.runsScript
-        else { return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read") }
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
+        if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
+        guard let command = readCommand(in: arguments) else {
+            return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read")
+        }
         if options.contains(.ownSubscribers), let query = SubscriberQuery(command) {
             return query.answer(arguments, for: guest, machine, writer)
         }
@@ -170,30 +181,95 @@ final class GuestReads: NodeComponent {
         }
         // An empty reply is the encoding of `ShardReply.locked`.
         if !options.contains(.stampOnly) && machine.isLocked(command, arguments) { return }
-        if !options.isDisjoint(with: [.stamped, .stampOnly]) { appendStamp(of: command, database: item.database, machine) }
+        if !options.isDisjoint(with: [.stamped, .stampOnly]) {
+            let stamp: Digest = stamp(of: command, database: item.database, machine)
+            ReadStamp(high: stamp.high, low: stamp.low).append(to: replies)
+        }
         if options.contains(.stampOnly) { return }
         if options.contains(.covered), let record = machine.shard?.record {
             ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: 0).append(to: replies)
         }
-        let start: Int = replies.count
+        if !read(command, arguments, item, at: wall, limit: limit, machine) {
+            writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
+        }
+    }
+
+    /// Nil if the command needs the log.
+    private func readCommand(in arguments: Arguments) -> Command? {
+        guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
+            command.scope(of: arguments) == .read, command.body != nil, !command.runsScript
+        else { return nil }
+        return command
+    }
+
+    /// Answers the reads of a `ReadList`, up to the first one that meets a lock or whose reply does not fit.
+    private func executeList(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
+        let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
+        let (wantsStamps, wantsReplies): (Bool, Bool) = (
+            !options.isDisjoint(with: [.stamped, .stampOnly]), !options.contains(.stampOnly)
+        )
+        let end: Int = replies.count + (options.contains(.limited) ? min(limit, ReadList.limitedBytesMax) : limit)
+        var list: ByteReader = ByteReader(arguments[0])
+        replies.append(byte: ReadList.mark)
+        while StoredArguments.read(&list, into: arguments), let command = readCommand(in: arguments) {
+            if wantsReplies && (replies.count >= end || machine.isLocked(command, arguments)) { return }
+            let (start, room): (Int, Int) = (replies.count, end - replies.count)
+            let stamp: Digest = wantsStamps ? stamp(of: command, database: item.database, machine) : Digest()
+            var fits: Bool = true
+            replies.append(integer: stamp.high ^ stamp.low)
+            replies.appendWithLength { if wantsReplies { fits = read(command, arguments, item, at: wall, limit: room, machine) } }
+            if !fits { return replies.truncate(to: start) }
+        }
+    }
+
+    /// Answers a MULTI block of reads. It is atomic, because no entry is applied between its commands. Without a reply, the guest
+    /// sends it through the log.
+    @inline(never)
+    private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
+        guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
+        let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
+        writer.array(reader.commands)
+        for range in reader.ranges {
+            innerArguments.take(arguments.views, from: range.lowerBound, count: range.count)
+            guard let command = readCommand(in: innerArguments) else { return replies.truncate(to: start) }
+            let room: Int = limit - (replies.count - start)
+            if room <= 0 || !read(command, innerArguments, item, at: wall, limit: room, machine) {
+                replies.truncate(to: start)
+                return writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
+            }
+        }
+    }
+
+    /// Executes a read. Returns false, and leaves no reply, if the reply exceeds the limit.
+    @inline(__always)
+    private func read(
+        _ command: Command, _ arguments: Arguments, _ item: CommandBatch.Item, at wall: WallTime, limit: Int,
+        _ machine: StateMachine
+    )
+        -> Bool
+    {
+        let (start, options): (Int, GuestReadOptions) = (replies.count, GuestReadOptions(rawValue: item.connection))
+        let isInBlock: Bool = if case .transaction = item.kind { true } else { options.contains(.inTransaction) }
         context.statistics.reads += 1
         replies.limitGrowth(to: limit)
         machine.read(
-            command, arguments: arguments, database: item.database, readTime: wall, random: context.random.next(), reply: writer,
-            user: item.user, tracksAccess: !options.contains(.noTouch))
-        if replies.endLimit() {
-            replies.truncate(to: start)
-            writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
-        }
+            command, arguments: arguments, database: item.database, readTime: wall, random: context.random.next(),
+            reply: ReplyWriter(replies, version: item.version), user: item.user, tracksAccess: !options.contains(.noTouch),
+            context: isInBlock ? .multi : .toplevel)
+        let fits: Bool = !replies.endLimit()
+        if !fits { replies.truncate(to: start) }
         if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
         if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
+        return fits
     }
 
-    private func appendStamp(of command: Command, database: Int, _ machine: StateMachine) {
+    private func stamp(of command: Command, database: Int, _ machine: StateMachine) -> Digest {
         var stamp: Digest = machine.readStamp(of: command, arguments, database: database)
         // Another state machine has counted other removals.
-        for number in [UInt64(context.id.rawValue), context.incarnation.rawValue, replica.generation] { stamp.append(number) }
-        ReadStamp(high: stamp.high, low: stamp.low).append(to: replies)
+        stamp.append(UInt64(context.id.rawValue))
+        stamp.append(context.incarnation.rawValue)
+        stamp.append(replica.generation)
         if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
+        return stamp
     }
 }
