@@ -35,8 +35,8 @@ package final class Outboxes {
     }
 
     /// A message's system key: the shard, then its number. The key with the number 0 holds `Box.acknowledged`.
-    fileprivate static func key(_ shard: ShardID, _ number: UInt64) -> [UInt8] {
-        [UInt8(shard.rawValue)] + withUnsafeBytes(of: number.bigEndian) { [UInt8]($0) }
+    fileprivate static func key(_ shard: ShardID, _ number: UInt64) -> NumberedKey {
+        NumberedKey(UInt8(shard.rawValue), then: number)
     }
 }
 

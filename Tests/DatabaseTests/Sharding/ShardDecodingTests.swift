@@ -178,13 +178,13 @@ import Testing
             #expect(!loads(.transaction, keys))
         }
         let open = try #require(try stored.1.withView { try OpenTransaction(id: 9, request: $0, .standard, PlacementRules()) })
-        expectEqual(open.progress, wire.u64(0).byte(0, 0, 0).bytes)
+        expectEqual(ByteBuffer.bytes(open.appendProgress), wire.u64(0).byte(0, 0, 0).bytes)
         for bit in 0..<4 {
             let bytes = wire.u64(7).byte(1 << bit, 4, 2).bytes
             _ = bytes.withView(open.restore)
             let flags: [Bool] = [open.isCommitted, open.isAnswered, open.hasLostReplies, open.mayWaitAgain]
             expectEqual(flags.indices.filter { flags[$0] }, [bit])
-            expectEqual(open.progress, bytes)
+            expectEqual(ByteBuffer.bytes(open.appendProgress), bytes)
         }
     }
 

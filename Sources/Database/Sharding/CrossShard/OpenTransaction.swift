@@ -87,15 +87,15 @@ final class OpenTransaction {
     /// A large transaction gets another millisecond for each 16 KiB.
     func startTimeout(at now: WallTime) { time = now.microseconds + (request.options == nil ? 0 : Int64(cost >> 14) * 1000) }
 
-    static func key(_ id: UInt64, _ field: UInt8) -> [UInt8] { withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } + [field] }
+    static func key(_ id: UInt64, _ field: UInt8) -> NumberedKey { NumberedKey(id, then: field) }
 
-    var progress: [UInt8] {
-        withUnsafeBytes(of: time.littleEndian) { [UInt8]($0) }
-            + [(isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0)]
-            + steps.map(\.rawValue)
+    func appendProgress(to buffer: ByteBuffer) {
+        buffer.append(integer: time)
+        buffer.append(byte: (isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0))
+        for step in steps { buffer.append(byte: step.rawValue) }
     }
 
-    /// Reads `progress`; false if it is malformed.
+    /// Reads what `appendProgress` wrote; false if it is malformed.
     func restore(progress value: ByteView) -> Bool {
         guard value.count == 9 + steps.count else { return false }
         time = value.integer(at: 0, as: Int64.self)

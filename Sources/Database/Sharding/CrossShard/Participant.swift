@@ -26,7 +26,7 @@ final class Participant {
         let home: ShardID
         let id: UInt64
 
-        var key: [UInt8] { [UInt8(home.rawValue)] + withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } }
+        var key: NumberedKey { NumberedKey(UInt8(home.rawValue), then: id) }
     }
 
     private let shard: ShardID

@@ -14,6 +14,7 @@ final class TransactionStore {
     /// The transactions that have yet to be decided or answered.
     private var timers: OrderedSet<Timer> = OrderedSet()
     private var timerOf: [UInt64: Timer] = [:]
+    private let progress: ByteBuffer = ByteBuffer()
     private(set) var byteCount: Int = 0
 
     init(_ locks: LockTable) { self.locks = locks }
@@ -38,7 +39,9 @@ final class TransactionStore {
 
     /// Call after changing a transaction.
     func saveProgress(of transaction: OpenTransaction, _ execution: Execution) {
-        transaction.progress.withView { set(transaction.id, OpenTransaction.progressField, $0, execution) }
+        progress.removeAll()
+        transaction.appendProgress(to: progress)
+        set(transaction.id, OpenTransaction.progressField, progress.view, execution)
         setTimer(of: transaction)
     }
 
@@ -60,7 +63,9 @@ final class TransactionStore {
 
     /// An empty payload removes the field.
     func setPayload(_ field: UInt8, of transaction: OpenTransaction, to bytes: [UInt8], _ execution: Execution) {
-        let growth: Int = bytes.count - (payload(field, of: transaction, execution)?.count ?? 0)
+        let old: Int = transaction.payloadBytes == 0 ? 0 : payload(field, of: transaction, execution)?.count ?? 0
+        if old == 0 && bytes.isEmpty { return }
+        let growth: Int = bytes.count - old
         transaction.payloadBytes += growth
         byteCount += growth
         bytes.withView { set(transaction.id, field, $0.isEmpty ? nil : $0, execution) }
