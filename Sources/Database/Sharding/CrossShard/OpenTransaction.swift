@@ -122,7 +122,7 @@ final class OpenTransaction {
     var gatheredShare: Share {
         var share: Share = emptyShare
         share.calls = plan.steps.filter(\.isGathered).map { step in
-            Share.Call(database: step.database, isPart: false, words: step.range.map { request.arguments[$0].array })
+            Share.Call(database: step.database, isPart: false, Array(step.range), of: request.arguments)
         }
         return share
     }
@@ -163,10 +163,10 @@ final class OpenTransaction {
                     share.needs.append(command.need(of: position, in: step.database))
                 }
             }
-            guard let words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
+            guard let indexes = step.indexes(in: shard) else { continue }
             if step.command.placement == .allShards { share.coverage = request.slots.slots(of: shard).coverage }
             let isPart: Bool = if case .split = step.place { true } else { false }
-            share.calls.append(Share.Call(database: step.database, isPart: isPart, words: words))
+            share.calls.append(Share.Call(database: step.database, isPart: isPart, indexes, of: request.arguments))
         }
         return share
     }

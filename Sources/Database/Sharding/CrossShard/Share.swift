@@ -15,9 +15,17 @@ struct Share {
         let database: Int
         /// Its reply is merged with others, and so is written in RESP2.
         let isPart: Bool
-        let words: [[UInt8]]
+        /// Its arguments, as well-formed `StoredArguments`.
+        fileprivate let encoded: [UInt8]
         /// The home has its reply already (`ElementCommand`).
-        var isSilent: Bool = false
+        let isSilent: Bool
+
+        /// The arguments point into this call, and are valid as long as it lives.
+        func read(into arguments: Arguments) {
+            var reader: ByteReader = ByteReader(encoded.withView { $0 })
+            let isRead: Bool = StoredArguments.read(&reader, into: arguments)
+            check(isRead, "the arguments of a call can be decoded")
+        }
     }
 
     let client: ClientReference
@@ -62,9 +70,9 @@ struct Share {
 
     static func append(_ calls: [Call], to buffer: ByteBuffer) {
         for call in calls {
-            buffer.append([UInt8(call.database), call.isSilent ? 2 : call.isPart ? 1 : 0])
-            StoredArguments.append(count: call.words.count, to: buffer)
-            for word in call.words { word.withView { StoredArguments.append($0, to: buffer) } }
+            buffer.append(byte: UInt8(call.database))
+            buffer.append(byte: call.isSilent ? 2 : call.isPart ? 1 : 0)
+            buffer.append(call.encoded)
         }
     }
 
@@ -73,11 +81,12 @@ struct Share {
         var (reader, calls): (ByteReader, [Call]) = (ByteReader(bytes), [])
         let arguments: Arguments = Arguments()
         while reader.remaining > 0 {
+            let start: Int = reader.offset + 2
             guard let head = reader.bytes(2), head[0] < Execution.databases, StoredArguments.read(&reader, into: arguments) else {
                 return nil
             }
-            let words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
-            calls.append(Call(database: Int(head[0]), isPart: head[1] == 1, words: words, isSilent: head[1] == 2))
+            let encoded: [UInt8] = bytes.slice(start, reader.offset - start).array
+            calls.append(Call(database: Int(head[0]), isPart: head[1] == 1, encoded: encoded, isSilent: head[1] == 2))
         }
         return calls
     }
@@ -86,9 +95,10 @@ struct Share {
     func forEachCommand(_ table: CommandTable, _ body: (Command, Arguments) -> Void) {
         let arguments: Arguments = Arguments()
         for call in calls {
-            arguments.replace(with: call.words)
+            call.read(into: arguments)
             if let command = table.command(for: arguments.views) { body(command.takeUnretainedValue(), arguments) }
         }
+        withExtendedLifetime(calls) {}
     }
 
     func locks(_ execution: Execution) -> LockSet {
@@ -145,6 +155,24 @@ struct Share {
         guard let hash = SHA1.hash(digits: arguments[1]) else { return true }
         if let source = execution.script(hash) { return isRefused(source: source) }
         return scripts.first { $0.withView { SHA1.hash($0) } == hash }?.withView { isRefused(source: $0) } ?? true
+    }
+}
+
+extension Share.Call {
+    init(database: Int, isPart: Bool, words: [[UInt8]], isSilent: Bool = false) {
+        let encoded: [UInt8] = ByteBuffer.bytes { buffer in
+            StoredArguments.append(count: words.count, to: buffer)
+            for word in words { word.withView { StoredArguments.append($0, to: buffer) } }
+        }
+        self.init(database: database, isPart: isPart, encoded: encoded, isSilent: isSilent)
+    }
+
+    init(database: Int, isPart: Bool, _ indexes: [Int], of arguments: Arguments) {
+        let encoded: [UInt8] = ByteBuffer.bytes { buffer in
+            StoredArguments.append(count: indexes.count, to: buffer)
+            for index in indexes { StoredArguments.append(arguments[index], to: buffer) }
+        }
+        self.init(database: database, isPart: isPart, encoded: encoded, isSilent: false)
     }
 }
 

@@ -12,6 +12,7 @@ final class ShareRun {
     /// Each reply after its length (varint); nil once they have exceeded their limit.
     private var replies: ByteBuffer? = ByteBuffer(capacity: 64)
     private let reply: ByteBuffer = ByteBuffer(capacity: 64)
+    /// They point into `share`.
     private let arguments: Arguments = Arguments()
     /// By hash.
     private var scripts: [[UInt8]: [UInt8]] = [:]
@@ -61,7 +62,7 @@ final class ShareRun {
     }
 
     private func execute(_ call: Share.Call) {
-        arguments.replace(with: call.words)
+        call.read(into: arguments)
         if !call.isSilent { reply.limitGrowth(to: bytesMax) }
         if let dataBytesMax { execution.indexes.replyAllowances.shareBytesRemaining = dataBytesMax - (replies?.count ?? 0) }
         let writer: ReplyWriter = call.isPart ? ReplyWriter(reply) : ReplyWriter(versionNeutralIn: reply)

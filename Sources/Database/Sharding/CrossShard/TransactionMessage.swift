@@ -110,9 +110,9 @@ final class TransactionMail {
 }
 
 extension ByteBuffer {
-    /// The bytes that `body` appends to a new buffer.
+    /// The bytes that `body` appends to a new buffer. Its first capacity is still a fast size for the allocator.
     static func bytes(_ body: (ByteBuffer) -> Void) -> [UInt8] {
-        let buffer: ByteBuffer = ByteBuffer(capacity: 64)
+        let buffer: ByteBuffer = ByteBuffer(capacity: 960)
         body(buffer)
         return withExtendedLifetime(buffer) { buffer.view.array }
     }
