@@ -20,6 +20,8 @@ package final class Outboxes {
     fileprivate static let overheadBytes: Int = 64
 
     fileprivate var boxes: [Box] = []
+    /// Holds a message while it is being added.
+    fileprivate let item: ByteBuffer = ByteBuffer()
     /// The messages in all outboxes.
     package fileprivate(set) var messageCount: Int = 0
 
@@ -60,14 +62,14 @@ extension Execution {
     func send(_ message: Arguments, to target: ShardID) {
         guard let outboxes = shard?.outboxes else { unreachable("only a shard sends messages") }
         if target.rawValue >= outboxes.boxes.count { return }
-        let item: ByteBuffer = ByteBuffer(capacity: message.byteCount + 32)
+        let item: ByteBuffer = outboxes.item
+        _ = item.reserve(message.byteCount + 32)
         CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: message, to: item)
         outboxes.boxes[target.rawValue].last += 1
         outboxes.boxes[target.rawValue].byteCount += item.count + Outboxes.overheadBytes
         outboxes.messageCount += 1
-        withExtendedLifetime(item) {
-            Outboxes.key(target, outboxes[target].last).withView { setSystemKey(.outbox, $0, item.view) }
-        }
+        Outboxes.key(target, outboxes[target].last).withView { setSystemKey(.outbox, $0, item.view) }
+        item.removeAll()
     }
 
     /// A message that is not acknowledged, as an encoded item. Valid until the next change.

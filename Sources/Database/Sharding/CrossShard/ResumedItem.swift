@@ -17,7 +17,10 @@ struct ResumedItem {
     let sender: ClientReference
     let number: UInt64
     let outcome: Outcome
+}
 
+extension ResumedItem {
+    /// Copies the item.
     init(_ item: ByteView, of sender: ClientReference, number: UInt64, outcome: Outcome) {
         bytes = ByteBuffer(capacity: item.count)
         bytes.append(item)

@@ -47,16 +47,28 @@ package struct TransactionMessage {
     package var payload: [UInt8] = []
 
     var words: [[UInt8]] {
-        [
-            [InternalCommand.transactionMessage.rawValue], [kind.rawValue], withUnsafeBytes(of: id.littleEndian) { [UInt8]($0) },
-            payload,
-        ]
+        let (arguments, buffer): (Arguments, ByteBuffer) = (Arguments(), ByteBuffer())
+        encode(into: arguments, over: buffer)
+        return withExtendedLifetime(buffer) { (0..<arguments.count).map { arguments[$0].array } }
+    }
+
+    /// The arguments point into the buffer, which must be empty.
+    fileprivate func encode(into arguments: Arguments, over buffer: ByteBuffer) {
+        buffer.append(byte: InternalCommand.transactionMessage.rawValue)
+        buffer.append(byte: kind.rawValue)
+        buffer.append(integer: id)
+        buffer.append(payload)
+        arguments.removeAll(over: buffer.view)
+        arguments.append(offset: 0, count: 1)
+        arguments.append(offset: 1, count: 1)
+        arguments.append(offset: 2, count: 8)
+        arguments.append(offset: 10, count: payload.count)
     }
 }
 
 extension TransactionMessage {
     init?(_ arguments: Arguments) {
-        guard arguments.count == 4, arguments[0].array == [InternalCommand.transactionMessage.rawValue], arguments[1].count == 1,
+        guard arguments.count == 4, InternalCommand.transactionMessage.isNamed(by: arguments[0]), arguments[1].count == 1,
             let kind = Kind(rawValue: arguments[1][0]), arguments[2].count == 8
         else { return nil }
         self.init(kind: kind, id: arguments[2].integer(at: 0, as: UInt64.self), payload: arguments[3].array)
@@ -68,6 +80,7 @@ final class TransactionMail {
     private let shard: ShardID
     private var local: RingBuffer<ResumedItem> = RingBuffer()
     private let arguments: Arguments = Arguments()
+    private let encoded: ByteBuffer = ByteBuffer()
 
     init(shard: ShardID) { self.shard = shard }
 
@@ -76,9 +89,9 @@ final class TransactionMail {
     func takeLocal() -> ResumedItem? { local.popFirst() }
 
     func send(_ message: TransactionMessage, to target: ShardID, _ execution: Execution) {
-        arguments.replace(with: message.words)
+        message.encode(into: arguments, over: encoded)
         // This frees the copy of a large payload.
-        defer { arguments.replace(with: []) }
+        defer { encoded.removeAll() }
         if target != shard { return execution.send(arguments, to: target) }
         addLocal(StateMachine.Item(kind: .internalCommand, owner: shard.sender, incarnation: Incarnation(1)), .execute)
     }
@@ -101,12 +114,15 @@ final class TransactionMail {
     }
 
     private func addLocal(_ item: StateMachine.Item, _ outcome: ResumedItem.Outcome) {
-        let encoded: ByteBuffer = ByteBuffer(capacity: arguments.byteCount + 32)
-        item.append(arguments, to: encoded)
-        withExtendedLifetime(encoded) {
-            local.append(ResumedItem(encoded.view, of: item.client, number: item.number, outcome: outcome))
-        }
+        let bytes: ByteBuffer = ByteBuffer(capacity: arguments.byteCount + 32)
+        item.append(arguments, to: bytes)
+        local.append(ResumedItem(bytes: bytes, sender: item.client, number: item.number, outcome: outcome))
     }
+}
+
+extension InternalCommand {
+    /// Whether this is the first argument of its items.
+    func isNamed(by argument: ByteView) -> Bool { argument.count == 1 && argument[0] == rawValue }
 }
 
 extension ByteBuffer {

@@ -38,7 +38,7 @@ package struct TransactionRequest {
     }
 
     static func isRequest(_ arguments: Arguments) -> Bool {
-        arguments[0].count == 1 && arguments[0][0] == InternalCommand.transactionRequested.rawValue
+        InternalCommand.transactionRequested.isNamed(by: arguments[0])
     }
 
     /// What the client sent; nil if the arguments are no request.
