@@ -60,7 +60,12 @@ extension Execution {
 extension Command {
     /// The indexes of the keys or shard channels that decide which shard executes the command.
     package func routingKeys(in arguments: Arguments) -> [Int] {
-        switch placement {
+        if case .keys = placement, definition.keys.count == 1, !definition.keys[0].flags.contains(.notKey),
+            let step = definition.keys[0].stepThroughAllArguments
+        {
+            return (0..<(arguments.count + step - 2) / step).map { 1 + $0 * step }
+        }
+        return switch placement {
         case .firstKey: [1]
         case .shardChannels: Array(1..<arguments.count)
         // The DEBUG subcommands have no key specifications.

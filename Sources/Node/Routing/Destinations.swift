@@ -113,7 +113,9 @@ final class Destinations {
         guard case .shard(let owner) = destination,
             indexes.dropFirst().contains(where: { context.topology.owner(of: arguments[$0]) != owner })
         else { return destination }
-        return .acrossShards(Set(indexes.map { context.topology.owner(of: arguments[$0]) }).ordered())
+        var all: ShardSet = ShardSet()
+        for index in indexes { all.insert(context.topology.owner(of: arguments[index])) }
+        return .acrossShards(all.shards)
     }
 
     /// A Cluster client computes another slot for a pinned key, so MOVED would not help it.

@@ -26,13 +26,21 @@ package struct CommandSplit {
         case .split, .splitValues: break
         }
         guard let step = command.definition.keys[0].stepThroughAllArguments, (arguments.count - 1) % step == 0 else { return nil }
-        var indexes: [[Int]] = Array(repeating: [], count: slots.shardCount)
-        for key in stride(from: 1, to: arguments.count, by: step) {
-            let owner: ShardID = slots.owner(of: arguments[key], rules)
-            owners.append(owner)
-            indexes[owner.rawValue] += key..<key + step
+        owners = (0..<(arguments.count - 1) / step).map { slots.owner(of: arguments[1 + $0 * step], rules) }
+        // By shard: first the number of its keys, and then the position of its part.
+        var table: [Int] = Array(repeating: 0, count: slots.shardCount)
+        for owner in owners { table[owner.rawValue] += 1 }
+        parts.reserveCapacity(min(owners.count, table.count))
+        for shard in 0..<table.count where table[shard] > 0 {
+            var indexes: [Int] = []
+            indexes.reserveCapacity(1 + table[shard] * step)
+            indexes.append(0)
+            table[shard] = parts.count
+            parts.append(Part(shard: ShardID(shard), indexes: indexes))
         }
-        parts = zip(slots.shards, indexes).filter { !$1.isEmpty }.map { Part(shard: $0, indexes: [0] + $1) }
+        for (key, owner) in owners.enumerated() {
+            for offset in 1...step { parts[table[owner.rawValue]].indexes.append(key * step + offset) }
+        }
     }
 
     /// Writes the command's reply, given the RESP2 reply of each part.

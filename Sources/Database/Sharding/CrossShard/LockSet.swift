@@ -23,7 +23,8 @@ struct LockSet: Equatable {
     mutating func add(_ command: Command, _ arguments: Arguments, _ execution: Execution) {
         switch command.placement {
         case .firstKey, .keys, .watch:
-            tags += command.routingKeys(in: arguments).map { LockSet.tag(of: arguments[$0], execution) }
+            let added: [UInt64] = command.routingKeys(in: arguments).map { LockSet.tag(of: arguments[$0], execution) }
+            if tags.isEmpty { tags = added } else { tags += added }
         case .allShards: if command.scope == .write { isWholeShard = true }
         case .wrapped:
             let inner: Arguments = Arguments()
@@ -53,7 +54,16 @@ struct LockSet: Equatable {
     }
 
     /// Sorts the tags and removes duplicates, as `LockTable` requires.
-    mutating func normalize() { if tags.count > 1 { tags = Set(tags).ordered() } }
+    mutating func normalize() {
+        if tags.count < 2 { return }
+        tags.sort()
+        var last: Int = 0
+        for position in 1..<tags.count where tags[position] != tags[last] {
+            last += 1
+            tags[last] = tags[position]
+        }
+        tags.removeLast(tags.count - 1 - last)
+    }
 
     func append(to buffer: ByteBuffer) {
         buffer.append(byte: isWholeShard ? 1 : 0)

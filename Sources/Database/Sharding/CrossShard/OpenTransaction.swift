@@ -127,7 +127,7 @@ final class OpenTransaction {
         return share
     }
 
-    func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.indexes(in: shard) != nil } }
+    func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.hasCommand(in: shard) } }
 
     /// The cached sources of the EVALSHA commands of a shard, or of all others than the home. Nil if they exceed the limit.
     func scripts(for shard: ShardID?, _ execution: Execution) -> [[UInt8]]? {

@@ -35,6 +35,7 @@ package enum ReplyMerge: Sendable {
     /// Writes the merged reply, or the first error.
     package func write(_ encoded: [[UInt8]], _ execution: Execution, random: UInt64, to writer: ReplyWriter) {
         if ReplyMerge.writeFirstError(of: encoded, to: writer) { return }
+        if self == .status { return writer.ok() }
         if self == .union { return writeUnion(encoded, to: writer) }
         let replies: [Reply] = encoded.map(ReplyMerge.parse)
         switch self {

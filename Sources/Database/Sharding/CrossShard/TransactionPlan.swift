@@ -71,9 +71,11 @@ package struct TransactionPlan {
         chooseShards(request, slots)
         try gather(request)
         guard let options = request.options else { return }
-        try checkKeyCount(of: steps.filter(\.needsVotes))
-        findOverwrittenKeys(request.arguments)
-        for case .elements(let command)? in steps.map(\.place) { elementShards.formUnion(command.owners) }
+        if steps.contains(where: \.needsVotes) {
+            try checkKeyCount(of: steps.filter(\.needsVotes))
+            findOverwrittenKeys(request.arguments)
+            for case .elements(let command)? in steps.map(\.place) { elementShards.formUnion(command.owners) }
+        }
         if let wanted = options.home, mayChooseHome(request), shards.contains(wanted) { home = wanted }
     }
 
@@ -123,12 +125,14 @@ package struct TransactionPlan {
         switch command.placement {
         case .firstKey, .keys, .allShards:
             let keys: [Int] = command.routingKeys(in: arguments)
-            let owners: [ShardID] = keys.map { slots.owner(of: arguments[$0], rules) }
+            let owner: ShardID? = keys.first.map { slots.owner(of: arguments[$0], rules) }
             step.keys = keys.map { $0 + step.range.lowerBound }
-            if command.placement == .allShards || owners.contains(where: { $0 != owners[0] }) {
+            if command.placement == .allShards
+                || keys.dropFirst().contains(where: { slots.owner(of: arguments[$0], rules) != owner })
+            {
                 step.place = CommandSplit(command, arguments, slots, rules).map(Place.split) ?? .gathered
             } else {
-                step.place = owners.first.map(Place.shard)
+                step.place = owner.map(Place.shard)
             }
         case .wrapped:
             // The id is stored in the shard of the command, as it is outside of a transaction.
@@ -147,20 +151,20 @@ package struct TransactionPlan {
     }
 
     private mutating func chooseShards(_ request: TransactionRequest, _ slots: SlotMap) {
-        var involved: Set<ShardID> = Set(request.watched)
+        var involved: ShardSet = ShardSet()
+        for shard in request.watched { involved.insert(shard) }
         for step in steps {
-            let owners: [ShardID] =
-                switch step.place {
-                case .shard(let shard): [shard]
-                case .split(let split) where step.keys.isEmpty: split.parts.map(\.shard)
-                default: step.keys.map { slots.owner(of: request.arguments[$0], rules) }
-                }
-            involved.formUnion(owners)
+            switch step.place {
+            case .shard(let shard): involved.insert(shard)
+            case .split(let split): for part in split.parts { involved.insert(part.shard) }
+            default: for key in step.keys { involved.insert(slots.owner(of: request.arguments[key], rules)) }
+            }
             firstSlot = firstSlot ?? step.keys.first.map { rules.slot(of: request.arguments[$0]) }
         }
         // A retry need not watch anything, and must find its id.
-        home = firstSlot.map(slots.owner(ofSlot:)) ?? (request.onceID == nil ? involved.min() : nil) ?? .first
-        shards = involved.union([home]).ordered()
+        home = firstSlot.map(slots.owner(ofSlot:)) ?? (request.onceID == nil ? involved.shards.first : nil) ?? .first
+        involved.insert(home)
+        shards = involved.shards
         for position in steps.indices where steps[position].place == nil {
             // Only shard 0 can count the receivers of a message.
             let isPublished: Bool = steps[position].command.placement == .publish && shards[0] == .first
@@ -241,6 +245,14 @@ extension Command {
 extension TransactionPlan.Step {
     var isGathered: Bool { if case .gathered = place { true } else { false } }
     var needsVotes: Bool { if case .elements = place { true } else { isGathered } }
+
+    func hasCommand(in shard: ShardID) -> Bool {
+        switch place {
+        case .shard(shard): true
+        case .split(let split): split.parts.contains { $0.shard == shard }
+        default: false
+        }
+    }
 
     /// The arguments of the command that a shard executes for this step, as indexes into those of the request; nil for none.
     func indexes(in shard: ShardID) -> [Int]? {
