@@ -4,6 +4,7 @@ extension Arguments {
     /// Replaces the arguments with copies of `arguments`, which stay valid until the list is filled again.
     package func replace(with arguments: [[UInt8]]) {
         scratch.removeAll()
+        _ = scratch.reserve(arguments.reduce(0) { $0 + $1.count })
         for word in arguments { scratch.append(word) }
         removeAll(over: scratch.view)
         var offset = 0

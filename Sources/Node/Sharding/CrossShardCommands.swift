@@ -53,7 +53,9 @@ final class CrossShardCommands {
         // While a shard has no leader, a transaction would only keep the other shards' keys locked.
         if shards.isCongested(all) { return .noCapacity }
         responder.beginWait(for: request, of: connection)
-        let stored: StoredRequest = StoredRequest(request, from: shards.own.shard)
+        // The wait has copied a single command's arguments already.
+        let words: [[UInt8]] = (request.isBlock ? nil : connection.requests.call?.words) ?? request.arguments.copies
+        let stored: StoredRequest = StoredRequest(request.item, words, watched: request.watched, from: shards.own.shard)
         if let split {
             reads.read(command, stored, split, for: connection) { [unowned self] in
                 transact(command, stored, scripts: [], for: $0)

@@ -46,6 +46,7 @@ final class GuestReads: NodeComponent {
     private let misses: MissedKeys
     private let arguments: Arguments = Arguments()
     private let replies: ByteBuffer = ByteBuffer()
+    private let ownItem: ByteBuffer = ByteBuffer()
     private var backlogs: [Backlog] = []
 
     init(_ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ misses: MissedKeys) {
@@ -73,11 +74,11 @@ final class GuestReads: NodeComponent {
 
     /// Executes this shard's part of a request of this node.
     func submit(_ request: Request, options: GuestReadOptions, then completion: @escaping ShardEndpoint.Completion) {
-        let item: ByteBuffer = ByteBuffer(capacity: 64)
-        GuestReads.appendItem(request, options: options, to: item)
+        GuestReads.appendItem(request, options: options, to: ownItem)
         let reads: Reads = Reads(
-            items: withExtendedLifetime(item) { item.view.array }, replyBytesMax: .max,
+            items: ownItem.view.array, replyBytesMax: .max,
             unsentBytes: { 0 }, answer: { replies, _ in completion(ShardReply(ofRead: replies.dropFirst(4))) })
+        ownItem.removeAll()
         submit(reads, of: context.id)
     }
 

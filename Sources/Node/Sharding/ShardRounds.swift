@@ -40,6 +40,8 @@ final class ShardRounds {
     private let clients: ClientTable
     private let responder: Responder
     private let shards: ShardEndpoints
+    /// Nil while it is in use. A shard may answer at once, and so begin another round.
+    private var spareArguments: Arguments?
 
     init(_ context: NodeContext, _ clients: ClientTable, _ responder: Responder, _ shards: ShardEndpoints) {
         self.context = context
@@ -56,7 +58,13 @@ final class ShardRounds {
         then finish: @escaping ([Answer], ClientConnection) -> Void
     ) {
         let (round, id): (Round, ConnectionID) = (Round(count: parts.count, context.account), connection.id)
-        var request: Request = Request(command: command, arguments: Arguments(), item: item)
+        let arguments: Arguments = exchange(&spareArguments, with: nil) ?? Arguments()
+        defer {
+            // This frees the copy of a large part.
+            arguments.replace(with: [])
+            spareArguments = arguments
+        }
+        var request: Request = Request(command: command, arguments: arguments, item: item)
         for (position, part) in parts.enumerated() {
             let completion: ShardEndpoint.Completion = { [unowned self] reply in
                 if take(reply, at: position, of: round, id), let connection = clients.open(id.rawValue) {
