@@ -3,6 +3,7 @@ import Base
 extension Arguments {
     /// Replaces the arguments with copies of `arguments`, which stay valid until the list is filled again.
     package func replace(with arguments: [[UInt8]]) {
+        let scratch: ByteBuffer = scratch
         scratch.removeAll()
         _ = scratch.reserve(arguments.reduce(0) { $0 + $1.count })
         for word in arguments { scratch.append(word) }

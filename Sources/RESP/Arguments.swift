@@ -32,7 +32,14 @@ package final class Arguments {
 
     @usableFromInline let state: UnsafeMutablePointer<State>
     /// Owns the bytes of inline commands, whose quotes and escapes are resolved, and of copied arguments.
-    let scratch = ByteBuffer(capacity: 16)
+    var scratch: ByteBuffer {
+        if let ownBytes { return ownBytes }
+        let buffer: ByteBuffer = ByteBuffer(capacity: 16)
+        ownBytes = buffer
+        return buffer
+    }
+    /// Most short-lived lists only point into other bytes, and never need it.
+    private var ownBytes: ByteBuffer?
 
     /// An empty list with room for a usual command.
     package init() {
@@ -168,7 +175,10 @@ package final class Arguments {
     package func rebase(_ view: ByteView) { state.pointee.base = view }
 
     /// Whether the arguments are copies in this list's own memory, instead of views into the parsed input.
-    package var areCopied: Bool { count > 0 && !scratch.isEmpty && state.pointee.base.start == scratch.view.start }
+    package var areCopied: Bool {
+        guard count > 0, let ownBytes else { return false }
+        return !ownBytes.isEmpty && state.pointee.base.start == ownBytes.view.start
+    }
 
     /// Copies the offsets of `other`. Call `rebase` before reading the arguments.
     package func takeOffsets(of other: Arguments) {
