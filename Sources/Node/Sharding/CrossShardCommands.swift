@@ -228,9 +228,9 @@ final class CrossShardCommands {
     {
         arguments.replace(with: request.words)
         arguments.replace(
-            with: TransactionRequest.words(
+            with: TransactionRequest.leadingWords(
                 request.item.kind, arguments, connection: request.item.connection, watched: request.watched,
-                context.topology.slots, replica.table, context.topology.rules, limit: limit, options: options))
+                context.topology.slots, replica.table, context.topology.rules, limit: limit, options: options) + request.words)
     }
 
     /// The least working memory among the shards and this node's own.

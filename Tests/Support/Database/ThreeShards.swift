@@ -116,3 +116,15 @@ final class ThreeShards {
 
     var isIdle: Bool { shards.allSatisfy { $0.machine.areTransactionsIdle && $0.state.transactions.lockCount == 0 } }
 }
+
+extension TransactionRequest {
+    /// All arguments of a request.
+    package static func words(
+        _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID], _ slots: SlotMap,
+        _ table: CommandTable, _ rules: PlacementRules, limit: AnnouncedLimit? = nil, options: TransactionOptions? = nil
+    ) -> [[UInt8]] {
+        leadingWords(
+            kind, arguments, connection: connection, watched: watched, slots, table, rules, limit: limit, options: options)
+            + (0..<arguments.count).map { arguments[$0].array }
+    }
+}

@@ -22,7 +22,8 @@ package struct TransactionRequest {
     /// The arguments of each command, without an outer KV.ONCE.
     let commands: [Range<Int>]
 
-    package static func words(
+    /// The two arguments that precede those of the original item.
+    package static func leadingWords(
         _ kind: CommandBatch.ItemKind, _ arguments: Arguments, connection: UInt64, watched: [ShardID], _ slots: SlotMap,
         _ table: CommandTable, _ rules: PlacementRules, limit: AnnouncedLimit? = nil, options: TransactionOptions? = nil
     ) -> [[UInt8]] {
@@ -34,7 +35,7 @@ package struct TransactionRequest {
             watched.map { UInt8($0.rawValue) }.withView { StoredArguments.append($0, to: header) }
             slots.routes(for: needs.usesAllKeys ? nil : needs.slots).append(to: header)
         }
-        return [[InternalCommand.transactionRequested.rawValue], header] + (0..<arguments.count).map { arguments[$0].array }
+        return [[InternalCommand.transactionRequested.rawValue], header]
     }
 
     static func isRequest(_ arguments: Arguments) -> Bool {
