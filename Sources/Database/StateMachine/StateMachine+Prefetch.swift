@@ -49,6 +49,14 @@ extension StateMachine {
         prefetcher.requestEntries()
     }
 
+    /// Prefetches the first keys of one command, so that their cache misses overlap.
+    func prefetchKeys(at indexes: [Int], of arguments: Arguments, database: Int) {
+        prefetcher.requestEntries()
+        for index in indexes.prefix(KeyPrefetcher.depth) { addPrefetchedKey(arguments[index], database: database) }
+        prefetcher.requestSlots()
+        prefetcher.requestEntries()
+    }
+
     @inline(__always)
     private func addPrefetchedKey(_ key: ByteView, database: Int) {
         prefetcher.add(key, in: .passUnretained(execution.keyspaces[database]))

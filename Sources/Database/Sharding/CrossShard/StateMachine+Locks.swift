@@ -122,7 +122,9 @@ extension StateMachine {
         if command.placement == .firstKey {
             appendStamp(of: arguments[1], in: keyspace, to: &stamp)
         } else {
-            for index in command.routingKeys(in: arguments) { appendStamp(of: arguments[index], in: keyspace, to: &stamp) }
+            let keys: [Int] = command.routingKeys(in: arguments)
+            prefetchKeys(at: keys, of: arguments, database: database)
+            for index in keys { appendStamp(of: arguments[index], in: keyspace, to: &stamp) }
         }
         return stamp
     }
