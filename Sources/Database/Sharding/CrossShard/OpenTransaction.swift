@@ -87,15 +87,15 @@ final class OpenTransaction {
     /// A large transaction gets another millisecond for each 16 KiB.
     func startTimeout(at now: WallTime) { time = now.microseconds + (request.options == nil ? 0 : Int64(cost >> 14) * 1000) }
 
-    static func key(_ id: UInt64, _ field: UInt8) -> [UInt8] { withUnsafeBytes(of: id.bigEndian) { [UInt8]($0) } + [field] }
+    static func key(_ id: UInt64, _ field: UInt8) -> NumberedKey { NumberedKey(id, then: field) }
 
-    var progress: [UInt8] {
-        withUnsafeBytes(of: time.littleEndian) { [UInt8]($0) }
-            + [(isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0)]
-            + steps.map(\.rawValue)
+    func appendProgress(to buffer: ByteBuffer) {
+        buffer.append(integer: time)
+        buffer.append(byte: (isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0))
+        for step in steps { buffer.append(byte: step.rawValue) }
     }
 
-    /// Reads `progress`; false if it is malformed.
+    /// Reads what `appendProgress` wrote; false if it is malformed.
     func restore(progress value: ByteView) -> Bool {
         guard value.count == 9 + steps.count else { return false }
         time = value.integer(at: 0, as: Int64.self)
@@ -122,12 +122,12 @@ final class OpenTransaction {
     var gatheredShare: Share {
         var share: Share = emptyShare
         share.calls = plan.steps.filter(\.isGathered).map { step in
-            Share.Call(database: step.database, isPart: false, words: step.range.map { request.arguments[$0].array })
+            Share.Call(database: step.database, isPart: false, Array(step.range), of: request.arguments)
         }
         return share
     }
 
-    func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.indexes(in: shard) != nil } }
+    func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.hasCommand(in: shard) } }
 
     /// The cached sources of the EVALSHA commands of a shard, or of all others than the home. Nil if they exceed the limit.
     func scripts(for shard: ShardID?, _ execution: Execution) -> [[UInt8]]? {
@@ -163,10 +163,10 @@ final class OpenTransaction {
                     share.needs.append(command.need(of: position, in: step.database))
                 }
             }
-            guard let words = step.indexes(in: shard)?.map({ request.arguments[$0].array }) else { continue }
+            guard let indexes = step.indexes(in: shard) else { continue }
             if step.command.placement == .allShards { share.coverage = request.slots.slots(of: shard).coverage }
             let isPart: Bool = if case .split = step.place { true } else { false }
-            share.calls.append(Share.Call(database: step.database, isPart: isPart, words: words))
+            share.calls.append(Share.Call(database: step.database, isPart: isPart, indexes, of: request.arguments))
         }
         return share
     }
