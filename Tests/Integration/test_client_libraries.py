@@ -9,14 +9,19 @@ from libraries import COUNTERS
 # How many increments a client must complete before the failover, and again after it.
 INCREMENTS = 100
 CASES = [
-    pytest.param(library, mode, mode, id=f"{library.name}-{mode}", marks=library.tier)
+    pytest.param(library, mode, mode, 1, id=f"{library.name}-{mode}", marks=library.tier)
     for library in COUNTERS
     for mode in library.modes
 ] + [
-    pytest.param(library, mode, "plain", id=f"{library.name}-{mode}-ordinary-port", marks=pytest.mark.manual)
+    pytest.param(library, mode, "plain", 1, id=f"{library.name}-{mode}-ordinary-port", marks=pytest.mark.manual)
     for library in COUNTERS
     for mode in library.modes
     if mode != "plain"
+] + [
+    pytest.param(library, mode, mode, 3, id=f"{library.name}-{mode}-shards", marks=pytest.mark.manual)
+    for library in COUNTERS
+    for mode in library.modes
+    if mode != "sentinel"
 ]
 
 
@@ -37,13 +42,15 @@ def wait_for(counter, value):
     until(f"the client has counted to {value}", has_reached, seconds=45)
 
 
-@pytest.mark.parametrize(("library", "mode", "listener"), CASES)
-def test_library_continues_after_a_failover(new_cluster, tmp_path, library, mode, listener):
+@pytest.mark.parametrize(("library", "mode", "listener", "shards"), CASES)
+def test_library_continues_after_a_failover(new_cluster, tmp_path, library, mode, listener, shards):
     library.prepare(tmp_path)
     if library.name == "node-redis" and library.version.startswith("4.") and mode != "plain":
         pytest.skip("node-redis 4 has no Sentinel client, and its Cluster client waits for the dead node to return")
-    cluster = new_cluster(listeners=() if listener == "plain" else ("sentinel", "cluster")).start()
-    leader, followers = cluster.leader(), cluster.followers()
+    cluster = new_cluster(shards=shards, listeners=() if listener == "plain" else ("sentinel", "cluster")).start()
+    # Of three shards, the second has the counter, and the plain client's node is in the first.
+    shard = shards // 2
+    leader, followers = cluster.leader(shard), cluster.followers()
     # A plain client has one address. The others get the leader's first, so that the node that they prefer is the one that dies.
     nodes = followers[:1] if mode == "plain" else [leader, *followers]
     ports = [node.port if listener == "plain" else getattr(node, f"{listener}_port") for node in nodes]
@@ -51,7 +58,7 @@ def test_library_continues_after_a_failover(new_cluster, tmp_path, library, mode
     with library.start(mode, ports, log=tmp_path / "counter.log") as counter:
         wait_for(counter, INCREMENTS)
         leader.kill()
-        cluster.leader()
+        cluster.leader(shard)
         wait_for(counter, int(followers[0].ask("GET", "counter")) + INCREMENTS)
     cluster.start()
 
