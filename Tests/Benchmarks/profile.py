@@ -1,7 +1,7 @@
 """Rewrites Sources/kvd/requests.profdata, the profile that guides the optimizer in release builds.
 
-It builds an instrumented kvd in .build/profile, runs common commands on three nodes, and keeps the counters of the functions that
-they call often. Needs a release build of kvctl (BIN names another directory) and redis-benchmark. SwiftPM doesn't know that the
+It builds an instrumented kvd in .build/profile, runs common commands on one shard and on three, and keeps the counters of the functions
+that they call often. Needs a release build of kvctl (BIN names another directory) and redis-benchmark. SwiftPM doesn't know that the
 profile is an input, so run `swift package clean` before the next build.
 """
 
@@ -35,6 +35,13 @@ LOADS: list[str] = [
     f"-n 20000 -c 10 SET {KEY} value PX 500",
     f"-n 20000 -c 10 DEL {KEY}",
     f"-n 10000 -c 10 EVALSHA {SCRIPT} 1 {KEY} value value",
+]
+# For three shards. They are lighter, so that the functions that both kinds of cluster use stay tuned for one shard.
+SHARDED_LOADS: list[str] = [
+    "-n 30000 -c 10 -d 64 -t set,get",
+    "-n 30000 -c 50 -P 16 -d 64 -t set,get",
+    "-n 12000 -c 50 -t mset",
+    "-n 20000 -c 50 MGET" + f" {KEY}" * 10,
 ]
 # A function is left out if none of its branches ran this often. It is then compiled as without a profile, not as rare code.
 # Package.swift has the same threshold for hot code.
@@ -105,18 +112,30 @@ def run_loads(cluster: Cluster) -> None:
     run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", "-n", 20_000, "-c", 1, "-t", "get")
 
 
+def run_sharded_loads(cluster: Cluster) -> None:
+    leader = cluster.leader()
+    for load in SHARDED_LOADS:
+        print(f"three shards: {load}", file=sys.stderr)
+        run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", *load.split())
+    leader.ask("CONFIG", "SET", "pipeline-order", "per-slot")
+    run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", *SHARDED_LOADS[1].split())
+
+
 def record(kvd: Path, work: Path) -> list[Path]:
     """Returns the raw profiles, which the nodes write when they exit."""
     # kvctl starts the kvd in its own directory.
     for program in (kvd, BIN / "kvctl"):
         shutil.copy(program, work)
     os.environ["LLVM_PROFILE_FILE"] = f"{work}/%p.profraw"
-    with running_cluster(work, programs=work) as cluster:
-        run_loads(cluster)
-        cluster.down()
+    nodes: int = 0
+    for shards, loads in ((1, run_loads), (3, run_sharded_loads)):
+        with running_cluster(work / f"shards-{shards}", programs=work, shards=shards) as cluster:
+            loads(cluster)
+            cluster.down()
+        nodes += len(cluster.nodes)
     files: list[Path] = [file for file in work.glob("*.profraw") if file.stat().st_size > 0]
-    if len(files) < len(cluster.nodes):
-        sys.exit(f"only {len(files)} of {len(cluster.nodes)} nodes wrote a profile")
+    if len(files) < nodes:
+        sys.exit(f"only {len(files)} of {nodes} nodes wrote a profile")
     return files
 
 
