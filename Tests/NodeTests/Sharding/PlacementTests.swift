@@ -53,7 +53,7 @@ import Testing
         func increment(_ key: String) -> String { #"EVAL "return redis.call('incr',ARGV[1])" 0 \#(key)"# }
         let pipeline = ["{a}n", "{c}n", "{a}n", "{b}n", "{c}n"].map(increment) + ["GET {c}n"]
         let early: String = second.ask(pipeline.joined(separator: "\r\n"))
-        second.wait(50)
+        cluster.run(milliseconds: 50)
         expectEqual([early, second.ask("")].filter { !$0.isEmpty }.joined(separator: " "), ":1 :1 :2 :1 :2 2")
         second.expect(
             """

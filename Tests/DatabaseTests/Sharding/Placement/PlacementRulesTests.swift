@@ -35,7 +35,8 @@ extension PlacementRules {
             "jobs": nil, "jobs:": "q",
         ]
         for (prefix, tag) in tags { expectEqual(Array(prefix.utf8).withView { rules.tag(ofPrefix: $0)?.text }, tag, "\(prefix)") }
-        expectEqual(PlacementRules(texts: ["*=m", "a*=m"]).tag(ofPrefix: .empty)?.text, "m")
+        // The tag's bytes belong to the rules.
+        expectEqual(withExtendedLifetime(PlacementRules(texts: ["*=m", "a*=m"])) { $0.tag(ofPrefix: .empty)?.text }, "m")
         expectEqual(PlacementRules().tag(ofPrefix: ByteView("x{t}"))?.text, "t")
     }
 
