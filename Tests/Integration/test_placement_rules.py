@@ -202,7 +202,6 @@ def test_the_check_names_a_log_archive_and_an_export(
         cleanup.enter_context(
             Process(*cluster.kvctl_command(*words), log=tmp_path / f"{name}.log")
         ).wait_for(text)
-    assert {finding["kind"] for finding in check(cluster)["findings"]} == {
-        "archive",
-        "export",
-    }
+    report = check(cluster, code=1)
+    assert [finding["kind"] for finding in report["findings"]] == ["export"]
+    assert "a log archive is running" in report["notes"][0]

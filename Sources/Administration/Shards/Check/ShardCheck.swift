@@ -122,10 +122,10 @@ struct ShardCheck {
     }
 
     private mutating func findWhatWouldEnd() {
+        // The schedule goes on taking snapshots, so nothing fails.
         if report.logReaders > 0 {
-            let text: String =
-                "a log archive is running, and sharding would end it: a sharded cluster can be restored only to its snapshots"
-            fixedFindings.append(Finding(kind: "archive", text: text, fails: true))
+            fixedNotes.insert(
+                "a log archive is running, and sharding ends it: a sharded cluster can be restored only to its snapshots", at: 0)
         }
         if report.exports > 0 {
             fixedFindings.append(
