@@ -17,7 +17,7 @@ final class CrossShardReads {
     }
 
     /// Keys that keep changing need locks.
-    private static let roundsMax: Int = 3
+    static let roundsMax: Int = 3
 
     private let context: NodeContext
     private let replica: Replica

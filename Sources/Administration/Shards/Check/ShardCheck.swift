@@ -122,7 +122,7 @@ struct ShardCheck {
     }
 
     private mutating func findWhatWouldEnd() {
-        // The schedule goes on taking snapshots, so nothing fails.
+        // The schedule continues to take snapshots, so nothing fails.
         if report.logReaders > 0 {
             fixedNotes.insert(
                 "a log archive is running, and sharding ends it: a sharded cluster can be restored only to its snapshots", at: 0)

@@ -10,7 +10,7 @@ struct KeyNeed {
     enum Kind: UInt8 {
         /// Its value in each database.
         case value = 0
-        /// It is only overwritten or deleted, so an empty string with its expiry time stands in for its value.
+        /// It is only overwritten or deleted, so the vote has a placeholder: an empty string with its expiry time.
         case standIn = 1
 
         // The answer to the others is a `Finding`.

@@ -11,9 +11,6 @@ final class ReadOnlyTransactions {
         fileprivate var splits: [CommandSplit?] = []
     }
 
-    /// Keys that keep changing need locks.
-    private static let roundsMax: Int = 3
-
     private let context: NodeContext
     private let replica: Replica
     private let responder: Responder
@@ -83,7 +80,7 @@ final class ReadOnlyTransactions {
             if isComplete && run.entries.allSatisfy(\.isUnchanged) {
                 return responder.endShardWait(of: connection.id, isRead: true) { write(block, to: $0) }
             }
-            let needsLocks: Bool = round > 1 && !isComplete || round == ReadOnlyTransactions.roundsMax
+            let needsLocks: Bool = round > 1 && !isComplete || round == CrossShardReads.roundsMax
             if let error = shards.refusal(by: run.shards, isWrite: needsLocks) {
                 return responder.endShardWait(of: connection.id) { $0.error(text: TransactionNeeds.abortError(error)) }
             }
