@@ -42,7 +42,8 @@ package struct RaftOptions: Sendable {
     /// The part of the cache that may hold entries that no peer is known to need. They serve the next leader's first appends. It
     /// is small so that new entries reuse memory that is still in the CPU cache.
     package var spareCacheBytesMax = 2 << 20
-    /// `propose` returns `.overloaded` if the uncommitted payload bytes would exceed this limit.
+    /// `propose` returns `.overloaded` if the uncommitted payload bytes would exceed this limit. It also does while the cache
+    /// is above this limit and holds only entries that are not durable on this member.
     package var uncommittedBytesMax = 64 << 20
 
     package init(id: NodeID) { self.id = id }

@@ -19,7 +19,7 @@ package enum ProposeOutcome: Equatable, Sendable {
     case appended(index: LogIndex, term: Term)
     /// Not appended: this member is not the leader. The hint is the leader that it knows.
     case notLeader(hint: NodeID?)
-    /// Not appended: too many bytes are uncommitted (`RaftOptions.uncommittedBytesMax`).
+    /// Not appended: too many bytes are uncommitted, or not durable on this member (`RaftOptions.uncommittedBytesMax`).
     case overloaded
     /// Not appended: a leadership transfer is in progress. Retry shortly.
     case transferring

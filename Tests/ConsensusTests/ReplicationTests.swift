@@ -165,6 +165,21 @@ import Testing
         expectEqual(member.propose("1234567890"), .overloaded)
     }
 
+    @Test func aLeaderWhoseDiskLagsBehindTheFollowersHoldsProposalsBack() {
+        var member = Solo(options: { ($0.cacheBytesMax, $0.uncommittedBytesMax) = (0, 1000) })
+        member.becomeServingLeader()
+        for index in 2...3 {
+            #expect(member.propose(String(repeating: "x", count: 600)) != .overloaded)
+            member.drain()
+            member.accept(UInt64(index), from: 2)
+            member.accept(UInt64(index), from: 3)
+        }
+        expectEqual(member.raft.commitIndex, LogIndex(3))
+        expectEqual(member.propose("x"), .overloaded)
+        member.sync()
+        expectEqual(member.propose("x"), .appended(index: LogIndex(4), term: Term(1)))
+    }
+
     @Test func followersRejectProposalsWithALeaderHint() {
         var member = Solo(term: 1)
         expectEqual(member.propose("x"), .notLeader(hint: nil))

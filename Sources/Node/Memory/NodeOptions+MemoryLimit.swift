@@ -6,6 +6,7 @@ extension NodeOptions {
     package mutating func scaleBuffers(toMemoryLimit limitBytes: Int) {
         let share: Int = max(raft.spareCacheBytesMax, limitBytes / 32)
         raft.cacheBytesMax = min(raft.cacheBytesMax, share)
+        raft.uncommittedBytesMax = min(raft.uncommittedBytesMax, share)
         limits.proposalBytesMax = min(limits.proposalBytesMax, share)
         limits.trackedKeyBytesMax = min(limits.trackedKeyBytesMax, 2 * share)
         limits.proposalWindowBytes = min(limits.proposalWindowBytes, share / 2)
