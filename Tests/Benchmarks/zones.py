@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 from harness import Cluster, DelayingProxy, Ports, Process, require, until
 from support import directory_on_disk, etcd
 
-# Each node measures its links while it is idle.
+# The nodes' first estimate of a round trip takes a second.
 SETTLING_SECONDS = 1.5
 LOADS = [(command, role) for role in ("leader", "follower") for command in ("SET", "GET")]
 ETCD_CLIENTS = """import sys
@@ -36,18 +36,15 @@ drive(int(port), method.encode(), int(clients), lambda: [key(1) + (field(2, b"xx
 class CoracleZones:
     """Node 1 is the far one. The node with the larger id dials, so both of its links pass its own relay."""
 
-    def __init__(self, own: Callable, work: str, _: argparse.Namespace):
+    def __init__(self, own: Callable, work: str, near: float, far: float, _: argparse.Namespace):
         cluster = own(Cluster(work, segment_bytes=None))
-        self.relays = cluster.relay_peer_links()
+        for id, relay in cluster.relay_peer_links().items():
+            relay.round_trip = far if id == 1 else near
         cluster.start()
         if cluster.leader().id == 1:
             cluster.kvctl("transfer-leader", "--to", 3)
         leader = cluster.leader(other_than=cluster[1])
         self.nodes = {"leader": leader, "follower": cluster[5 - leader.id]}
-
-    def set_round_trips(self, near: float, far: float):
-        for id, relay in self.relays.items():
-            relay.round_trip = far if id == 1 else near
 
     def has_same_leader(self) -> bool:
         return self.nodes["leader"].status().get("raft_role") == "leader"
@@ -65,18 +62,16 @@ class CoracleZones:
 class EtcdZones:
     METHODS = (("SET", "Put"), ("GET", "Range"))
 
-    def __init__(self, own: Callable, work: str, options: argparse.Namespace):
+    def __init__(self, own: Callable, work: str, near: float, far: float, options: argparse.Namespace):
         first = own(Ports(6)).first
-        self.relays = {port: own(contextlib.closing(DelayingProxy(("127.0.0.1", port + 3)))) for port in range(first, first + 3)}
-        peer_ports = {port: relay.address[1] for port, relay in self.relays.items()}
+        relays = {port: own(contextlib.closing(DelayingProxy(("127.0.0.1", port + 3)))) for port in range(first, first + 3)}
+        peer_ports = {port: relay.address[1] for port, relay in relays.items()}
         self.cluster = own(contextlib.closing(etcd.Etcd(work, first, options.etcd, peer_ports)))
-        near, self.far = (port for port in self.cluster.ports if port != self.cluster.port)
-        self.ports = {"leader": self.cluster.port, "follower": near}
-
-    def set_round_trips(self, near: float, far: float):
+        near_port, far_port = (port for port in self.cluster.ports if port != self.cluster.port)
+        self.ports = {"leader": self.cluster.port, "follower": near_port}
         # etcd has a connection for each direction, and only one of the two passes the far member's relay.
-        for port, relay in self.relays.items():
-            relay.round_trip = 2 * far - near if port == self.far else near
+        for port, relay in relays.items():
+            relay.round_trip = 2 * far - near if port == far_port else near
 
     def has_same_leader(self) -> bool:
         return self.cluster.leader() == self.ports["leader"]
@@ -175,9 +170,10 @@ def main():
                 side = start(
                     stack.enter_context,
                     stack.enter_context(directory_on_disk()),
+                    near / 1000,
+                    far / 1000,
                     options,
                 )
-                side.set_round_trips(near / 1000, far / 1000)
                 time.sleep(SETTLING_SECONDS)
                 cells = {f"{command}-{role}": measure(side, command, role, near / 1000, options) for command, role in LOADS}
             if options.json:
