@@ -34,6 +34,13 @@ LOADS: list[str] = [
     "-n 20000 -c 10 INCR counter:__rand_int__",
     f"-n 20000 -c 10 SET {KEY} value PX 500",
     f"-n 20000 -c 10 DEL {KEY}",
+    # Many collections that are stored inline, and one large one of each type.
+    "-n 20000 -c 10 -r 3000 HSET hash:__rand_int__ name value",
+    "-n 20000 -c 10 -r 3000 HINCRBY hash:__rand_int__ count 1",
+    "-n 20000 -c 10 -r 3000 HGETALL hash:__rand_int__",
+    "-n 20000 -c 10 -r 3000 SADD set:__rand_int__ member",
+    "-n 20000 -c 10 -r 3000 ZINCRBY zset:__rand_int__ 1 member",
+    "-n 20000 -c 10 -r 3000 -t lpush,rpop,sadd,hset,zadd",
     f"-n 10000 -c 10 EVALSHA {SCRIPT} 1 {KEY} value value",
 ]
 # For three shards. They are lighter, so that the functions that both kinds of cluster use stay tuned for one shard.
