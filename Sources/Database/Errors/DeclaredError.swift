@@ -43,8 +43,7 @@ package enum DeclaredError: CaseIterable, Sendable {
                     + "cluster, the text can also name an unavailable shard, a full queue, or a lock or slot move that took "
                     + "too long. AUTH and HELLO get it sooner, if the node can't reach the leader and doesn't know the "
                     + "password.",
-                advice: "Retry on another node. If the text names a shard, a queue, a lock or a move, another node won't help: "
-                    + "wait, then retry.")
+                advice: "Retry on another node. If that fails too, or the text names a lock or a move, wait, then retry.")
         case .moved:
             Facts(
                 .moved, executed: .no, cause: "On the cluster port: another [shard](../guides/sharding.md) owns the key.",
@@ -64,7 +63,7 @@ package enum DeclaredError: CaseIterable, Sendable {
                 .diskFull, executed: .no,
                 cause:
                     "With any other text: too many nodes are [low on disk space](../guides/troubleshooting.md#a-disk-is-full). "
-                    + "Reads and deletes still work.",
+                    + "Reads still work, and deletes do while the logs have space.",
                 advice: "Free space, then retry. Another node won't help.")
         case .busy:
             Facts(
@@ -76,7 +75,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .notLeader:
             Facts(
                 .notLeader, executed: .no,
-                cause: "KV.MEMBER or KV.TRANSFER-LEADER was sent to a follower. Data commands never get this error.",
+                cause: "A KV.MEMBER change or KV.TRANSFER-LEADER was sent to a follower. Data commands never get this error.",
                 advice: "Retry on the leader that the error names. `kvctl` finds the leader for you.")
         case .tryAgain:
             Facts(
@@ -94,7 +93,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .maxmemory:
             Facts(
                 .outOfMemory, "command not allowed when used memory > 'maxmemory'...", executed: .no,
-                cause: "The keys have reached `maxmemory`, and nothing can be evicted.",
+                cause: "The keys have reached `maxmemory` or would exceed it, and nothing can be evicted.",
                 advice: "Delete data or raise the limit.")
         case .nodeMemory:
             Facts(

@@ -65,7 +65,7 @@ enum ErrorPage {
 
         ## Errors in the request
 
-        These mean the same as in Redis. Sending the same request again gives the same error, unless the table says otherwise.
+        Except for `CROSSSLOT`, these mean the same as in Redis. Sending the same request again gives the same error, unless the table says otherwise.
 
         \(table(.request))
 

@@ -11,13 +11,13 @@ import Testing
     private static let head = """
         # INFO fields
 
-        INFO, KV.STATUS and MEMORY STATS report these fields. Each describes the node that answers, unless it says "cluster-wide".
-        On the ordinary port of a [sharded cluster](../guides/sharding.md#choose-a-port), INFO adds up the keys, `used_memory` and `maxmemory` of all shards.
+        INFO, KV.STATUS and MEMORY STATS report these fields. Each describes the node that answers, or its shard.
+        On the ordinary port of a [sharded cluster](../guides/sharding.md#choose-a-port), INFO adds up the keys, `used_memory`, its peak and `maxmemory` of all shards.
 
-        - A *counter* starts at 0 when the node starts. CONFIG RESETSTAT resets the same counters as in Redis.
+        - A *counter* starts at 0 when the node starts. CONFIG RESETSTAT resets the `stats` sections and most counters of `sharding`.
         - A *gauge* is a current value.
         - *Times* are three latency fields in microseconds: `_p50_usec`, `_p99_usec` and `_max_usec`. They appear after the first sample.
-        - A *text* warning is empty when there is nothing to report. Its Prometheus metric is 1 while it is set.
+        - A *text* warning is empty when there is nothing to report. `storage_warning` and `memory_warning` have a Prometheus metric, which is 1 while they are set.
 
         This page is generated from the field declarations, and a test keeps it current.
 

@@ -26,7 +26,7 @@ extension InfoSection {
             .gauge("rdb_bgsave_in_progress", "1 while a state file is being written.") {
                 $0.files.writing == nil ? 0 : 1
             },
-            .gauge("rdb_last_save_time", "Unix time, in seconds, when the latest state file was written.") {
+            .gauge("rdb_last_save_time", "Unix time, in seconds, of the latest save; without one, of the node's start.") {
                 Int($0.node.lastSaveSeconds)
             },
             .text("rdb_last_bgsave_status", "Result of the last attempt to write a state file: `ok` or `err`.") {
@@ -78,7 +78,7 @@ extension InfoSection {
             .text("role", "`master`. On the cluster port, followers report `slave`, and add `master_host` and related fields.") {
                 $0.master == nil ? "master" : "slave"
             },
-            .gauge("connected_slaves", "Connected peers that the requesting client can reach.") {
+            .gauge("connected_slaves", "Connected peers of this shard that the client can reach; 0 if `role` is `slave`.") {
                 $0.others.count
             },
             .rows("slave", "Per connected peer: its client address and the last log index it is known to have.") { source in
@@ -115,10 +115,10 @@ extension InfoSection {
                 Int(clamping: $0.node.context.incarnation.rawValue)
             },
             .text("cluster_id", "Cluster ID, in hexadecimal.") { "\($0.node.options.clusterID)" },
-            .gauge("cluster_version", "Active cluster version: the highest that all nodes support.") {
+            .gauge("cluster_version", "Active cluster version: the highest that all nodes of this shard support.") {
                 Int($0.machine.clusterVersion.rawValue)
             },
-            .text("standing", "`whole` if healthy, `returning` while the node resyncs after data loss or divergence.") {
+            .text("standing", "`returning` while the node resyncs after data loss or divergence, otherwise `whole`.") {
                 $0.raft.isResyncing || $0.node.replica.isDiverged ? "returning" : "whole"
             },
             .gauge("diverged", "1 while the node refuses commands because its digest differed from the majority's.") {
@@ -157,10 +157,12 @@ extension InfoSection {
                 $0.statistics.entryBytesProposed
             },
             .counter("entries_applied", "Log entries applied.") { $0.statistics.entriesApplied },
-            .counter("commands_applied", "Commands applied from the log, from the clients of all nodes.") {
+            .counter("commands_applied", "Commands applied from the log: those of any node's clients, and internal ones.") {
                 $0.statistics.commandsApplied
             },
-            .counter("reads", "Read commands from this node's clients.") { $0.statistics.reads },
+            .counter("reads", "Reads that this node served outside the log, also for other shards' nodes.") {
+                $0.statistics.reads
+            },
             .counter("read_requests", "Read-index requests; each confirms leadership for a batch of reads.") {
                 $0.statistics.readRequests
             },
@@ -189,13 +191,15 @@ extension InfoSection {
             .counter("peer_frames_in", "Frames received from peers.") { $0.statistics.peerFramesIn },
             .counter("peer_frames_out", "Frames sent to peers.") { $0.statistics.peerFramesOut },
             .text(
-                "disk_mode", "How the log is written: asynchronously by the kernel, `inline` by the event loop, or by a `thread`."
+                "disk_mode", "How the log is written: `async` by the kernel, `inline` by the event loop, or by a `thread`."
             ) {
                 $0.driver.diskMode.rawValue
             },
             .gauge("disk_direct", "1 if log writes bypass the page cache (O_DIRECT).") { $0.driver.isDiskDirect ? 1 : 0 },
             .counter("disk_writes", "Durable (fsynced) writes to the log.") { $0.driver.diskWrites },
-            .counter("disk_bytes_written", "Bytes written to the log.") { $0.driver.diskBytesWritten },
+            .counter("disk_bytes_written", "Bytes written to the log, state files and snapshot parts.") {
+                $0.driver.diskBytesWritten
+            },
             .counter("socket_reads", "Socket reads.") { $0.driver.reads },
             .counter("socket_writes", "Socket writes.") { $0.driver.writes },
             .counter("short_writes", "Socket writes that were only partly accepted.") { $0.driver.shortWrites },
@@ -238,7 +242,7 @@ extension InfoSection {
             .counter("waits", "Times the event loop polled for events.") { $0.driver.waits },
             .times("disk_write", "Latency of a durable (fsynced) log write.") { $0.driver.diskWriteTime },
             .times("turn", "Duration of one event-loop iteration (turn).") { $0.driver.turnTime },
-            .times("queue", "Time a command waits on the leader before it is appended to the log.") { $0.statistics.queueTime },
+            .times("queue", "Time that the first command of a log entry waits on the leader.") { $0.statistics.queueTime },
             .times("replication", "Commit latency on the leader, from proposing an entry to committing it.") {
                 $0.statistics.replicationTime
             },
@@ -267,7 +271,7 @@ extension InfoSection {
         .gauge("disk_reserve_bytes", "Disk space the node reserves to keep operating, in bytes.") {
             Int(clamping: $0.node.space.own.needed)
         },
-        .rows("link", "Per peer: 1 if this node is connected to it.") { source in
+        .rows("link", "Per peer in this shard: 1 if this node is connected to it.") { source in
             source.node.transport.peers.map { peer in
                 Metric.Row("\(peer.id)", [("open", .integer(source.node.transport.openLink(to: peer.id) == nil ? 0 : 1))])
             }

@@ -123,7 +123,7 @@ extension InfoSection {
             .gauge("mem_fragmentation_bytes", "`used_memory_rss` minus this node's own `used_memory`.") {
                 $0.driver.residentBytes - $0.machine.usedMemory
             },
-            .gauge("mem_not_counted_for_evict", "Part of `used_memory` that is not keys, or is waiting to be freed.") {
+            .gauge("mem_not_counted_for_evict", "Part of this node's `used_memory` that is not keys, or is not yet freed.") {
                 $0.machine.usedMemory - $0.machine.keyBytes
             },
             .gauge("mem_keys_bytes", "Memory used by keys and their values. Only this counts towards `maxmemory`.") {
@@ -178,7 +178,9 @@ extension InfoSection {
                 $0.dataStatistics.expiredFields
             },
             .counter("evicted_keys", "Keys evicted to free memory.") { $0.dataStatistics.evictedKeys },
-            .counter("oom_refusals", "Commands refused with OOM.") { $0.dataStatistics.memoryRefusals },
+            .counter("oom_refusals", "Commands that this shard's memory budget refused. `errorstat_OOM` counts OOM replies.") {
+                $0.dataStatistics.memoryRefusals
+            },
             .counter("dropped_keyspace_events", "Keyspace events that were dropped because too many waited for shard 0.") {
                 $0.dataStatistics.droppedEvents
             },
@@ -186,9 +188,13 @@ extension InfoSection {
             .constant("current_eviction_exceeded_time", "0"),
             .counter("keyspace_hits", "Key lookups that found the key.") { $0.dataStatistics.hits },
             .counter("keyspace_misses", "Key lookups that did not find the key.") { $0.dataStatistics.misses },
-            .gauge("pubsub_channels", "Pub/sub channels with subscribers, cluster-wide.") { $0.machine.topicCounts.channels },
-            .gauge("pubsub_patterns", "Pub/sub patterns with subscribers, cluster-wide.") { $0.machine.topicCounts.patterns },
-            .gauge("pubsubshard_channels", "Shard channels (SSUBSCRIBE) with subscribers, cluster-wide.") {
+            .gauge("pubsub_channels", "Pub/sub channels with subscribers. In a sharded cluster, only shard 0 has them.") {
+                $0.machine.topicCounts.channels
+            },
+            .gauge("pubsub_patterns", "Pub/sub patterns with subscribers. In a sharded cluster, only shard 0 has them.") {
+                $0.machine.topicCounts.patterns
+            },
+            .gauge("pubsubshard_channels", "Shard channels (SSUBSCRIBE) with subscribers, in this shard.") {
                 $0.machine.topicCounts.shards
             },
             .constant("latest_fork_usec", "0"), .constant("total_forks", "0"),
