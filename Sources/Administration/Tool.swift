@@ -107,13 +107,14 @@ package enum Tool {
 
     // Options for the cluster commands.
     static let nodes = Option(
-        "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes in each shard.",
+        "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes in each shard of a new cluster.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
     static let shards: Option<Int> = Option(
         "shards", default: 1, help: "Number of shards of a new cluster.",
         problem: between(1, ShardID.countMax))
     static let restoredNodes = Option<Int>(
-        "nodes", help: "Number of nodes in each shard. Defaults to the number of voters in the original cluster.",
+        "nodes",
+        help: "Number of nodes in each shard. Defaults to the number of voters in the original cluster, or in its shard 0.",
         problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
     static let clientPort = Option(
         "client-port", default: ClusterFile.defaults.clientPort, placeholder: "port",
@@ -133,9 +134,12 @@ package enum Tool {
             "HTTP port of node 1, for the dashboard and metrics; the other nodes use the following ports.",
         problem: portProblem)
     static let detach = Flag("detach", short: "d", help: "Run the cluster in the background.")
-    static let logLevel = Option("log-level", default: LogLevel.info, placeholder: "level", help: "Log level of the nodes.")
+    static let logLevel = Option(
+        "log-level", default: LogLevel.info, placeholder: "level",
+        help: "Log level of the nodes. An existing cluster keeps its stored level, or uses this one for this start only.")
     static let wait = Option(
-        "wait", default: 60, placeholder: "seconds", help: "How long to wait for a leader.",
+        "wait", default: 60, placeholder: "seconds",
+        help: "Time limit for each wait, such as for a leader, a node or a change of rules. It does not limit a slot move.",
         problem: { (seconds: Int) in seconds < 1 || seconds > 86_400 ? "1 to 86400 seconds" : nil })
     static let serverOptions = RestOfLine(
         "kvd-options",
@@ -164,16 +168,21 @@ package enum Tool {
 
     // Options for the snapshot commands.
     static let snapshotDirectory = Argument<String>("directory", help: "The snapshot directory.")
-    static let from = Option<Int>("node", help: "ID of the node that starts the snapshot. (default: the first that responds)")
+    static let from = Option<Int>(
+        "node", help: "ID of the node that starts the snapshot; it must be in shard 0. (default: the first that responds)")
     static let strict = Flag(
-        "strict", help: "Briefly hold back replies so that the snapshot is a single point in time (the default).")
+        "strict",
+        help: "Briefly hold back replies so that the snapshot is a single point in time (the default). If a node is late or "
+            + "down, it may be only consistent.")
     static let causal = Flag(
         "causal", help: "Don't hold back replies. The snapshot is consistent, but not a single point in time.")
     static let whole = Flag("whole", help: "Abort the snapshot if any node's part would be missing.")
     static let snapshotID = Argument<UInt64>(
         "id", help: "Snapshot ID, as shown by 'kvctl snapshot list'.", problem: { $0 == 0 ? "a number above 0" : nil })
     static let allowPartial = Flag(
-        "allow-partial", help: "Accept a snapshot with missing parts, although writes may be lost.")
+        "allow-partial",
+        help: "Accept a snapshot with missing parts, although writes may be lost. With shards, each needs a quorum "
+            + "of its parts.")
     static let every = Option<Interval>(
         "every", isRequired: true, placeholder: "interval", help: "Time between snapshots, such as 30s, 15m, 1h or 1d.")
     static let keep = Option(
@@ -194,7 +203,7 @@ package enum Tool {
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
     // Options for importing and exporting RDB files.
-    static let replace = Flag("replace", help: "Overwrite existing keys.")
+    static let replace = Flag("replace", help: "Overwrite existing keys. With --scan: also delete the keys that Redis lacks.")
     static let replaceDiagram: Flag = Flag("replace", help: "Overwrite an existing output file.")
     static let skipUnsupported = Flag(
         "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
@@ -269,8 +278,9 @@ package enum Tool {
                         discussion: """
                             The first start generates a cluster ID and writes cluster.json to --data; later starts reuse it. \
                             Use --client-port and --peer-port to move a stopped cluster to other ports. In the foreground, \
-                            Ctrl-C stops all nodes, and a node that exits is reported but not restarted. If a minority of an \
-                            existing cluster fails to start, kvctl reports it and the other nodes continue.
+                            Ctrl-C stops all nodes, and a node that exits is reported but not restarted. If an existing \
+                            cluster keeps a quorum in every shard although nodes fail to start, kvctl reports them and the \
+                            other nodes continue.
 
                             With --shards, shard 0 has the node IDs from 1, shard 1 those from 10001, and so on. The nodes use \
                             consecutive ports, and each also gets a cluster port, by default 100 above its peer port. With more \
@@ -301,10 +311,11 @@ package enum Tool {
                         "start", on: .machine, abstract: "Starts a node that was stopped or killed.", declares: [node, wait],
                         action: .start),
                     ToolCommand(
-                        "add", on: .machine, abstract: "Adds a node to the running cluster and waits until it is a voter.",
+                        "add", on: .machine,
+                        abstract: "Adds a node to the running, unsharded cluster and waits until it is a voter.",
                         declares: [wait], action: .addNode),
                     ToolCommand(
-                        "remove", on: .machine, abstract: "Permanently removes a node from the running cluster.",
+                        "remove", on: .machine, abstract: "Permanently removes a node from the running, unsharded cluster.",
                         declares: [node],
                         action: .removeNode),
                     ShardOptions.addLocal,
@@ -346,11 +357,11 @@ package enum Tool {
             ToolCommand(
                 "bench", on: .server, abstract: "Benchmarks a server, or compares two, and prints throughput and latency.",
                 discussion: """
-                    Works with any Redis server; the default target is the local cluster's leader. Each connection sends a \
-                    batch of --pipeline requests and waits for the replies before sending the next. Latency is measured from \
-                    when the batch was sent. With --rate, requests are scheduled every millisecond and latency is measured from \
-                    the scheduled time, so it includes waiting for a free connection. 'server us' is the server CPU time per \
-                    request in microseconds, taken from INFO.
+                    Works with any Redis server; the default target is the local cluster's leader (of shard 0). \
+                    Each connection sends a batch of --pipeline requests and waits for the replies before sending the next. \
+                    Latency is measured from when the batch was sent. With --rate, requests are scheduled every millisecond \
+                    and latency is measured from the scheduled time, so it includes waiting for a free connection. 'server us' \
+                    is the server CPU time per request in microseconds, taken from INFO.
 
                         kvctl bench --workload get --clients 200
                         kvctl bench --pipeline 16 --against 127.0.0.1:6379
@@ -401,10 +412,11 @@ package enum Tool {
                         abstract: "Takes snapshots at a fixed interval, archives the log between them, and deletes old ones.",
                         discussion: """
                             Runs in the foreground until SIGTERM, so it suits a service manager. The first snapshot is taken \
-                            immediately. The leader starts each snapshot, or any node if there is no leader. The nodes' copies \
-                            and snapshots beyond --keep are deleted only after the new snapshot is verified; nothing is deleted \
-                            after a failure. Snapshots with missing parts get the suffix '-partial' and are counted separately. \
-                            If the cluster starts again without its data, the earlier snapshots move into .replaced-<time>.
+                            immediately. The leader (of shard 0) starts each snapshot, or any node if there is no leader. \
+                            The nodes' copies and snapshots beyond --keep are deleted only after the new snapshot is verified; \
+                            nothing is deleted after a failure. Snapshots with missing parts get the suffix '-partial' and are \
+                            counted separately. If kvctl detects that the cluster started again without its data, the earlier \
+                            snapshots move into .replaced-<time>.
 
                             The committed log is copied continuously into hidden subdirectories .log-*, one for each shard, for \
                             'snapshot restore --until'. It is kept back to the oldest of the last --keep snapshots.
@@ -417,9 +429,9 @@ package enum Tool {
                     ToolCommand(
                         "restore", on: .machine, abstract: "Restores a snapshot into the data directory of a new cluster.",
                         discussion: """
-                            The new cluster gets a new cluster ID and, unless you pass --nodes, the same number of nodes as the \
-                            old one. It is written to --data, which must be empty or missing. The snapshot is verified first \
-                            and is not modified.
+                            The new cluster gets a new cluster ID and, unless you pass --nodes, as many nodes in each shard as \
+                            the old shard 0 had voters. It is written to --data, which must be empty or missing. The snapshot \
+                            is verified first and is not modified.
 
                                 kvctl --data ./new snapshot restore backup && kvctl --data ./new cluster up --detach
 
@@ -473,8 +485,8 @@ package enum Tool {
                     ToolCommand(
                         "inspect", on: .files, abstract: "Prints the records and commands of a log and verifies all checksums.",
                         discussion: """
-                            The log is not modified. The exit code is 0 if a node would start with this log and 1 if it would \
-                            refuse. An incomplete last frame is not damage: the node truncates it at startup. Times are in UTC. \
+                            The log is not modified. The exit code is 0 if a node could recover from this log, and 1 otherwise. \
+                            An incomplete last frame is not damage: the node truncates it at startup. Times are in UTC. \
                             Passwords and their hashes are not shown.
 
                             Given the directory of 'snapshot schedule', it prints the commands in the log archive, and exits \

@@ -31,7 +31,10 @@ enum ParameterTable {
             node(
                 "maxclients", .integer(1...100_000), "10000", "n",
                 "Maximum number of client connections, on all listeners together."),
-            node("timeout", anyCount, "0", "seconds", "Close a client connection that has been idle this long. 0 means never."),
+            node(
+                "timeout", anyCount, "0", "seconds",
+                "Close a client connection that has been idle this long, except subscribers, monitors and blocked clients. "
+                    + "0 means never."),
             node(
                 "tcp-keepalive", anyCount, "300", "seconds",
                 "Idle time before TCP keepalive probes on a new client connection, at most 32767. 0 turns them off."),

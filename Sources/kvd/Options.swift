@@ -138,7 +138,7 @@ extension Options {
         "peers", placeholder: "list",
         help:
             "The cluster's nodes and their peer addresses, as 1=host:port,2=host:port,3=host:port. This node may be listed or omitted. "
-            + "Host names are resolved for each connection, and every address is tried. Without this option the node forms a "
+            + "Host names are resolved for each connection, and every address is tried. Without this option a new node forms a "
             + "single-node cluster."
     )
     private static let shards = Option<Int>(
@@ -164,7 +164,8 @@ extension Options {
         help: "With 'json', each log line is an object with the fields time, level, node and message.")
     private static let electionTimeout = Option<TimeRange>(
         "election-timeout-ms", default: TimeRange(argument: "250..500"), placeholder: "min..max",
-        help: "Raft election timeout. A follower starts an election after a random time in this range without a leader.")
+        help: "Raft election timeout. A follower starts an election after a random time in this range without a leader, "
+            + "or sooner if its link to the leader closes.")
     private static let heartbeat = Option<UInt64>(
         "heartbeat-ms", default: 50, placeholder: "ms", help: "Raft heartbeat interval.",
         problem: { $0 >= 1 && $0 <= 10_000 ? nil : "a number from 1 to 10000" })
@@ -177,12 +178,13 @@ extension Options {
         })
     private static let stateFileLogBytes = Option<ByteSize>(
         "state-file-log-bytes", default: ByteSize(mebibytes: 64), placeholder: "size",
-        help: "Write a state file (a Raft snapshot) and compact the log after the log has grown by this many bytes, or by the "
-            + "size of the last state file if that is larger.",
+        help: "Write a state file (a Raft snapshot) and compact the log after the log has grown by about this many bytes, or "
+            + "by the size of the last state file if that is larger.",
         problem: { $0.bytes >= 1 << 16 && $0.bytes <= 1 << 40 ? nil : "a size from 64kb to 1024gb" })
     private static let digestCheckSeconds = Option<Int>(
         "digest-check-seconds", default: 600, placeholder: "seconds",
-        help: "Interval at which the leader checks the replicas for divergence by comparing digests. 0 turns the check off.",
+        help: "Interval at which the leader checks the replicas for divergence by comparing digests; six times as long "
+            + "while nothing is written. 0 turns the check off.",
         problem: { $0 >= 0 && $0 <= 604_800 ? nil : "a number from 0 to 604800" })
     private static let stateRate = Option<ByteSize>(
         "state-rate", default: ByteSize(mebibytes: 8), placeholder: "size",
@@ -211,7 +213,8 @@ extension Options {
         "memory-limit", default: "auto", placeholder: "size",
         help:
             "Memory that this process may use, such as 512mb or 4gb. With 'auto' the node derives it from its cgroup, its resource "
-            + "limits and the available RAM. Writes are refused when a quorum of the nodes has used 80 % of it.",
+            + "limits and the available RAM. Writes that may grow the data are refused when the nodes of a shard that have used "
+            + "less than 80 % of it form no quorum.",
         problem: {
             $0 == "auto" || (32 << 20...1 << 50).contains(parseMemorySize($0) ?? 0) ? nil : "auto, or a size of at least 32mb"
         })

@@ -12,9 +12,12 @@ enum ImportOptions {
     private static let follow: Option<ServerList> = Option(
         "follow", placeholder: "host:port",
         help: "Copy a running Redis and keep applying its writes. List its replicas too, or any nodes of a Redis Cluster.")
-    private static let compare: Flag = Flag("compare", help: "With --follow: compare all keys once, then keep following.")
+    private static let compare: Flag = Flag(
+        "compare", help: "With --follow, but not --scan: compare all keys once, then keep following.")
     private static let cutOver: Flag = Flag(
-        "cut-over", help: "With --follow: compare all keys, make Redis refuse writes, apply the last ones and end the import.")
+        "cut-over",
+        help: "With --follow: compare all keys, make Redis refuse writes, apply the last ones and end the import. "
+            + "With --scan it doesn't make Redis refuse writes: stop the writers first.")
     private static let skipComparison: Flag = Flag(
         "skip-comparison", help: "With --cut-over: compare only the number of keys, for example after --compare.")
     private static let allowUnfencedReplicas: Flag = Flag(

@@ -14,7 +14,7 @@ enum RedisCheckCommand {
         discussion: """
             Lists the commands, data types, databases, users and settings that the server uses and Coracle lacks, and the memory \
             and disk that a node needs, and finds out which kind of import Redis allows. It changes nothing on Redis, and needs \
-            no Coracle cluster. The exit code is 1 if it finds a problem.
+            no Coracle cluster. The exit code is 1 if it finds a problem on the server.
 
                 kvctl check-redis 10.0.0.9:6379
                 kvctl check-redis --config /etc/redis/redis.conf

@@ -105,7 +105,8 @@ enum ShardOptions {
                 declares: moveOptions, action: .rebalance),
             ToolCommand(
                 "abort", on: .server,
-                abstract: "Aborts the moves and the change of rules under way; their slots and keys stay as they were.",
+                abstract:
+                    "Aborts the moves and the change of rules unless already decided; their slots and keys stay as they were.",
                 declares: [abortedShard, Tool.wait], action: .abortMoves),
         ])
 

@@ -23,7 +23,8 @@ struct ArchiveRestore {
 
     static let until: Option<Time> = Option(
         "until", placeholder: "time",
-        help: "Replay the log archive up to this time, in UTC: 2026-11-21T15:04:05.678Z. 'latest' replays all of it.")
+        help: "Replay the log archive up to this time, in UTC: 2026-11-21T15:04:05.678Z. 'latest' replays as far as all "
+            + "shards are archived.")
     static let untilIndex: Option<UInt64> = Option(
         "until-index", placeholder: "index", help: "Replay the log archive up to and including this entry.")
 

@@ -23,7 +23,8 @@ enum SnapshotExport {
         "drop-field-ttls", help: "Write hash fields without their TTLs, so that Redis before 7.4 and Valkey can load the file.")
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
-        "export", on: .files, abstract: "Converts a snapshot into an RDB file for Redis 7.0 or later.",
+        "export", on: .files,
+        abstract: "Converts a snapshot into an RDB file for Redis 7.0 or later (7.4 if hash fields have TTLs).",
         discussion: """
             The file has the keys and function libraries that restoring the snapshot would produce. The snapshot is verified \
             first and is not modified. The file appears only once it is complete. For a sharded cluster it has \
