@@ -110,9 +110,14 @@ struct ExportRun {
     /// Writes all keys of a database. Returns false if the database does not exist.
     mutating func export(_ database: Int) throws(Failure) -> Bool {
         let selected = try connection.ask(["SELECT", "\(database)"], deadline: monotonicNow() + ExportCommand.replyTimeout)
-        // Database 0 always exists, so an error there must not yield an empty file.
-        if selected.isError && database == 0 { throw Failure("SELECT: \(selected.text ?? "error")") }
-        if selected.isError { return false }
+        if selected.isError {
+            guard try endsDatabases(selected, at: database) else {
+                throw Failure(
+                    "SELECT \(database): \(selected.text ?? "error"). The file would lack keys; use a node's ordinary port (its "
+                        + "--listen), and a user who may select every database")
+            }
+            return false
+        }
         guard case .integer(let total) = try ask(["DBSIZE"]) else { throw Failure("DBSIZE: not a number") }
         if total == 0 { return true }
         databases.append(database)
@@ -133,6 +138,13 @@ struct ExportRun {
             }
         } while cursor != "0"
         return true
+    }
+
+    /// Whether no keys lie in a database that SELECT has refused, or in a later one. A cluster port refuses databases that exist.
+    private func endsDatabases(_ refusal: Reply, at database: Int) throws(Failure) -> Bool {
+        if database == 0 { return false }
+        if refusal.text == "ERR DB index is out of range" { return true }
+        return try !DatabaseSizes(ServerInfo(ask(["INFO", "keyspace"]).text ?? "")).keys.contains { $0 >= database }
     }
 
     /// Writes one batch of keys.

@@ -180,6 +180,16 @@ def test_export_does_not_use_the_local_reads_of_the_cluster(cluster, tmp_path):
     assert "needs the permission +kv.consistency" in refused.stderr
 
 
+def test_export_through_the_cluster_port_does_not_omit_other_databases(new_cluster, tmp_path):
+    node = new_cluster(nodes=1, listeners=["cluster"]).start()[1]
+    export = ["--server", f"{node.ip}:{node.cluster_port}", "export"]
+    node.ask("SET", "a", 1)
+    kvctl(*export, tmp_path / "whole.rdb")
+    node.ask("COPY", "a", "b", "DB", 3)
+    assert "use a node's ordinary port" in kvctl(*export, tmp_path / "partial.rdb", code=1).stderr
+    assert not (tmp_path / "partial.rdb").exists()
+
+
 def test_an_interrupted_export_leaves_nothing(new_cluster, tmp_path):
     cluster, place = new_cluster().up(), tmp_path / "exported"
     for number in range(4):
