@@ -15,9 +15,9 @@ package final class DriverStatistics {
     package var bytesWritten: UInt64 = 0
     /// Partial socket writes.
     package var shortWrites: UInt64 = 0
-    /// Connections accepted, refused because of the limit, and lost because the kernel had no descriptor or memory.
+    /// Connections accepted, clients refused because of the limit, and connections lost because the kernel had no descriptor or memory.
     package var accepts: UInt64 = 0
-    package var refusedConnections: UInt64 = 0
+    package var refusedClients: UInt64 = 0
     package var acceptErrors: UInt64 = 0
     /// Connections with TLS; client connections without TLS, if TLS is optional; failed handshakes.
     package var tlsConnections: UInt64 = 0

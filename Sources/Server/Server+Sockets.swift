@@ -29,7 +29,7 @@ extension Server {
     }
 
     package func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {
-        statistics.refusedConnections += 1
+        if purpose.isForClients { statistics.refusedClients += 1 }
         refusedSinceReport += 1
         // At most one line in ten seconds, so that a connection flood does not flood the log.
         if let last = lastRefusalReport, now.instant - last < Nanoseconds.milliseconds(10_000) { return }

@@ -163,6 +163,7 @@ def test_connections_above_the_limit_get_an_error(new_cluster):
     assert [client.ask("PING") for client in clients] == ["PONG"] * 5
     assert node.connect().read_to_end() == b"-ERR max number of clients reached\r\n"
     assert [client.ask("INCR", "counter") for client in clients] == [1, 2, 3, 4, 5]
+    assert first.info("stats")["rejected_connections"] == "1"
 
     # The operator can lower the limit, and raise it again up to its start-up value.
     assert first.ask("CONFIG", "GET", "maxclients") == ["maxclients", "5"]

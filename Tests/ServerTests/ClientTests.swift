@@ -307,7 +307,7 @@ import Testing
             return refused.hasEnded
         }
         expectEqual(refused.text, "-ERR max number of clients reached\r\n")
-        expectEqual(harness.statistics.refusedConnections, 1)
+        expectEqual(harness.statistics.refusedClients, 1)
         clients.removeLast()
         try harness.turn(until: "one has disconnected") { harness.handler.clientOutputs.count == 2 }
         let next = try TestClient(port: harness.clientPort)

@@ -126,7 +126,7 @@ struct ConfigurationCommands: LocalCommandFamily {
         recorder.flush()
         context.statistics.resetCounters()
         let driver: DriverStatistics = context.driverStatistics
-        context.statistics.socketsAtReset = (driver.bytesWritten, driver.reads, driver.writes)
+        context.statistics.socketsAtReset = (driver.bytesWritten, driver.reads, driver.writes, driver.refusedClients)
         machine.resetStatistics()
         connection.writer.ok()
     }

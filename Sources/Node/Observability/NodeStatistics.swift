@@ -20,7 +20,7 @@ struct NodeStatistics {
     var invalidFilesWritten: UInt64 = 0
     var bytesIn: UInt64 = 0
     /// The driver's socket counters at the last CONFIG RESETSTAT. Only the driver writes the counters themselves.
-    var socketsAtReset: (bytesWritten: UInt64, reads: UInt64, writes: UInt64) = (0, 0, 0)
+    var socketsAtReset: (bytesWritten: UInt64, reads: UInt64, writes: UInt64, refusedClients: UInt64) = (0, 0, 0, 0)
     /// Commands dispatched for this node's clients.
     var commandsDispatched: UInt64 = 0
     /// Commands that this node's state machine executed, for the clients of any node.

@@ -169,7 +169,7 @@ extension InfoSection {
                 .decimal($0.rates.bytesOut * 100 / 1024, digits: 2)
             },
             .counter("rejected_connections", "Connections rejected because of `maxclients` or protected mode.") {
-                $0.statistics.connectionsRejected
+                $0.statistics.connectionsRejected + $0.driver.refusedClients - $0.statistics.socketsAtReset.refusedClients
             },
             .counter("expired_keys", "Keys removed because their TTL expired.") {
                 $0.dataStatistics.expiredKeys
