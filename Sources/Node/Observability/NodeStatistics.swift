@@ -98,6 +98,16 @@ struct NodeStatistics {
         totals.evictedKeys += replaced.evictedKeys
         totals.memoryRefusals += replaced.memoryRefusals
         totals.droppedEvents += replaced.droppedEvents
+        totals.transactionsCommitted += replaced.transactionsCommitted
+        totals.transactionsAborted += replaced.transactionsAborted
+        totals.lockConflicts += replaced.lockConflicts
+        totals.lockWaits += replaced.lockWaits
+        totals.lockWaitMicroseconds += replaced.lockWaitMicroseconds
+        totals.lockTimeouts += replaced.lockTimeouts
+        totals.commandsBounced += replaced.commandsBounced
+        totals.slotsMovedOut += replaced.slotsMovedOut
+        totals.slotsMovedIn += replaced.slotsMovedIn
+        totals.movesAborted += replaced.movesAborted
         return totals
     }
 

@@ -1,4 +1,6 @@
 import Base
+import Commands
+import Database
 import Testing
 
 @testable import Node
@@ -58,6 +60,17 @@ import Testing
         cluster.run(milliseconds: 1_000)
         let statistics: [NodeStatistics] = cluster.machines.compactMap { $0.node?.context.statistics }
         expectEqual(statistics.reduce(0) { $0 + $1.peerFramesOut }, statistics.reduce(0) { $0 + $1.peerFramesIn })
+    }
+
+    @Test func shardCountersSurviveAReplacedStateMachine() throws {
+        let cluster: MiniCluster = try .serving(shards: 2)
+        cluster.skip(milliseconds: 200)
+        expectEqual(cluster.call("MSET b 1 a 1"), "+OK")
+        cluster.skip(milliseconds: 200)
+        let machines: [StateMachine] = cluster.machines.compactMap { $0.node?.machine }
+        var statistics: NodeStatistics = NodeStatistics(.standard)
+        for machine in machines { statistics.keepCounts(ofReplaced: machine) }
+        expectEqual(statistics.totals(with: StateMachine(seed: 1, table: .standard, version: .first)).transactionsCommitted, 1)
     }
 
     @Test func keyspaceCountersSurviveAnInstalledStateFile() throws {

@@ -56,10 +56,10 @@ extension InfoSection {
                 $0.statistics.pipelineRunFallbacks
             },
             .counter("cross_shard_commits", "Transactions across shards that this shard coordinated and committed.") {
-                $0.machine.execution.statistics.transactionsCommitted
+                $0.dataStatistics.transactionsCommitted
             },
             .counter("cross_shard_aborts", "Those that it aborted: for a watched key, a limit or a timeout.") {
-                $0.machine.execution.statistics.transactionsAborted
+                $0.dataStatistics.transactionsAborted
             },
             .gauge("cross_shard_open", "Transactions across shards that this shard is coordinating.") {
                 $0.machine.shard?.transactions.openCount ?? 0
@@ -71,17 +71,17 @@ extension InfoSection {
                 $0.machine.shard?.transactions.parkedCount ?? 0
             },
             .counter("shard_lock_waits", "Commands and transactions that had to wait for a lock in this shard.") {
-                $0.machine.execution.statistics.lockWaits
+                $0.dataStatistics.lockWaits
             },
             .counter("shard_lock_wait_usec", "Total time that they waited, in microseconds.") {
-                $0.machine.execution.statistics.lockWaitMicroseconds
+                $0.dataStatistics.lockWaitMicroseconds
             },
             .counter("shard_lock_conflicts", "How often a transaction of this shard met a lock, and had to lock shard by shard.")
             {
-                $0.machine.execution.statistics.lockConflicts
+                $0.dataStatistics.lockConflicts
             },
             .counter("shard_lock_timeouts", "Commands and transactions that were refused after cross-shard-timeout-ms.") {
-                $0.machine.execution.statistics.lockTimeouts
+                $0.dataStatistics.lockTimeouts
             },
             .gauge("shard_causal_lead_ms", "How far this shard's causal time is ahead of this node's clock, in milliseconds.") {
                 Int(max(0, $0.machine.causalTime.milliseconds - $0.node.context.now.wall.milliseconds))
@@ -100,14 +100,14 @@ extension InfoSection {
                 $0.machine.shard.map { $0.moves.isIdle ? 0 : $0.moves.move.slots.count } ?? 0
             },
             .counter("shard_slots_moved_out", "Slots that this shard has given to another.") {
-                $0.machine.execution.statistics.slotsMovedOut
+                $0.dataStatistics.slotsMovedOut
             },
-            .counter("shard_slots_moved_in", "Slots that it has taken over.") { $0.machine.execution.statistics.slotsMovedIn },
+            .counter("shard_slots_moved_in", "Slots that it has taken over.") { $0.dataStatistics.slotsMovedIn },
             .counter("shard_moves_aborted", "Moves out of this shard that were aborted.") {
-                $0.machine.execution.statistics.movesAborted
+                $0.dataStatistics.movesAborted
             },
             .counter("shard_commands_bounced", "Commands that this shard sent back, because a slot was frozen or had moved.") {
-                $0.machine.execution.statistics.commandsBounced
+                $0.dataStatistics.commandsBounced
             },
             .counter("shard_commands_resent", "Such commands that this node has sent again.") { $0.statistics.commandsResent },
             .gauge("shard_refused_nodes", "Nodes of other shards, such as removed ones, that were refused in the last 10 s.") {
