@@ -47,6 +47,7 @@ import Testing
         }
         expectEqual(cluster.call("GET b"), "2")
         #expect(cluster.call("INFO sharding", on: 1).contains("shard_rolled_back:1"))
+        expectEqual(cluster.readiness(of: 1), "not ready: its shard is out of service\n")
         try restart(1, with: latest)
         expectEqual(cluster.call("MGET b a"), "*2 2 2")
     }

@@ -79,6 +79,7 @@ final class HTTPEndpoints: NodeComponent {
         if context.lifecycle.isStopping { return "it is stopping" }
         let status: ShardRecord.Status = replica.shardState?.record.status ?? (context.options.isNewShard ? .candidate : .member)
         if status == .left { return "its shard was removed" }
+        if replica.shardFault != nil { return "its shard is out of service" }
         if !context.lifecycle.isActive || replica.raft.isResyncing || replica.resync != nil {
             return "it is starting or resyncing"
         }

@@ -170,19 +170,14 @@ import Testing
         let subscriber = cluster.client(on: 0)
         expectEqual(subscriber("SSUBSCRIBE a b"), "*3 ssubscribe a :1 *3 ssubscribe b :2")
         let added = cluster.machines[1]
-        func readiness() -> String? {
-            added.node?.handle(.httpRequest(HTTPRequestID(1), path: "/ready"), now: cluster.now, into: &added.effects)
-            added.node?.handle(.turnEnded, now: cluster.now, into: &added.effects)
-            return added.effects.answers.popLast()?.response.body
-        }
-        expectEqual(readiness(), "not ready: its shard has not been added\n")
+        expectEqual(cluster.readiness(of: 1), "not ready: its shard has not been added\n")
         expectEqual(client("KV.SHARD ENABLE"), "+OK")
         for _ in 0..<100 where added.node?.machine.shard == nil { cluster.skip(milliseconds: 100) }
         expectEqual(added.node?.machine.shard?.record.status, .candidate)
-        expectEqual(readiness(), "not ready: its shard has not been added\n")
+        expectEqual(cluster.readiness(of: 1), "not ready: its shard has not been added\n")
         for _ in 0..<100 where client("KV.SHARD ADD 1") != "+OK" { cluster.skip(milliseconds: 100) }
         cluster.skip(milliseconds: 200)
-        expectEqual(readiness(), "ready\n")
+        expectEqual(cluster.readiness(of: 1), "ready\n")
         #expect(cluster.client(on: 0, to: .cluster)("CLUSTER INFO").contains("cluster_known_nodes:2 cluster_size:1"))
         #expect(client("KV.SHARD MOVE 8192-16383 1").hasPrefix(":"))
         let other = cluster.client(on: 1)
@@ -195,7 +190,7 @@ import Testing
         #expect(other("KV.SHARD MOVE 8192-16383 0").hasPrefix(":") && other("KV.SHARD REMOVE") == "+OK")
         cluster.skip(milliseconds: 500)
         expectEqual(cluster.machines[0].node?.shardCount, 1)
-        expectEqual(readiness(), "not ready: its shard was removed\n")
+        expectEqual(cluster.readiness(of: 1), "not ready: its shard was removed\n")
         cluster.crash(1)
         expectEqual(client("SPUBLISH a shrunk"), ":1")
         expectEqual(subscriber("SUNSUBSCRIBE"), "*3 smessage a shrunk *3 sunsubscribe a :1 *3 sunsubscribe b :0")

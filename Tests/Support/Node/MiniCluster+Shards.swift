@@ -1,5 +1,6 @@
 import Base
 import Commands
+import HTTP
 import RESP
 import Testing
 
@@ -44,6 +45,14 @@ extension MiniCluster {
         run(milliseconds: 5)
         defer { disconnect(client, machines[index]) }
         return takeLines(client, machines[index]).joined(separator: " ")
+    }
+
+    /// The body of the answer to `/ready`, if it comes in the same turn.
+    func readiness(of index: Int) -> String? {
+        let machine: Machine = machines[index]
+        machine.node?.handle(.httpRequest(HTTPRequestID(1), path: "/ready"), now: now, into: &machine.effects)
+        machine.node?.handle(.turnEnded, now: now, into: &machine.effects)
+        return machine.effects.answers.popLast()?.response.body
     }
 }
 
