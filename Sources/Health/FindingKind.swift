@@ -109,7 +109,7 @@ package struct FindingKind: Equatable, Sendable {
         "memory-low", .warning, impact: "Writes will be refused if the data keeps growing.",
         advice: "Delete data, raise maxmemory or add RAM.")
     package static let diskLow: FindingKind = FindingKind(
-        "disk-low", .warning, impact: "Writes are refused once a quorum is short of disk space.",
+        "disk-low", .warning, impact: "Writes are refused once no quorum has enough disk space.",
         advice: "Free or add disk space.")
     package static let storageProblem: FindingKind = FindingKind(
         "storage-problem", .warning, impact: "The node may not survive a restart, or its clock is wrong.",

@@ -21,7 +21,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} uses more than 65 % of its memory limit, or 90 % of maxmemory
-          description: Writes are refused when a quorum of the nodes reaches 80 %. Delete data or add memory.
+          description: Writes are refused when no quorum of the nodes is below 80 %. Delete data or add memory.
       - alert: CoracleStorageWarning
         expr: |
           max(coracle_node_findings{finding=~"storage-problem|disk-low"}) without (finding) > 0
