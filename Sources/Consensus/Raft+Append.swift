@@ -84,6 +84,6 @@ extension Raft {
             .init(
                 outcome: .rejected(
                     previousIndex: append.previousIndex, hintIndex: hintIndex, hintTerm: hintTerm),
-                readRound: append.readRound))
+                readRound: mayAcknowledge ? append.readRound : 0))
     }
 }

@@ -53,6 +53,13 @@ import Testing
         }
     }
 
+    @Test func aRejectionConfirmsNoReadRoundWhileAcknowledgementsAreWithheld() {
+        var member = Solo([1], term: 1)
+        member.raft.withhold(votesUntil: .never, acknowledgementsUntil: .never)
+        member.receiveAppend(from: 2, term: 1, previous: (5, 1), round: 7)
+        expectEqual(member.bodies(to: 2), [rejected(5, hint: 1, term: 1)])
+    }
+
     @Test func withheldAcknowledgementsAreDroppedInANewTerm() {
         var member = Solo([1], term: 1)
         member.raft.withhold(votesUntil: .never, acknowledgementsUntil: .never)
