@@ -12,6 +12,9 @@ extension Raft {
     package func term(at index: LogIndex) -> Term? { log.term(at: index) }
     /// Whether the next `drain` emits committed entries.
     package var hasNewCommits: Bool { emittedIndex < commitIndex }
+    /// Whether proposals wait for this member's disk. The followers can commit without it, but an entry stays in memory until it
+    /// is durable here.
+    package var waitsForOwnDisk: Bool { log.cachedBytes > options.uncommittedBytesMax && log.firstCachedIndex > durableIndex }
 
     /// The entries `first ... last`, or nil when they are not all in memory.
     package func entries(from first: LogIndex, through last: LogIndex) -> [Entry]? {

@@ -171,8 +171,7 @@ package struct Raft: Sendable {
         guard role == .leader else { return .notLeader(hint: leader) }
         if transfer != nil { return .transferring }
         if uncommittedBytes > 0, uncommittedBytes + byteCount > options.uncommittedBytesMax { return .overloaded }
-        // The followers can commit faster than this member's disk writes, and an entry stays in memory until it is durable here.
-        if log.cachedBytes > options.uncommittedBytesMax, log.firstCachedIndex > durableIndex { return .overloaded }
+        if waitsForOwnDisk { return .overloaded }
         let payload: Payload = build()
         check(payload.count == byteCount, "a payload has the size that was announced")
         return .appended(index: appendAsLeader(.command, payload), term: term)

@@ -68,6 +68,7 @@ final class Keepalives: NodeComponent {
                 send(on: link, health)
             }
         }
+        placement.transferIfStalled()
         placement.transferIfPeerIsBetterConnected()
         upgrader.raiseVersionIfSupported()
         digestRounds.requestIfDue()

@@ -3,13 +3,16 @@ import Consensus
 
 /// Moves the leadership to the node with the best connectivity. With one broken link, a follower can't reach the leader although a third node
 /// reaches both, and its clients would be refused for as long as that lasts (docs/decisions/0051-one-broken-link.md).
-/// The same holds for the nodes of other shards, and for the messages of their leaders (`ShardConnectivity`).
+/// The same holds for the nodes of other shards, and for the messages of their leaders (`ShardConnectivity`). It also moves the
+/// leadership away from a node that holds up all writes for a reason of its own.
 final class LeaderPlacement {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
     private let shardLinks: ShardLinks
     private var peerIsBetterSince: Instant?
+    /// While this leader holds proposals back: the last entry that is durable and applied, and when it was first seen.
+    private var stall: (index: LogIndex, since: Instant)?
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ shardLinks: ShardLinks) {
         self.context = context
@@ -38,6 +41,23 @@ final class LeaderPlacement {
     /// Nil also while this node should not take over for it.
     var shardConnectivity: ShardConnectivity? {
         replica.resync != nil || replica.isRefusingCommands ? nil : ShardConnectivity(shardLinks, replica.shardState)
+    }
+
+    /// Transfers leadership if a hung disk or a read-only script has held up the writes for two election timeouts.
+    func transferIfStalled() {
+        let (raft, now): (Raft, Instant) = (replica.raft, context.now.instant)
+        let isDiskLate: Bool = raft.waitsForOwnDisk && raft.durableIndex < raft.commitIndex
+        guard raft.role == .leader, isDiskLate || replica.isBacklogFull && replica.machine.loggedScript == nil else {
+            stall = nil
+            return
+        }
+        let index: LogIndex = min(raft.durableIndex, replica.appliedIndex)
+        if stall?.index != index { stall = (index, now) }
+        guard let stall, (now - stall.since).rawValue >= 2 * context.options.raft.electionTimeoutMax.rawValue,
+            case .started(let target) = replica.transferLeadership(to: nil)
+        else { return }
+        let cause: String = isDiskLate ? "this node's disk" : "a read-only script on this node"
+        context.log(.warning, "transferring leadership to node \(target), because all writes wait for \(cause)")
     }
 
     /// Transfers leadership if a peer has been connected to more voters than this node, or to as many and better to the other

@@ -141,7 +141,7 @@ final class PeerRouter: PeerTransportDelegate {
             return transport.close(link, because: "a Raft message is malformed")
         }
         rejoin.noteVoteOrAcknowledgement(in: message)
-        if replica.resync != nil { installer.limitBacklog(&message) }
+        if replica.resync != nil || replica.isSuspended { installer.limitBacklog(&message) }
         replica.receive(message)
     }
 

@@ -115,6 +115,11 @@ final class Replica: NodeComponent {
     var time: WallTime { machine.time }
     var changes: UInt64 { machine.changes }
     var isSuspended: Bool { machine.isSuspended }
+    /// Whether too many entries wait in memory for a script to end. A script that awaits a decision needs later entries.
+    var isBacklogFull: Bool {
+        machine.isSuspended && !machine.awaitsScriptDecision && raft.firstCachedIndex > machine.appliedIndex
+            && raft.log.cachedBytes > max(Resync.backlogBytesMax, context.options.raft.cacheBytesMax)
+    }
     var usedMemory: Int { machine.usedMemory }
     var users: Users { machine.users }
     var budget: MemoryBudget { machine.execution.budget }
@@ -238,7 +243,8 @@ final class Replica: NodeComponent {
     func settleRoundTrips() { raft.settleRoundTrips(now: context.now) }
     func noteBusy(_ peer: NodeID) { raft.noteBusy(peer, now: context.now) }
     func propose(byteCount: Int, _ build: () -> Payload) -> ProposeOutcome {
-        raft.propose(byteCount: byteCount, now: context.now, build)
+        if isBacklogFull && raft.role == .leader { return .overloaded }
+        return raft.propose(byteCount: byteCount, now: context.now, build)
     }
     func requestRead(id: UInt64, acceptsLease: Bool) { raft.requestRead(id: id, acceptsLease: acceptsLease, now: context.now) }
     func setLeaseMilliseconds(_ milliseconds: Int) { raft.setLeaseDuration(.milliseconds(UInt64(milliseconds))) }

@@ -99,9 +99,11 @@ final class StateInstaller: NodeComponent {
         context.isTurnWanted = true
     }
 
-    /// While resyncing: turns an append into a heartbeat if the backlog is full. The leader sends the entries again later.
+    /// During a resync or a long script: turns an append into a heartbeat if the backlog is full. The leader sends the entries
+    /// again later.
     func limitBacklog(_ message: inout Message) {
-        guard case .append = message.body, !applier.committed.isEmpty, replica.raft.log.cachedBytes > Resync.backlogBytesMax
+        guard case .append = message.body, !applier.committed.isEmpty,
+            replica.resync == nil ? replica.isBacklogFull : replica.raft.log.cachedBytes > Resync.backlogBytesMax
         else { return }
         message.body = .heartbeat(.init(commitIndex: .zero, readRound: 0))
     }
