@@ -191,7 +191,7 @@ extension InfoSection {
             .counter("peer_frames_in", "Frames received from peers.") { $0.statistics.peerFramesIn },
             .counter("peer_frames_out", "Frames sent to peers.") { $0.statistics.peerFramesOut },
             .text(
-                "disk_mode", "How the log is written: `async` by the kernel, `inline` by the event loop, or by a `thread`."
+                "disk_mode", "How the log is written: asynchronously by the kernel, `inline` by the event loop, or by a `thread`."
             ) {
                 $0.driver.diskMode.rawValue
             },
