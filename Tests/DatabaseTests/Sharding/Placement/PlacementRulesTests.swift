@@ -4,17 +4,6 @@ import Testing
 @testable import Database
 @testable import TestSupport
 
-extension PlacementRules {
-    /// Each is `pattern=tag`, or a pattern whose keys are spread.
-    init(texts: [String]) {
-        self.init(
-            texts.map { text in
-                let parts = text.split(separator: "=", omittingEmptySubsequences: false).map { Array($0.utf8) }
-                return PlacementRule(pattern: parts[0], tag: parts.count > 1 ? parts[1] : nil)
-            })
-    }
-}
-
 @Suite struct PlacementRulesTests {
     private let rules = PlacementRules(texts: [
         "*=main", "page:*", "page:home=top", "page:x*=x", "jobs*=q", "jobs=exact", "=none",
