@@ -179,7 +179,9 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .keepUnknown: [.liveness, .reply, .linearizability, .exactlyOnce, .expiry]
         case .restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns: [.restoration]
         case .forgetWaiters: [.liveness, .stateDigest, .model]
-        case .serveTwice, .serveLast, .keepHandovers: [.model, .exactlyOnce, .convergence, .stateDigest]
+        case .serveTwice, .serveLast: [.model, .exactlyOnce, .convergence, .stateDigest]
+        // Putting an element back also invalidates its key.
+        case .keepHandovers: [.model, .exactlyOnce, .convergence, .stateDigest, .caching]
         case .missReturn: [.model, .stateDigest]
         case .scriptClock: [.stateDigest]
         case .readWithinScript, .sendAgainPlain: [.model]
