@@ -142,8 +142,10 @@ import Testing
             machine.configure(clients.settings)
             for _ in 0..<12 {
                 let client = UInt64(1 + random.index(below: 12) + (random.chance(1, in: 4) ? 100 : 0))
+                // The changed byte may be in the node's incarnation.
+                let owner = NodeID(client > 99 ? 2 : 1)
                 let reference = ClientReference(
-                    owner: NodeID(client > 99 ? 2 : 1), incarnation: Incarnation(1), connection: client)
+                    owner: owner, incarnation: Incarnation(clients.incarnation(of: owner)), connection: client)
                 if clients.machine.isWaiting(reference) {
                     clients.disconnect(client)
                 } else {
