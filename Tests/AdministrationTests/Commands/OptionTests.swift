@@ -62,7 +62,7 @@ import Testing
         "shard remove": Command("shard remove 1", server: true, json: true),
         "shard move": Command("shard move 0-9 1", server: true, json: true),
         "shard rebalance": Command("shard rebalance", server: true, json: true),
-        "shard replace": Command("shard replace 1 --empty", server: true, json: true),
+        "shard replace": Command("shard replace 1 --empty --into DIR/new", server: true, json: true),
         "shard abort": Command("shard abort", server: true, json: true),
         "member add": Command("member add h:1", server: true, json: true),
         "member remove": Command("member remove 2", server: true, json: true),
