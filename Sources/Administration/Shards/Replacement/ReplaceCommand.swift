@@ -30,7 +30,7 @@ struct ReplaceCommand {
     private static let alsoLost: Option<Shards> = Option(
         "also-lost", placeholder: "shards", help: "Don't wait for these shards, which you will replace or remove next.")
     private static let allowPartial: Flag = Flag(
-        "allow-partial", help: "Go on even if the source lacks slots that the shard has now. They start empty.")
+        "allow-partial", help: "Continue even if the source lacks slots that the shard has now. They start empty.")
     private static let dryRun: Flag = Flag("dry-run", help: "Report what would be restored and lost, and change nothing.")
     private static let number: Argument<Int> = Argument(
         "shard", help: "The lost shard's number, counted from 0.", problem: Tool.between(0, ShardID.countMax - 1))
