@@ -33,6 +33,8 @@ package struct Model: Sendable {
     var onceReplies: [Once.ID: Once.Stored] = [:]
     var scripts: Scripts = Scripts()
     package private(set) var users: Users = Users()
+    /// The users after each operation of the last entry.
+    private var usersByOperation: [(client: ClientID, users: Users)] = []
     package internal(set) var blocking: Blocking = Blocking()
     package internal(set) var pubSub: PubSub = PubSub()
     /// What the current entry has produced so far.
@@ -59,6 +61,7 @@ package struct Model: Sendable {
         index = entry.index
         data.now = max(data.now, entry.time / 1000)
         blocking.events = []
+        usersByOperation = []
         pubSub.beginEntry(at: data.now)
         for item in entry.items {
             blocking.lastItems[item.client.node] = (item.client.incarnation, item.number)
@@ -66,6 +69,7 @@ package struct Model: Sendable {
             case .operation(let operation, let userID):
                 let answer: Answer? = execute(operation, by: item.client, userID: userID)
                 outputs.append((item.client, .executed(operation, answer)))
+                usersByOperation.append((item.client, users))
             case .internalCommand(let code, let arguments): applyInternalCommand(code, arguments, from: item.client)
             case .incarnationBegins:
                 // The first item of the new incarnation runs before blocked clients are served.
@@ -82,6 +86,11 @@ package struct Model: Sendable {
         if clusterVersion >= 6 { pubSub.history.endEntry(at: data.now) }
         defer { outputs = [] }
         return outputs
+    }
+
+    /// The states of the users within the last entry, from a client's last operation on.
+    package func usersInEntry(since client: ClientID) -> [Users] {
+        usersByOperation.lastIndex { $0.client == client }.map { usersByOperation[$0...].map(\.users) } ?? []
     }
 
     /// The reply to an operation that bypasses the log; nil if the operation may not do that.

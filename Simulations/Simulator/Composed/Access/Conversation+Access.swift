@@ -57,9 +57,17 @@ extension Conversation {
     /// The index of the last entry that a node must have applied before it decides on a request.
     func freshIndex(for request: Request) -> UInt64 { timeline[max(request.version, answeredVersion)].index }
 
+    /// The users by which a node may decide on a request. If a script suspends the entry that has the connection's previous
+    /// command, the node continues with the request before the rest of that entry.
+    private func freshUsers(for request: Request) -> [Users] {
+        let later: [Users] = timeline.users.states(from: freshIndex(for: request))
+        guard answeredVersion > request.version, let client = link.clientID else { return later }
+        return timeline[answeredVersion].usersInEntry(since: client) + later
+    }
+
     private func takeDenial(_ reply: Reply, prefix: String, _ request: Request) throws(Violation) {
-        let states: [Users] = timeline.users.states(
-            from: conditions.wasIsolated(since: request.sentAt) ? 0 : freshIndex(for: request))
+        let states: [Users] =
+            conditions.wasIsolated(since: request.sentAt) ? timeline.users.states(from: 0) : freshUsers(for: request)
         let denials: [User.Denial] = states.compactMap { $0.denial(of: request.words, by: session.userID) }
         guard let denial = denials.first(where: { reply.isError("\(prefix)NOPERM \($0.message)") }) else {
             throw mismatch(
@@ -78,7 +86,7 @@ extension Conversation {
         }
         let hasWaited: Bool = conditions.lastTurn >= request.sentAt + .milliseconds(750)
         let mayBeStale: Bool = !login.isConfirmed && (hasWaited || conditions.wasIsolated(since: request.sentAt))
-        let outcomes: [UInt64?] = logins(name, password, from: freshIndex(for: request))
+        let outcomes: [UInt64?] = logins(name, password, in: freshUsers(for: request))
         if reply.isError {
             if isUnconfirmed && !mayBeStale {
                 throw mismatch(request, "gets \(reply), but its node could confirm the users", .access)
@@ -105,14 +113,14 @@ extension Conversation {
     }
 
     /// The id of the user that a login gives in each state; nil where it fails.
-    private func logins(_ name: String, _ password: String, from index: UInt64) -> [UInt64?] {
-        timeline.users.states(from: index).map { $0[name: name].flatMap { $0.accepts(password: password) ? $0.id : nil } }
+    private func logins(_ name: String, _ password: String, in states: [Users]) -> [UInt64?] {
+        states.map { $0[name: name].flatMap { $0.accepts(password: password) ? $0.id : nil } }
     }
 
     /// Checks a reply after a login that only stale users have accepted. Such a login must never give access to data.
     func takeAfterStaleLogin(_ reply: Reply) throws(Violation) {
         guard let stale = login.stale, let request = requests.first, Batch.isPlain(request.words),
-            logins(stale.name, stale.password, from: stale.since).allSatisfy({ $0 == nil })
+            logins(stale.name, stale.password, in: timeline.users.states(from: stale.since)).allSatisfy({ $0 == nil })
         else {
             isAbandoned = true
             return
