@@ -110,7 +110,9 @@ extension Execution {
         return scan
     }
 
-    private func isNoValuesOption(_ word: ByteView) -> Bool { clusterVersion >= .fifth && word.equalsIgnoringCase("novalues") }
+    private func isNoValuesOption(_ word: ByteView) -> Bool {
+        clusterVersion >= .optionsOfRedis8 && word.equalsIgnoringCase("novalues")
+    }
 
     /// Replies to an option that is incomplete, or that this scan command doesn't have.
     func rejectScanOption(_ word: ByteView) {

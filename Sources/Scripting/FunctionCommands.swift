@@ -124,7 +124,7 @@ extension ScriptingCommands {
         }
         // The existing libraries must be loaded before one is added.
         _ = engine.loadedLibraries()
-        let usesNewLimits = execution.clusterVersion >= .third
+        let usesNewLimits = execution.clusterVersion >= .scriptSourceLimits
         var loaded: [(library: FunctionLibrary, source: [UInt8])] = []
         var rejection: [UInt8]?
         execution.inSlices(sources[...]) { source in
@@ -277,7 +277,7 @@ extension ScriptingCommands {
     private static func restore(_ sources: [[UInt8]], _ policy: String, _ execution: Execution) {
         let (engine, reply) = (engine(of: execution), execution.reply)
         // Each library has at least one function.
-        if execution.clusterVersion >= .third && sources.count > ScriptEngine.functionsMax {
+        if execution.clusterVersion >= .scriptSourceLimits && sources.count > ScriptEngine.functionsMax {
             return reply.error(text: ScriptEngine.tooManyFunctions)
         }
         if policy == "append" {

@@ -57,7 +57,7 @@ struct LuaReply {
     @inline(never)
     private func truncate(_ left: inout Int) -> Bool {
         left -= LuaReply.valuesMax / LuaReply.truncationsMax
-        if left < 0 || host.execution.clusterVersion < .fifth { return false }
+        if left < 0 || host.execution.clusterVersion < .lenientScripts { return false }
         writer.error("ERR reached lua stack limit")
         return true
     }

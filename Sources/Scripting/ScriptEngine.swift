@@ -113,7 +113,7 @@ final class ScriptEngine {
         let known = compiled[hash]
         if let known, known.meetsNewSourceLimits { return known }
         // Only the replicated state decides which limits apply. What this node has compiled or run before must not matter.
-        let isNew = execution.clusterVersion >= .third && execution.script(hash) == nil
+        let isNew = execution.clusterVersion >= .scriptSourceLimits && execution.script(hash) == nil
         if let known, !isNew { return known }
         dropCompiled(hash)
         engine.limits = isNew ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
@@ -203,12 +203,12 @@ final class ScriptEngine {
         self.label = label
         reply = execution.reply
         database = execution.database
-        var limits = execution.clusterVersion >= .third ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
+        var limits = execution.clusterVersion >= .scriptSourceLimits ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         limits.instructionsMax = execution.scriptLimits.instructions
         limits.bytesMax = execution.scriptBytesMax
         if limits.bytesMax < execution.scriptLimits.bytes { limits.stringBytesMax = min(limits.stringBytesMax, limits.bytesMax) }
-        limits.boundsTableWork = execution.clusterVersion >= .fourth
-        limits.pausesMatches = execution.clusterVersion >= .fifth
+        limits.boundsTableWork = execution.clusterVersion >= .boundedTableFunctions
+        limits.pausesMatches = execution.clusterVersion >= .lenientScripts
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead, isTentative: execution.isRead && !isReadOnly)

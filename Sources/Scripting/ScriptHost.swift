@@ -182,7 +182,7 @@ final class ScriptHost {
         arguments.removeAll(over: .empty)
         for index in 0..<call.count {
             let start = argumentBytes.count
-            if let number = call[index].number, execution.clusterVersion >= .third,
+            if let number = call[index].number, execution.clusterVersion >= .scriptCallsOfRedis72,
                 !(number.magnitude <= 0x1p62 && Double(Int64(number)) == number)
             {
                 try call.charge(100)
@@ -201,7 +201,7 @@ final class ScriptHost {
     /// Executes the command in `arguments`. Returns an error text if a script may not call it.
     private func execute(_ execution: Execution) -> StaticString? {
         reply.truncate(to: 0)
-        if execution.clusterVersion >= .second, let found = known.find(arguments[0]) {
+        if execution.clusterVersion >= .blockingCommandsInScripts, let found = known.find(arguments[0]) {
             return found._withUnsafeGuaranteedRef { command in
                 command.accepts(argumentCount: arguments.count)
                     ? execute(command, execution)
@@ -216,7 +216,7 @@ final class ScriptHost {
         case .unknownCommand, .unknownSubcommand: return "ERR Unknown Redis command called from script"
         }
         if command.flags.contains(.noScript)
-            || execution.clusterVersion < .second && command.definition.traits.contains(.noScriptInVersion1)
+            || execution.clusterVersion < .blockingCommandsInScripts && command.definition.traits.contains(.noScriptInVersion1)
         {
             return count(command, .rejected, error: "ERR This Redis command is not allowed from script")
         }
@@ -231,14 +231,14 @@ final class ScriptHost {
         case .select:
             let error: StaticString? = select(writer)
             return count(command, error == nil ? .succeeded : .failed, error: error)
-        case .ping where arguments.count > 2 && execution.clusterVersion >= .third:
+        case .ping where arguments.count > 2 && execution.clusterVersion >= .scriptCallsOfRedis72:
             return "ERR wrong number of arguments for 'ping' command"
         case .ping: arguments.count > 1 ? writer.bulk(arguments[1]) : writer.simple("PONG")
         case .echo: writer.bulk(arguments[1])
         case .wait: return wait(writer)
         case .keySlot: writer.integer(execution.rules.slot(of: arguments[2]))
         case .clusterConnectionMode:
-            if execution.clusterVersion < .third { return Execution.nodeSpecificError }
+            if execution.clusterVersion < .scriptCallsOfRedis72 { return Execution.nodeSpecificError }
             writer.ok()
         default:
             guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
@@ -303,7 +303,7 @@ final class ScriptHost {
             let work =
                 max(0, execution.scripting.meter.work + kind.after(arguments, execution))
                 + (type == UInt8(ascii: "$") ? 0 : reply.count / 4)
-            if execution.clusterVersion >= .third { commandCost += work } else { execution.scripting.slice -= work }
+            if execution.clusterVersion >= .scriptQuotas { commandCost += work } else { execution.scripting.slice -= work }
         }
         if execution.scripting.meter.isLongRunning?() == true { execution.scripting.slice = 0 }
     }
@@ -312,7 +312,7 @@ final class ScriptHost {
     /// That also refuses PFCOUNT, and SORT without STORE, but only in a script that asked to be read-only.
     private func isRefusedInReadOnlyScript(_ command: Command) -> Bool {
         command.scope(of: arguments) == .write
-            || !isTentative && execution.clusterVersion >= .third
+            || !isTentative && execution.clusterVersion >= .scriptQuotas
                 && (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
     }
 
@@ -333,7 +333,7 @@ final class ScriptHost {
 
     /// The error for a node-specific command that the running script can't call.
     private var nodeSpecificError: StaticString {
-        if execution.clusterVersion < .fifth { return Execution.nodeSpecificError }
+        if execution.clusterVersion < .nodeCommandsInScripts { return Execution.nodeSpecificError }
         if execution.isRead { return "ERR This Redis command is not allowed from script" }
         return """
             ERR each node has its own answer to this command, so only a read-only script can call it: use EVAL_RO, EVALSHA_RO or \
@@ -414,7 +414,7 @@ final class ScriptHost {
     /// The first argument as a number. From cluster version 3 on it is read as in Redis: a string is accepted, and a fraction is
     /// dropped.
     private static func setting(_ call: Call) -> Double? {
-        host(call).execution.clusterVersion < .third ? call[0].number : (try? call.integer(0)).map { Double($0) }
+        host(call).execution.clusterVersion < .scriptCallsOfRedis72 ? call[0].number : (try? call.integer(0)).map { Double($0) }
     }
 
     /// `redis.log`: writes one line to the log of the client's node.
@@ -456,7 +456,7 @@ final class ScriptHost {
         guard let flags = setting(call), flags >= 0, flags <= 3 else {
             throw raised("ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.", call.heap)
         }
-        if flags != 3 && host(call).execution.clusterVersion < .fifth {
+        if flags != 3 && host(call).execution.clusterVersion < .lenientScripts {
             throw raised("ERR redis.set_repl: what a script writes is on every node here", call.heap)
         }
     }

@@ -115,7 +115,7 @@ package enum ScriptingCommands {
     /// The SHA-1 of a source. If the source exceeds the length limit, hashing it would be slow, so from cluster version 3 on this
     /// replies with an error and returns nil.
     private static func hash(of source: ByteView, _ execution: Execution) -> [UInt8]? {
-        if source.count <= ScriptEngine.loadLimits.sourceBytesMax || execution.clusterVersion < .third {
+        if source.count <= ScriptEngine.loadLimits.sourceBytesMax || execution.clusterVersion < .scriptSourceLimits {
             return SHA1.hash(source)
         }
         execution.reply.error(

@@ -25,7 +25,8 @@ final class ReplacementChecker: Component {
 
     /// - Parameter cut: the restored state of each shard. It is not changed.
     func check(_ cut: [StateMachine], of id: some CustomStringConvertible) throws(Violation) {
-        guard count < Self.countMax, cut.allSatisfy({ $0.clusterVersion >= .sixth && $0.shard?.knowsAllShards == true }),
+        guard count < Self.countMax,
+            cut.allSatisfy({ $0.clusterVersion >= .shardReplacement && $0.shard?.knowsAllShards == true }),
             random.chance(1, in: 3)
         else { return }
         count += 1

@@ -32,7 +32,7 @@ package enum MoveCapacity {
                 Int($0.dropFirst(name.count + 1))
             } ?? 0
         }
-        if infos.allSatisfy({ number("cluster_version", in: $0) >= ClusterVersion.sixth.rawValue }) { return nil }
+        if infos.allSatisfy({ number("cluster_version", in: $0) >= ClusterVersion.largeKeyMoves.rawValue }) { return nil }
         return infos.reduce(64 << 20) { limit, info in
             let memory: Int = number("node_memory_limit_bytes", in: info)
             return memory == 0 ? limit : min(limit, max(0, memory - number("node_memory_used_bytes", in: info)) / 5)

@@ -137,7 +137,7 @@ enum BitmapCommands {
         if word.equalsIgnoringCase("or") { return .or }
         if word.equalsIgnoringCase("xor") { return .xor }
         if word.equalsIgnoringCase("not") { return .not }
-        if execution.clusterVersion < .fifth { return nil }
+        if execution.clusterVersion < .optionsOfRedis8 { return nil }
         if word.equalsIgnoringCase("diff") { return .onlyFirst }
         if word.equalsIgnoringCase("diff1") { return .onlyOthers }
         if word.equalsIgnoringCase("andor") { return .firstAndOthers }

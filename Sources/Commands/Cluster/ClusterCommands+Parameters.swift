@@ -32,10 +32,10 @@ extension ClusterCommands {
                 values.notified = kinds
             } else if name.equalsIgnoringCase(Execution.volatileChannelsParameter) {
                 volatileChannels = text
-            } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(SentinelNames.parameter) {
+            } else if execution.clusterVersion >= .topologyCommands, name.equalsIgnoringCase(SentinelNames.parameter) {
                 if SentinelNames.names(text) == nil { return execution.reply.error(text: "ERR \(SentinelNames.rejectionReason)") }
                 sentinelNames = text
-            } else if execution.clusterVersion >= .third, name.equalsIgnoringCase(AccessParameters.passwordHash) {
+            } else if execution.clusterVersion >= .accessControl, name.equalsIgnoringCase(AccessParameters.passwordHash) {
                 if !text.isEmpty && !Rules.isHash(text.array) {
                     return execution.reply.error(text: "ERR \(RuleError.badHash.rawValue)")
                 }

@@ -125,7 +125,7 @@ enum ImportCommands {
         var state: ImportState = execution.importState
         if importer != state.importer {
             // The importer names the highest generation of all shards, which a shard that has missed a BEGIN lacks.
-            let mayLag: Bool = execution.isSharded && execution.clusterVersion >= .sixth
+            let mayLag: Bool = execution.isSharded && execution.clusterVersion >= .shardedImport
             if mayLag ? generation < state.generation : generation != state.generation {
                 return execution.reply.error(ImportState.supersededError)
             }
@@ -171,7 +171,7 @@ enum ImportCommands {
             state.batch = batch
         } else if execution.arguments.count != 2 {
             return execution.syntaxError()
-        } else if state.phase == .inactive && !(execution.isSharded && execution.clusterVersion >= .sixth) {
+        } else if state.phase == .inactive && !(execution.isSharded && execution.clusterVersion >= .shardedImport) {
             // A shard 0 that was replaced may not know of the import that the other shards have, so it ends one in any case.
             return execution.reply.error(ImportState.inactiveError)
         }

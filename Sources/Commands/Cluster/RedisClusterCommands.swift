@@ -88,7 +88,7 @@ enum RedisClusterCommands {
             execution.forEachListedKey(inSlot: slot) { key in
                 // Filter by key permissions: unlike KEYS and SCAN, this command is in no category that restricted users are
                 // usually denied.
-                if execution.clusterVersion >= .fifth && !execution.mayList(key) { return true }
+                if execution.clusterVersion >= .slotListingPermissions && !execution.mayList(key) { return true }
                 execution.reply.bulk(key)
                 count += 1
                 return count < maximum

@@ -118,7 +118,7 @@ enum KeyCommands {
         let destination = execution.arguments[2]
         if execution.lookupWrite(source) == nil { return execution.reply.error("ERR no such key") }
         // Expire the destination first, so that its event is published.
-        if execution.clusterVersion >= .fifth { _ = execution.lookupWrite(destination) }
+        if execution.clusterVersion >= .renameExpiresDestination { _ = execution.lookupWrite(destination) }
         if !source.equals(destination) { rename(source, to: destination, execution) }
         execution.reply.ok()
     }

@@ -77,7 +77,7 @@ extension ListCommands {
         execution.notify(.list, "ltrim", key)
         if range.count == list.count {
             // Nothing is removed, but watches on the key are still invalidated, as in Redis.
-            if execution.clusterVersion >= .second { execution.noteChange(key) }
+            if execution.clusterVersion >= .exactKeyEvents { execution.noteChange(key) }
             return
         }
         list.remove(from: range.upperBound, count: list.count - range.upperBound, limits: execution.limits)

@@ -154,7 +154,7 @@ enum PubSubCommands {
         if refuses(execution, .channel, 1..<2) { return }
         // An explicit offset takes precedence over the position stored for the client's name.
         if execution.addSubscription(.channel, name, client) { _ = execution.resumeSubscription(.channel, name, client) }
-        if execution.clusterVersion >= .fifth { execution.excludeFromLateReplays(name, client) }
+        if execution.clusterVersion >= .lateReplayExclusion { execution.excludeFromLateReplays(name, client) }
         let (reply, counts) = (execution.reply, execution.subscriptions.counts(of: client))
         reply.push(4)
         reply.bulk("subscribe")

@@ -51,7 +51,9 @@ struct StreamAddOptions {
                 index += 1
             } else if adds && word.equalsIgnoringCase("nomkstream") {
                 options.makesNoStream = true
-            } else if options.policy == nil, let policy = StreamReferencePolicy(word), execution.clusterVersion >= .fifth {
+            } else if options.policy == nil, let policy = StreamReferencePolicy(word),
+                execution.clusterVersion >= .optionsOfRedis8
+            {
                 options.policy = policy
             } else if adds {
                 guard let parsed = StreamID.parse(word, allowsStar: true) else {

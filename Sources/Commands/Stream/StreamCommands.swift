@@ -255,7 +255,8 @@ enum StreamCommands {
         let found = execution.write(StreamValue.self, at: key)
         guard case .value(let value) = execution.found(found, { $0.error("ERR no such key") }) else { return }
         // MAXDELETEDID can hide a deleted entry that is still in its node. Nothing may be appended before that one.
-        if id < value.position.maxDeletedID || execution.clusterVersion >= .sixth && value.entries.endsWithDeletedEntry(after: id)
+        if id < value.position.maxDeletedID
+            || execution.clusterVersion >= .deletedStreamIDCheck && value.entries.endsWithDeletedEntry(after: id)
         {
             return execution.reply.error("ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
         }

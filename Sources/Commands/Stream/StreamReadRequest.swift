@@ -65,7 +65,7 @@ struct StreamReadRequest {
             let more = arguments.count - 1 - index
             if more > 0 && word.equalsIgnoringCase("block") {
                 // As in Redis 7.4, BLOCK has no effect in a script.
-                if execution.isInScript && execution.clusterVersion < .fifth {
+                if execution.isInScript && execution.clusterVersion < .lenientScripts {
                     reply.error(text: "ERR \(arguments[0].text) command is not allowed with BLOCK option from scripts")
                     return false
                 }
@@ -146,7 +146,7 @@ struct StreamReadRequest {
             return nil
         }
         let word = arguments[index]
-        let wantsLastEntry: Bool = word.count == 1 && word[0] == UInt8(ascii: "+") && execution.clusterVersion >= .fifth
+        let wantsLastEntry: Bool = word.count == 1 && word[0] == UInt8(ascii: "+") && execution.clusterVersion >= .optionsOfRedis8
         // A blocked command keeps its `+` argument, so it gets the entry that is last when it is retried.
         if wantsLastEntry && group == nil { return .after(value?.entries.lastID?.previous ?? .zero) }
         if wantsLastEntry || word.count == 1 && word[0] == UInt8(ascii: "$") {

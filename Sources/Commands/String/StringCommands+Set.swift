@@ -108,7 +108,9 @@ extension StringCommands {
             if !execution.reply.discards { execution.reply.ok() }
             return
         }
-        guard let options = SetOptions(arguments, from: 3, isSet: true, allowsCondition: execution.clusterVersion >= .fifth)
+        guard
+            let options = SetOptions(
+                arguments, from: 3, isSet: true, allowsCondition: execution.clusterVersion >= .optionsOfRedis8)
         else { return execution.syntaxError() }
         var expiryTime: ExpiryChange = options.words.contains(.keepsExpiry) ? .keep : .none
         if let unit = options.unit {

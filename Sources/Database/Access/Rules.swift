@@ -33,7 +33,7 @@ package enum Rules {
 
         package init(table: CommandTable, grantsChannels: Bool = false, version: ClusterVersion = .newest) {
             (self.table, self.grantsChannels) = (table, grantsChannels)
-            allowsUnsupportedNames = version >= .fifth
+            allowsUnsupportedNames = version >= .unsupportedNamesInRules
         }
     }
 

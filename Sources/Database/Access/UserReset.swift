@@ -72,7 +72,7 @@ extension Execution {
 extension StateMachine {
     /// `InternalCommand.resetUsers`.
     func applyUserReset() {
-        guard clusterVersion >= .sixth, shard?.record.shard ?? .first == .first else { return }
+        guard clusterVersion >= .userReset, shard?.record.shard ?? .first == .first else { return }
         let sender: NodeID = current.owner
         // A node that lags learns only now that it has a mark to remove.
         execution.deliveries.accessChanged()

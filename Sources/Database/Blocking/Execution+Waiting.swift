@@ -72,7 +72,7 @@ extension Execution {
     /// Redis parses timeouts as `long double`, so this accepts numbers outside the range of a double.
     private func parseSeconds(_ text: ByteView) -> Double? {
         if let number = parseDouble(text) { return number }
-        guard clusterVersion >= .second, let number = ExtendedFloat(text: text) else { return nil }
+        guard clusterVersion >= .exactTimeouts, let number = ExtendedFloat(text: text) else { return nil }
         let magnitude = number.exponent > 0 ? Double.infinity : .leastNonzeroMagnitude
         return number.isNegative ? -magnitude : magnitude
     }
@@ -170,7 +170,7 @@ extension Execution {
                 // stream is gone.
                 if !exists && line.type != .stream { return }
                 if !exists && !waiter.unblocksOnDelete { continue }
-                if !retryBlocked(waiter) && queue.group != nil && clusterVersion >= .second { continue }
+                if !retryBlocked(waiter) && queue.group != nil && clusterVersion >= .idleConsumerSkipping { continue }
             }
             walk.advance(in: queue, after: sequence)
         }

@@ -89,7 +89,7 @@ extension Execution {
 
     /// Called when a database is flushed. Its pending deliveries stay valid, but undoing one no longer puts anything back.
     package func removePendingDeliveries(from database: Int) {
-        if clusterVersion < .second { return dropPendingDeliveries(from: database) }
+        if clusterVersion < .deliveriesFollowDatabases { return dropPendingDeliveries(from: database) }
         rewritePendingDeliveries { place, record in
             if record.view[place] != UInt8(database) || record.view[place + 1] == 0 { return false }
             record.truncate(to: place + 1)
@@ -100,7 +100,7 @@ extension Execution {
 
     /// Called for SWAPDB, so that an undo puts elements back into the database that now has their list.
     func swapPendingDeliveries(_ first: Int, _ second: Int) {
-        if clusterVersion < .second { return }
+        if clusterVersion < .deliveriesFollowDatabases { return }
         rewritePendingDeliveries { place, record in
             let other: Int
             switch Int(record.view[place]) {

@@ -152,7 +152,7 @@ package enum ErrorText {
         text(.tryAgain, "shard \(shard) has no known leader, and all shards must agree to a change of the placement rules")
     }
 
-    package static func importNeedsVersion6(in shard: ShardID) -> String {
+    package static func importNeedsUpgrade(in shard: ShardID) -> String {
         text(.tryAgain, "shard \(shard) has no known leader with cluster version 6, which a live import needs in all shards")
     }
 

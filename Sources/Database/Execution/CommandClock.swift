@@ -62,7 +62,7 @@ package struct CommandClock {
 extension Execution {
     /// The reply of TIME. Before cluster version 4, all commands of a log entry got the entry's time.
     package func commandTime() -> WallTime {
-        if !isRead && clusterVersion < .fourth { return observedTime }
+        if !isRead && clusterVersion < .distinctCommandTimes { return observedTime }
         let isInScript = isInScript
         return WallTime(microseconds: origin.clock.time(from: observedTime.microseconds, isRead: isRead, isInScript: isInScript))
     }

@@ -156,7 +156,7 @@ import Structures
     }
 
     /// Publishes a `keymiss` event in a place where cluster version 1 did not.
-    package func noteMiss(_ key: ByteView) { if clusterVersion >= .second { notify(.missed, "keymiss", key) } }
+    package func noteMiss(_ key: ByteView) { if clusterVersion >= .exactKeyEvents { notify(.missed, "keymiss", key) } }
 
     @inline(never)
     private func removeIfExpired(_ key: ByteView, in keyspace: Keyspace) {
@@ -442,7 +442,7 @@ import Structures
         _ key: ByteView, entry: StoredKey?, byteCount: Int, writing range: Range<Int>, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
         if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: range, self) }
-        if isChange || clusterVersion < .second { noteChange(key) }
+        if isChange || clusterVersion < .exactKeyEvents { noteChange(key) }
         if entry == nil { notify(.new, "new", key) }
         if let entry {
             let stamp = stamp()

@@ -16,7 +16,7 @@ enum ScanCursor {
 
 extension Execution {
     /// Whether pages of a scan must end at a multiple of `ScanCursor.positionStep`.
-    package var alignsScans: Bool { clusterVersion >= .fifth }
+    package var alignsScans: Bool { clusterVersion >= .shortScanCursors }
 
     /// The position at which a client's cursor continues.
     package func scanPosition(ofCursor cursor: UInt64) -> UInt64 {

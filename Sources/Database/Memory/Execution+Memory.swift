@@ -22,7 +22,7 @@ extension Execution {
     /// Charges a write that was admitted.
     @inline(__always)
     func charge(_ command: Command, _ arguments: Arguments.Views) {
-        if command.growthFactor != 0 && clusterVersion >= .fourth { budget.charged &+= cost(of: command, arguments) }
+        if command.growthFactor != 0 && clusterVersion >= .memoryBudget { budget.charged &+= cost(of: command, arguments) }
     }
 
     /// Charges growth that is too small to need an admission check.
@@ -34,7 +34,7 @@ extension Execution {
 
     /// Credits the bytes of a string that was overwritten or deleted (`StoredKey.creditBytes`).
     @inline(__always)
-    func credit(_ bytes: Int) { if clusterVersion >= .fourth { budget.charged &-= bytes } }
+    func credit(_ bytes: Int) { if clusterVersion >= .memoryBudget { budget.charged &-= bytes } }
 
     /// Admits a command that grows the data only with some arguments (`Command.readsWithout`). Returns false after replying with
     /// `OOM`.
@@ -46,7 +46,7 @@ extension Execution {
     /// Admits and charges a client's command, or replies `OOM`.
     @inline(__always)
     func admits(_ command: Command, _ arguments: Arguments.Views, _ reply: ReplyWriter) -> Bool {
-        if command.growthFactor == 0 || clusterVersion < .fourth { return true }
+        if command.growthFactor == 0 || clusterVersion < .memoryBudget { return true }
         let cost: Int = cost(of: command, arguments)
         if (budget.isExhausted || cost > Execution.smallGrowthBytes) && refuses(command, cost: cost, reply) { return false }
         budget.charged &+= cost
@@ -66,7 +66,7 @@ extension Execution {
     }
 
     private func refusal(of command: Command, cost: Int) -> String? {
-        if command.drains && clusterVersion >= .sixth {
+        if command.drains && clusterVersion >= .drainingAtMemoryLimit {
             return mayDrain(command, cost: cost) ? nil : ErrorText.drainLimit(budget)
         }
         if budget.maxmemoryRemaining <= 0 { return ErrorText.maxmemory }
@@ -82,7 +82,8 @@ extension Execution {
     /// The error that a shard sends with its values for a transaction; empty if they may grow.
     var growthRefusal: String {
         if !budget.isExhausted { return "" }
-        return clusterVersion >= .sixth && budget.drainRemaining <= 0 ? ErrorText.drainLimit(budget) : budget.refusal
+        return clusterVersion >= .drainingAtMemoryLimit && budget.drainRemaining <= 0
+            ? ErrorText.drainLimit(budget) : budget.refusal
     }
 
     @discardableResult
@@ -160,7 +161,7 @@ extension Execution {
         let cost: Int = cost(of: command, arguments)
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
-        if command.drains && clusterVersion >= .sixth && mayDrain(command, cost: cost) { return true }
+        if command.drains && clusterVersion >= .drainingAtMemoryLimit && mayDrain(command, cost: cost) { return true }
         return !refuse(ErrorText.scriptGrowth(budget), reply)
     }
 
@@ -183,7 +184,7 @@ extension Execution {
     ///
     /// - Parameter bytes: must depend only on the content of the data (`CollectionValue.estimatedBytes`).
     package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
-        if clusterVersion < .fourth { return true }
+        if clusterVersion < .memoryBudget { return true }
         let bytes: Int = bytes()
         if bytes > growthBytesMax { return !refuse(growthError(needed: bytes), reply) }
         budget.charged += bytes

@@ -102,7 +102,7 @@ extension Execution {
 
     /// Counts a reply if it fits.
     func takeReplyAllowance(bytes: Int) -> Bool {
-        if clusterVersion < .sixth { return true }
+        if clusterVersion < .replyAllowances { return true }
         // The reply of a script's call is freed before the next one.
         if isInScript { return bytes <= budget.workBytes }
         let allowances: ReplyAllowances = indexes.replyAllowances
@@ -115,7 +115,7 @@ extension Execution {
 
     private var replyAllowance: ReplyAllowances.Allowance? {
         let allowances: ReplyAllowances = indexes.replyAllowances
-        return clusterVersion < .sixth || isInScript || allowances.isSuspended ? nil : allowances.tightest(in: self)
+        return clusterVersion < .replyAllowances || isInScript || allowances.isSuspended ? nil : allowances.tightest(in: self)
     }
 
     /// How many bytes the running item should return at most.
@@ -135,7 +135,7 @@ extension Execution {
     package func countReply(bytes: Int) {
         if replyAllowance != nil { indexes.replyAllowances.use(bytes, by: item.owner) }
         // Before version 6 nothing bounds the number of blocked commands that one write answers.
-        if !isReplyReplicated && (clusterVersion >= .sixth || !isRetry) { reply.raiseLimit(by: 2 * bytes) }
+        if !isReplyReplicated && (clusterVersion >= .replyAllowances || !isRetry) { reply.raiseLimit(by: 2 * bytes) }
     }
 
     // MARK: errors and announcements
@@ -152,7 +152,7 @@ extension Execution {
 
     /// Applies `InternalCommand.replyAllowance` for the sender; 0 removes its allowance.
     func setReplyAllowance(_ bytes: UInt64) {
-        guard clusterVersion >= .sixth, bytes < MemoryBudget.unlimited else { return }
+        guard clusterVersion >= .replyAllowances, bytes < MemoryBudget.unlimited else { return }
         if bytes == 0 { return ReplyAllowanceSystemTable.remove(of: item.owner, self) }
         let value: [UInt8] = ByteBuffer.bytes {
             $0.append(integer: item.incarnation.rawValue)

@@ -10,7 +10,7 @@ extension StateMachine {
     /// The bytes that count towards `maxmemory`.
     package var keyBytes: Int { dataBytes - systemBytes }
 
-    private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .fourth && term == open?.term.rawValue }
+    private func isCurrent(term: UInt64?) -> Bool { clusterVersion >= .memoryBudget && term == open?.term.rawValue }
 
     /// Applies `InternalCommand.memoryBudget`.
     func applyMemoryBudget(_ numbers: [UInt64]) {

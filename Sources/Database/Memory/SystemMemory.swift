@@ -95,7 +95,7 @@ extension Execution {
     /// The part of the nodes' memory that a use may take; `MemoryBudget.unlimited` if their size is unknown. Most uses also have
     /// a fixed limit.
     package func share(of use: SystemUse) -> Int {
-        if clusterVersion < .sixth || budget.nodeLimitBytes <= 0 { return MemoryBudget.unlimited }
+        if clusterVersion < .systemMemoryShares || budget.nodeLimitBytes <= 0 { return MemoryBudget.unlimited }
         return max(budget.nodeLimitBytes, SystemMemory.nodeBytesMin) / use.divisor
     }
 

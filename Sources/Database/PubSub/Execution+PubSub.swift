@@ -44,7 +44,7 @@ extension Execution {
     /// Whether a channel has subscribers on absent (unreachable) nodes. They don't count as receivers, but their node may be
     /// alive and deliver the messages later.
     private func hasAbsentSubscribers(_ channel: ByteView) -> Bool {
-        if waiters.absent.isEmpty || pubSub.subscriptions.count == 0 || clusterVersion < .second { return false }
+        if waiters.absent.isEmpty || pubSub.subscriptions.count == 0 || clusterVersion < .messagesForAbsentNodes { return false }
         return pubSub.subscriptions.find(.channel, channel) != nil
             || pubSub.subscriptions.patterns.contains { $0.name.withView { globMatch($0, channel) } }
     }
@@ -99,7 +99,7 @@ extension Execution {
     {
         if let error = Execution.refusal(ofTopics: arguments, names) { return error }
         let bytes: Int = names.reduce(subscriptions.byteCount) { $0 + arguments[$1].count }
-        if bytes > Execution.subscriptionBytesMax && clusterVersion >= .second {
+        if bytes > Execution.subscriptionBytesMax && clusterVersion >= .subscriptionNameLimit {
             return "ERR the names of all subscriptions may have \(Execution.subscriptionBytesMax) bytes, and would have \(bytes)"
         }
         if let error = refusal(ofStoring: .subscriptions, keys: names.count, bytes: bytes - subscriptions.byteCount) {

@@ -12,7 +12,7 @@ extension Execution {
     /// version, even for node-local commands, which clients can use before the cluster version is raised. `ReleasedScriptTests`
     /// checks every name.
     package func resolveForScript(_ arguments: Arguments) -> CommandResolution {
-        if clusterVersion < .third, let kind = table.find(arguments[0])?.kind, kind == .cluster || kind == .sentinel {
+        if clusterVersion < .topologyCommands, let kind = table.find(arguments[0])?.kind, kind == .cluster || kind == .sentinel {
             return Execution.beforeThirdVersion.resolve(arguments)
         }
         return table.resolve(arguments)

@@ -128,7 +128,8 @@ extension Execution {
     /// Moves a script that EVAL cached to the end of the eviction order. Reads can't change that order.
     package func noteScriptUse(_ hash: [UInt8]) {
         let sequence: UInt64 = changes + 1
-        guard scripting.cache.evaluatedCount > 1, clusterVersion >= .fifth, !isRead, scripting.cache.use(hash, sequence: sequence)
+        guard scripting.cache.evaluatedCount > 1, clusterVersion >= .scriptEvictionByUse, !isRead,
+            scripting.cache.use(hash, sequence: sequence)
         else { return }
         withUnsafeBytes(of: sequence.littleEndian) { value in
             useKey(hash).withView { setSystemKey(.script, $0, ByteView(value)) }

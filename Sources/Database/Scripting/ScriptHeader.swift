@@ -22,7 +22,7 @@ package struct ScriptHeader {
         if words[0] != "#!lua" { return "ERR Unexpected engine in script shebang: \(words[0])" }
         for word in words.dropFirst() {
             if !word.hasPrefix("flags=") { return "ERR Unknown lua shebang option: \(word)" }
-            if word == "flags=" && version >= .fourth { continue }
+            if word == "flags=" && version >= .emptyScriptFlags { continue }
             for name in word.dropFirst(6).split(separator: ",", omittingEmptySubsequences: false) {
                 guard let flag = ScriptFlags.named(String(name)) else { return "ERR Unexpected flag in script shebang: \(name)" }
                 header.flags.insert(flag)

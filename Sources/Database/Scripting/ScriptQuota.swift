@@ -46,7 +46,7 @@ package struct ScriptQuota {
     package mutating func scriptBegins(_ version: ClusterVersion) {
         script += 1
         quotaCount = 1
-        allowed = version >= .third ? instructionsPerQuota ?? .max : .max
+        allowed = version >= .scriptQuotas ? instructionsPerQuota ?? .max : .max
         awaitsDecision = false
     }
 

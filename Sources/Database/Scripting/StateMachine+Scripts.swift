@@ -20,7 +20,8 @@ extension StateMachine {
     /// Whether a command that `runsScript` is known to need the log. For an unknown script, `route` decides once the state is
     /// current. A script that inspects the node would fail in the log, so it is tried as a read first.
     package func scriptMayWrite(_ command: Command, _ arguments: Arguments) -> Bool {
-        flags(command, arguments)?.isDisjoint(with: clusterVersion >= .fifth ? [.noWrites, .inspectsNode] : .noWrites) == true
+        flags(command, arguments)?.isDisjoint(
+            with: clusterVersion >= .nodeCommandsInScripts ? [.noWrites, .inspectsNode] : .noWrites) == true
     }
 
     /// Whether the script that has just run as a read stopped at its first write, without a reply. It must then go through the
@@ -45,13 +46,13 @@ extension StateMachine {
     /// The route of a command that `runsScript`, given the current state.
     package func route(_ command: Command, _ arguments: Arguments) -> ScriptRoute {
         if scriptMayWrite(command, arguments) { return .log }
-        if clusterVersion >= .fifth && execution.scripting.cache.isAging(scriptHash(command, arguments)) {
+        if clusterVersion >= .scriptEvictionByUse && execution.scripting.cache.isAging(scriptHash(command, arguments)) {
             return .readAfterCaching
         }
         guard command.kind == .eval, let keys = parseInteger(arguments[2]),
             (0...Int64(arguments.count - 3)).contains(keys), execution.script(SHA1.hash(arguments[1])) == nil
         else { return .read }
-        return clusterVersion >= .third ? .readAfterCaching : .log
+        return clusterVersion >= .readOnlyScriptCaching ? .readAfterCaching : .log
     }
 
     /// The internal command for the route `readAfterCaching`.
@@ -84,7 +85,7 @@ extension StateMachine {
 
     /// Applies `InternalCommand.cacheScript`: caches a source as EVAL does, if it compiles.
     func applyCacheScript() {
-        guard clusterVersion >= .third, arguments.count == 2 else { return }
+        guard clusterVersion >= .readOnlyScriptCaching, arguments.count == 2 else { return }
         let (source, discardingWriter) = (arguments[1], ReplyWriter(execution.scratch, discards: true))
         let hash = SHA1.hash(source)
         if !execution.preparedRunner().compiles(hash, source, discardingWriter) { return }

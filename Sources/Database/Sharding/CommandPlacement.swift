@@ -55,7 +55,9 @@ extension Execution {
 
     /// Replies with an error unless the command may use any key. It names none, so it is neither bounced nor parked.
     package func refusesWithoutAllKeys() -> Bool {
-        guard let shard, clusterVersion >= .sixth, !hasAllKeys || shard.isChanging || heldLocks != nil else { return false }
+        guard let shard, clusterVersion >= .wholeKeyspaceCheck, !hasAllKeys || shard.isChanging || heldLocks != nil else {
+            return false
+        }
         reply.error("ERR this command needs one shard that has all keys, none of them locked or moving; nothing was executed")
         return true
     }

@@ -7,11 +7,11 @@ extension Execution {
     package var ownShardRecord: ShardRecord? { shard?.record }
 
     /// Whether keys may be on their way to another shard, so that no import can begin.
-    package var isLayoutChanging: Bool { clusterVersion >= .sixth && shard?.isChanging == true }
+    package var isLayoutChanging: Bool { clusterVersion >= .shardedImport && shard?.isChanging == true }
 
     /// The reason why slots, shards and placement rules can't change now. The importer has divided its stream by them.
     var importObstacle: String? {
-        guard isSharded, isImporting, clusterVersion >= .sixth else { return nil }
+        guard isSharded, isImporting, clusterVersion >= .shardedImport else { return nil }
         return "a live import is running; cut over or cancel it first"
     }
 
@@ -19,7 +19,7 @@ extension Execution {
     ///
     /// - Returns: false if the command belongs to another shard.
     package func admitsImported(_ command: Command, _ arguments: Arguments) -> Bool {
-        guard let shard, clusterVersion >= .sixth else { return true }
+        guard let shard, clusterVersion >= .shardedImport else { return true }
         if command.placement != .setting { return command.routingKeys(in: arguments).allSatisfy { owns(arguments[$0]) } }
         if shard.record.shard != .first { return false }
         relaySetting(command: arguments)
@@ -34,7 +34,7 @@ extension Execution {
         if state.phase == .failed { state.note = [] }
         state.phase = .inactive
         setImportState(state)
-        guard let record = shard?.record, record.shard == .first, clusterVersion >= .sixth else { return }
+        guard let record = shard?.record, record.shard == .first, clusterVersion >= .shardedImport else { return }
         let message: ShardMessage = ShardMessage(
             kind: .importEnded, number: UInt64(bitPattern: state.generation), payload: isCancelled ? [1] : [])
         for other in record.slots.shards.dropFirst() { send(message, to: other) }
@@ -44,7 +44,9 @@ extension Execution {
         var state: ImportState = importState
         let generation: Int64 = Int64(bitPattern: message.number)
         // A later import may have begun here before the message arrives.
-        guard sender == .first, clusterVersion >= .sixth, generation >= state.generation || message.payload == [1] else { return }
+        guard sender == .first, clusterVersion >= .shardedImport, generation >= state.generation || message.payload == [1] else {
+            return
+        }
         // This locks out a BEGIN that is still on its way.
         state.generation = max(state.generation, generation)
         endImport(state, isCancelled: false)

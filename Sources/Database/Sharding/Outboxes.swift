@@ -54,7 +54,8 @@ extension Execution {
 
     /// Keyspace events may fill only half of the outbox for shard 0, so that they never keep out a transaction or a PUBLISH.
     func outboxTakesEvent(ofBytes bytes: Int) -> Bool {
-        let limit: Int = clusterVersion >= .sixth ? min(Outboxes.bytesMax, share(of: .outboxes)) / 2 : Outboxes.bytesMax
+        let limit: Int =
+            clusterVersion >= .systemMemoryShares ? min(Outboxes.bytesMax, share(of: .outboxes)) / 2 : Outboxes.bytesMax
         return (shard?.outboxes[.first].byteCount ?? 0) + bytes <= limit
     }
 

@@ -9,7 +9,7 @@ extension StateMachine {
             let record = ShardRecord(shard: numbers[0], count: numbers[1], identity: numbers[2])
         else { return }
         if record.status == .candidate { execution.setSeed(numbers[3]) }
-        raiseVersion(to: UInt64(ClusterVersion.fifth.rawValue))
+        raiseVersion(to: UInt64(ClusterVersion.shards.rawValue))
         execution.access.parameters.isProtected = record.status == .candidate || numbers[3] == 1
         execution.setShardRecord(record)
         startFeeds()
@@ -110,7 +110,7 @@ extension Execution {
     }
 
     /// Whether this is shard 0, and a transaction may change a setting. Its reply doesn't wait for the other shards.
-    var relaysSettingsOfTransactions: Bool { shard?.record.shard == .first && clusterVersion >= .sixth }
+    var relaysSettingsOfTransactions: Bool { shard?.record.shard == .first && clusterVersion >= .settingsInTransactions }
 
     /// Whether this is a shard that sends its messages to shard 0, which has the subscribers.
     var relaysMessages: Bool { shard.map { $0.record.shard != .first } ?? false }

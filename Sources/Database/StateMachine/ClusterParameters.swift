@@ -36,7 +36,7 @@ package struct ClusterParameter: Sendable {
     /// The names of the values 0, 1, …; empty for a numeric parameter.
     var words: [StaticString] = []
     /// The first cluster version that has this parameter.
-    package var version = ClusterVersion.first
+    package let version: ClusterVersion
     /// Sets the value if one is given, and returns the current value.
     package let path: @Sendable (inout Values, Int?) -> Int
 
@@ -54,13 +54,19 @@ package struct ClusterParameter: Sendable {
             collection("stream-node-max-bytes") { access(&$0.streamNodeBytes, $1) },
             collection("stream-node-max-entries") { access(&$0.streamNodeEntries, $1) },
             collection("hll-sparse-max-bytes") { access(&$0.hyperLogLogSparseBytes, $1) },
-            ClusterParameter(name: "pubsub-history-messages", range: 0...1_000_000) { access(&$0.history.messages, $1) },
-            ClusterParameter(name: "pubsub-history-bytes", range: 0...64 << 20) { access(&$0.history.bytes, $1) },
-            ClusterParameter(name: "pubsub-history-seconds", range: 0...604_800) { access(&$0.history.seconds, $1) },
+            ClusterParameter(name: "pubsub-history-messages", range: 0...1_000_000, version: .first) {
+                access(&$0.history.messages, $1)
+            },
+            ClusterParameter(name: "pubsub-history-bytes", range: 0...64 << 20, version: .first) {
+                access(&$0.history.bytes, $1)
+            },
+            ClusterParameter(name: "pubsub-history-seconds", range: 0...604_800, version: .first) {
+                access(&$0.history.seconds, $1)
+            },
             HistoryLimits.resumeParameter,
         ]
         + ScriptLimits.parameters.map { name, path, range in
-            ClusterParameter(name: name, range: range) { path(&$0.scripts, $1) }
+            ClusterParameter(name: name, range: range, version: .first) { path(&$0.scripts, $1) }
         } + later
 
     /// The default value of each parameter in `all`.
@@ -75,7 +81,7 @@ package struct ClusterParameter: Sendable {
 
     /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
-        name: "notify-keyspace-events", range: 0...Int64(KeyspaceEventKinds.known.rawValue)
+        name: "notify-keyspace-events", range: 0...Int64(KeyspaceEventKinds.known.rawValue), version: .first
     ) { values, value in
         if let value { values.notified = KeyspaceEventKinds(rawValue: UInt32(value)) }
         return Int(values.notified.rawValue)
@@ -85,7 +91,7 @@ package struct ClusterParameter: Sendable {
     private static func collection(
         _ name: StaticString, _ path: @escaping @Sendable (inout CollectionLimits, Int?) -> Int
     ) -> ClusterParameter {
-        ClusterParameter(name: name, range: Int64(Int32.min)...Int64(Int32.max), isAlwaysSerialized: true) {
+        ClusterParameter(name: name, range: Int64(Int32.min)...Int64(Int32.max), isAlwaysSerialized: true, version: .first) {
             path(&$0.collections, $1)
         }
     }

@@ -76,7 +76,7 @@ import RESP
     /// The states of all shards up to one causal time form a consistent cut. Expiry never uses it.
     package var causalTime: WallTime { max(time, causalMark) }
     /// Whether new entries may have a `CausalMark`.
-    package var keepsCausalTime: Bool { execution.isSharded && clusterVersion >= .sixth }
+    package var keepsCausalTime: Bool { execution.isSharded && clusterVersion >= .causalTime }
     var sessions = SessionTable()
     var open: OpenEntry?
     /// Valid while an entry is open.
@@ -224,7 +224,7 @@ import RESP
 
     @inline(never)
     private func takeFragment(_ kind: CommandBatch.ItemKind) -> CommandBatch.Item? {
-        let bytesMax: Int = clusterVersion >= .sixth ? execution.budget.commandBytesMax : MemoryBudget.unlimited
+        let bytesMax: Int = clusterVersion >= .largeCommandLimits ? execution.budget.commandBytesMax : MemoryBudget.unlimited
         return fragments.take(kind, of: cursor.owner, arguments, bytesMax: bytesMax)
     }
 

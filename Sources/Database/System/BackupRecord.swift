@@ -83,7 +83,7 @@ extension StateMachine {
     }
 
     func applyBackupReport(_ reply: ReplyWriter) {
-        if clusterVersion < .sixth { return }
+        if clusterVersion < .backupReports { return }
         guard arguments.count == 4, arguments[1].count == 32,
             max(arguments[2].count, arguments[3].count) <= BackupRecord.textBytesMax
         else { return reply.error(text: "ERR the report is malformed") }

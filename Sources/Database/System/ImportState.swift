@@ -76,7 +76,7 @@ extension Execution {
 
     package func setImportState(_ state: ImportState) {
         var state: ImportState = state
-        state.lastBatchTime = state.phase != .inactive && clusterVersion >= .sixth ? nowMilliseconds : 0
+        state.lastBatchTime = state.phase != .inactive && clusterVersion >= .importTimes ? nowMilliseconds : 0
         if state.startTime == 0 || state.phase == .inactive { state.startTime = state.lastBatchTime }
         let value: ByteBuffer = state.encoded()
         withExtendedLifetime(value) { setSystemKey(.importState, .empty, value.view) }

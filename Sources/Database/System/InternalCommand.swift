@@ -179,7 +179,7 @@ extension StateMachine {
             execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
         case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]), execution)
-        case .moveStep where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .sixth:
+        case .moveStep where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .largeKeyMoves:
             var budget: MoveBudget = MoveBudget()
             (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
             budget.wholeBytesMax = numbers.count == 4 ? Int(min(numbers[3], 16 << 20)) : nil
@@ -197,14 +197,14 @@ extension StateMachine {
         case .nodeReturned:
             execution.setAbsent(item.owner, false)
             execution.indexes.namedSubscribers.nodeReachable(item.owner, execution)
-        case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .second:
+        case .nodeRemoved where numbers.count == 1 && execution.clusterVersion >= .removedNodeCleanup:
             incarnationsEnded(of: NodeID(UInt32(truncatingIfNeeded: numbers[0])), before: Incarnation(.max))
             feeds?.remove(NodeID(UInt32(truncatingIfNeeded: numbers[0])))
-            if clusterVersion >= .sixth { fragments.drop(NodeID(UInt32(truncatingIfNeeded: numbers[0]))) }
+            if clusterVersion >= .largeCommandLimits { fragments.drop(NodeID(UInt32(truncatingIfNeeded: numbers[0]))) }
         case .shardCreated: createShard(numbers)
         case .historyReported: checkHistory(numbers)
         // The identity keeps an acknowledgement of a replaced shard from removing the messages for its successor.
-        case .messagesAcknowledged where numbers.count == 3 && clusterVersion >= .sixth:
+        case .messagesAcknowledged where numbers.count == 3 && clusterVersion >= .shardReplacement:
             let target: ShardID = ShardID(Int(clamping: numbers[0]))
             if shard?.members(of: target)?.identity == numbers[2] {
                 execution.acknowledgeMessages(to: target, through: numbers[1])
@@ -213,13 +213,14 @@ extension StateMachine {
             execution.acknowledgeMessages(to: ShardID(Int(clamping: numbers[0])), through: numbers[1])
         case .feedReceived where numbers.count == 1: feeds?.trim(item.owner, through: LogIndex(numbers[0]))
         case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
-        case .clusterVersion where numbers.count == 2 && clusterVersion < .third:
+        case .clusterVersion where numbers.count == 2 && clusterVersion < .accessControl:
             raiseVersion(to: numbers[0])
-            execution.access.parameters.isProtected = clusterVersion >= .third && numbers[1] == 1
+            execution.access.parameters.isProtected = clusterVersion >= .accessControl && numbers[1] == 1
         case .memoryBudget: applyMemoryBudget(numbers)
         case .replyAllowance: if numbers.count == 1 { execution.setReplyAllowance(numbers[0]) }
         case .incarnationEnds: clientsClosing(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))
-        case .readTime: if numbers.count == 1 && clusterVersion >= .fourth { execution.origin.clock.raise(to: numbers[0]) }
+        case .readTime:
+            if numbers.count == 1 && clusterVersion >= .distinctCommandTimes { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
         case .extendScriptQuota, .killScript: return
         case .resetUsers: return

@@ -11,20 +11,14 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
 
     /// The initial version of every cluster, and the version of clusters that predate versioning.
     @inlinable package static var first: Self { Self(rawValue: 1) }
-    /// Scripts may call blocking commands, and pending deliveries follow SWAPDB and survive FLUSHDB. Also includes small fixes
-    /// (docs/internals/stored-formats.md).
     @inlinable package static var second: Self { Self(rawValue: 2) }
-    /// The additions to the log format in the releases after a0aa9dd.
     @inlinable package static var third: Self { Self(rawValue: 3) }
-    /// Memory limits and eviction, a distinct TIME for every command, and replica digest checks
-    /// (docs/internals/stored-formats.md).
     @inlinable package static var fourth: Self { Self(rawValue: 4) }
-    /// The data commands and options of Redis 7.4 to 8.4 and Valkey 9 (docs/internals/stored-formats.md).
     @inlinable package static var fifth: Self { Self(rawValue: 5) }
-    /// Only keys count against `maxmemory`, and large keys move in fragments (docs/internals/stored-formats.md).
     @inlinable package static var sixth: Self { Self(rawValue: 6) }
+    @inlinable package static var seventh: Self { Self(rawValue: 7) }
     /// The newest version that this build supports.
-    package static let newest = sixth
+    package static let newest: Self = seventh
 
     @usableFromInline package var description: String { "\(rawValue)" }
 
@@ -40,7 +34,7 @@ extension StateMachine {
     /// Applies an entry that raises the cluster version.
     func raiseVersion(to number: UInt64) {
         guard let number = UInt8(exactly: number), number > clusterVersion.rawValue else { return }
-        if clusterVersion < .third && number >= ClusterVersion.third.rawValue {
+        if clusterVersion < .scriptQuotas && number >= ClusterVersion.scriptQuotas.rawValue {
             execution.configuration.raiseDefaultScriptLimit()
         }
         setVersion(ClusterVersion(rawValue: number))

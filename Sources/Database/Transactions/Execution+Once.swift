@@ -61,7 +61,7 @@ extension Execution {
         if refuses(inner, commandArguments.views, forMemory: reply) { return }
         let outer = reply
         // If the script is missing, reply with the error but don't store it: the client will load the script and retry.
-        if clusterVersion >= .third && isScriptMissing(inner, commandArguments) {
+        if clusterVersion >= .onceRetriesMissingScripts && isScriptMissing(inner, commandArguments) {
             return call(inner, commandArguments.views, reply: outer)
         }
         once(sent, outer) { call(inner, commandArguments.views, reply: $0, mayWait: blocking.mayBlock) }
@@ -194,7 +194,7 @@ extension Execution {
     }
 
     /// The user whose ids are searched for this id; nil before cluster version 4, when all users share their ids.
-    private func scope(of once: OnceID) -> UInt64? { clusterVersion >= .fourth ? once.user : nil }
+    private func scope(of once: OnceID) -> UInt64? { clusterVersion >= .oncePerUser ? once.user : nil }
 
     /// Stores the captured reply under the id.
     private func rememberCaptured(_ once: OnceID) { remember(once, onceCapture.reply, as: onceCapture.form) }

@@ -18,8 +18,9 @@ struct OnceCapture {
     /// Empties the captured reply and returns a writer for a new one.
     mutating func restart(_ version: RESPVersion, at clusterVersion: ClusterVersion) -> ReplyWriter {
         buffer.removeAll()
-        form = clusterVersion >= .second ? .shaped : version == .two ? .version2 : .version3
-        return clusterVersion < .second ? ReplyWriter(buffer, version: version) : ReplyWriter(versionNeutralIn: buffer)
+        form = clusterVersion >= .onceAcrossProtocols ? .shaped : version == .two ? .version2 : .version3
+        return clusterVersion < .onceAcrossProtocols
+            ? ReplyWriter(buffer, version: version) : ReplyWriter(versionNeutralIn: buffer)
     }
 
     /// Starts capturing. Call it after `restart`, before the command runs.

@@ -19,7 +19,7 @@ final class OnceReplyStore {
 
     /// The stored value for an id; nil if there is none or it has expired.
     func find(_ once: OnceID, _ execution: Execution) -> ByteView? {
-        if execution.clusterVersion >= .fourth,
+        if execution.clusterVersion >= .oncePerUser,
             let entry = userKey(once, execution).withView({ execution.systemEntry(.userOnceReply, $0) }), execution.isAlive(entry)
         {
             return OnceReplyStore.withoutSlot(entry.bytes)
@@ -37,14 +37,14 @@ final class OnceReplyStore {
             return nil
         }
         let isOwn =
-            execution.clusterVersion < .fourth || execution.access.users.count == 1
+            execution.clusterVersion < .oncePerUser || execution.access.users.count == 1
             || Execution.commandDigest(in: entry.bytes) == once.digest
         return isOwn ? OnceReplyStore.withoutSlot(entry.bytes) : nil
     }
 
     /// Stores a reply, and removes the oldest ones beyond the limits.
     func remember(_ once: OnceID, _ reply: ByteView, as form: Execution.OnceForm, _ execution: Execution) {
-        let key = execution.clusterVersion >= .fourth ? userKey(once, execution) : nil
+        let key = execution.clusterVersion >= .oncePerUser ? userKey(once, execution) : nil
         // The id may still have a stored reply: an expired one, or that of a transaction aborted by WATCH.
         if key == nil || findShared(once, execution) != nil { once.id.withView { removeShared($0, execution) } }
         key?.withView { removeReply($0, execution) }

@@ -84,7 +84,7 @@ final class UserDirectory: NodeComponent {
         }
         let version: ClusterVersion = replica.clusterVersion
         if resetter.isAwaited && replica.users.wereSet { return }
-        guard awaitsFirstUsers, proposedAt != version, version >= .third, replica.leader != nil, let first else { return }
+        guard awaitsFirstUsers, proposedAt != version, version >= .accessControl, replica.leader != nil, let first else { return }
         proposedAt = version
         let isSharded: Bool = context.topology.isSharded
         if isSharded && context.id.shard != .first { return }

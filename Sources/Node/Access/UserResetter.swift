@@ -42,7 +42,7 @@ struct UserResetter {
         let isCurrent: Bool = replica.leader != nil && replica.machine.appliedTerm == replica.raft.term
         let isInFirstShard: Bool = !context.topology.isSharded || context.id.shard == .first
         let voters: [NodeID] = replica.raft.configuration.voters
-        if isCurrent, isInFirstShard, replica.clusterVersion >= .sixth, !replica.raft.isResyncing, request?.voters != voters,
+        if isCurrent, isInFirstShard, replica.clusterVersion >= .userReset, !replica.raft.isResyncing, request?.voters != voters,
             voters.contains(context.id), replica.machine.shard?.isRejoining != true
         {
             proposer.propose(words: UserResetMark.request(users, voters: voters))
@@ -55,7 +55,7 @@ struct UserResetter {
         if !isInFirstShard {
             wanted = nil
             context.log(.warning, "--reset-users counts only on the nodes of shard 0; remove it from this node")
-        } else if replica.clusterVersion < .sixth {
+        } else if replica.clusterVersion < .userReset {
             context.log(
                 .warning,
                 "--reset-users needs cluster version 6, and the cluster has \(replica.clusterVersion.rawValue). Start every member "

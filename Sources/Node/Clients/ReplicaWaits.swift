@@ -62,7 +62,7 @@ final class ReplicaWaits: NodeComponent {
             client: connection.id, index: replica.raft.commitIndex, replicas: replicas, until: until,
             reportsLocalDisk: reportsLocalDisk)
         // Earlier releases don't support the probe.
-        if isOver(wait, connection) || replica.clusterVersion < .fifth { return reply(wait, connection) }
+        if isOver(wait, connection) || replica.clusterVersion < .logProbes { return reply(wait, connection) }
         connection.requests.beginWait(for: .replicas)
         waits.append(wait)
         context.isTurnWanted = true

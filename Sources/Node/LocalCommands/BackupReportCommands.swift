@@ -27,7 +27,9 @@ struct BackupReportCommands: LocalCommandFamily {
         }
         if node.replica.isRefusingCommands { return replyError(node.replica.refusal) }
         if node.space.refused == .all { return replyError(node.space.error) }
-        if machine.clusterVersion < .sixth { return replyError("ERR backup reports need cluster version 6; upgrade all nodes") }
+        if machine.clusterVersion < .backupReports {
+            return replyError("ERR backup reports need cluster version 6; upgrade all nodes")
+        }
         own.write(.internalCommand, words: report.words, for: connection)
     }
 }

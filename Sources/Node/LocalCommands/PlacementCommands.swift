@@ -42,7 +42,7 @@ struct PlacementCommands: LocalCommandFamily {
             guard let status = node.shardLinks?.shards[shard.rawValue].leader?.status else {
                 return ErrorText.rulesNeedLeader(of: shard)
             }
-            if status.role.clusterVersion < .sixth {
+            if status.role.clusterVersion < .placementRules {
                 return
                     "ERR placement rules need cluster version 6, but shard \(shard) has \(status.role.clusterVersion); upgrade all nodes first"
             }

@@ -58,13 +58,13 @@ struct ReshardingCommands: LocalCommandFamily {
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")
         }
-        let hasVersion6: Bool = min(status.role.clusterVersion, machine.clusterVersion) >= .sixth
-        if !hasVersion6, let feature = machine.featureOfVersion6 {
+        let supportsRules: Bool = min(status.role.clusterVersion, machine.clusterVersion) >= .placementRules
+        if !supportsRules, let feature = machine.featureOfVersion6 {
             let reason: String =
                 "the cluster has \(feature), so all nodes of the new shard must be running, on a release with cluster version 6"
             return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
         }
-        propose(.add(members, hasVersion6: hasVersion6))
+        propose(.add(members, supportsRules: supportsRules))
     }
 
     private func describe() {

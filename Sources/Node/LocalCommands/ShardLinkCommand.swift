@@ -73,7 +73,7 @@ struct ShardLinkCommand: LocalCommandFamily {
                 report.problems.append("node \(hello.sender) at \(entry.host) was refused: \(entry.reason)")
             } else if hello.shard?.flags.contains(.candidate) == false {
                 report.problems.append(notNew(hello.sender))
-            } else if let feature, hello.release.newest < .sixth {
+            } else if let feature, hello.release.newest < .placementRules {
                 report.problems.append("the cluster has \(feature), which the release of node \(hello.sender) lacks")
             } else if context.now.instant - entry.time < ShardLinkCommand.waitingTime {
                 report.nodes.append(hello.sender)

@@ -92,7 +92,7 @@ final class MemoryManager: NodeComponent {
     /// Releases before cluster version 6 take more memory for each key, so the same number means fewer keys there.
     private func report(of peer: Peer, data: Int) -> MemoryReport? {
         guard let health = peer.health else { return nil }
-        guard let release = peer.release, release.newest < .sixth else { return health.memory }
+        guard let release = peer.release, release.newest < .compactKeys else { return health.memory }
         return health.memory.converted(toData: data, peerData: Int(min(health.dataBytes, 1 << 56)))
     }
 
@@ -112,7 +112,9 @@ final class MemoryManager: NodeComponent {
     /// Tells the shards how much this node can spare for replies, while that is less than they assume.
     private func announceAllowances() {
         let machine: StateMachine = replica.machine
-        guard machine.clusterVersion >= .sixth, context.lifecycle.isActive, !context.lifecycle.isStopping else { return }
+        guard machine.clusterVersion >= .replyAllowances, context.lifecycle.isActive, !context.lifecycle.isStopping else {
+            return
+        }
         if let bytes = allowance.update(account, workBytes: machine.execution.budget.workBytes) {
             proposer.propose(.replyAllowance, bytes)
         }
@@ -170,7 +172,7 @@ final class MemoryManager: NodeComponent {
     func beforeProposing() {
         guard replica.raft.role == .leader else { return }
         let machine: StateMachine = replica.machine
-        guard governedAt != machine.appliedIndex, replica.canServe, machine.clusterVersion >= .fourth, !machine.isSuspended,
+        guard governedAt != machine.appliedIndex, replica.canServe, machine.clusterVersion >= .memoryBudget, !machine.isSuspended,
             proposer.queue.appliedThrough >= governor.proposedThrough, !context.lifecycle.isStopping
         else { return }
         governedAt = machine.appliedIndex

@@ -37,7 +37,7 @@ final class BusyKeepalive: NodeComponent {
     func startOncePerTurn() {
         guard mayStart else { return }
         mayStart = false
-        guard let begin, context.lifecycle.isActive, replica.clusterVersion >= .third else { return }
+        guard let begin, context.lifecycle.isActive, replica.clusterVersion >= .scriptQuotas else { return }
         wasStarted = true
         let frame = ByteBuffer(capacity: 64)
         let start: Int = PeerFrame.begin(.busyKeepalive, group: replica.id, colour: .none, in: frame)

@@ -111,7 +111,7 @@ final class Handshake {
         membership.setListeners(ListenerAddresses(), of: peer)
         let proof: String = link.authenticatedPeer.map { ", authenticated by \($0.by.rawValue)" } ?? ""
         context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
-        transport.sendOwnAddresses(on: link, withListeners: hello.release.newest >= .fifth)
+        transport.sendOwnAddresses(on: link, withListeners: hello.release.newest >= .listenerAddresses)
         snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
         // Send a keepalive before any vote, so that an elected leader knows the clocks of a majority.
         keepalives.send(on: link)

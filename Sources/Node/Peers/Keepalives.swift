@@ -58,7 +58,7 @@ final class Keepalives: NodeComponent {
         time.compareClocks()
         recorder.flush()
         recorder.rotateRecentTimes()
-        let health: NodeHealth? = replica.clusterVersion >= .third ? view.health : nil
+        let health: NodeHealth? = replica.clusterVersion >= .healthInKeepalives ? view.health : nil
         for link in transport.orderedLinks.filter(\.isOpen) {
             if wasPaused { link.heardAt = now }
             if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {

@@ -278,7 +278,8 @@ final class PeerTransport: NodeComponent {
     }
 
     private func addCausalTime(to type: PeerFrameType, at start: Int, on link: PeerLink) {
-        guard type.carriesCausalTime, link.isOpen, let peer = link.peer, self[peer]?.release?.newest ?? .first >= .sixth else {
+        guard type.carriesCausalTime, link.isOpen, let peer = link.peer, self[peer]?.release?.newest ?? .first >= .causalTime
+        else {
             return
         }
         PeerFrame.setCausalTime(context.causalClock.latest, of: type, at: start, in: link.output.buffer)

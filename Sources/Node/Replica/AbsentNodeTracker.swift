@@ -143,9 +143,9 @@ final class AbsentNodeTracker: NodeComponent {
     /// When to drop the clients, the feed and the fragments of a removed node. Their pending deliveries are requeued first.
     private func cleanupDue(_ node: NodeID, since: Instant) -> Instant {
         let machine: StateMachine = replica.machine
-        guard machine.clusterVersion >= .second, !machine.hasPendingDeliveries(node),
+        guard machine.clusterVersion >= .removedNodeCleanup, !machine.hasPendingDeliveries(node),
             machine.hasClients(of: node, before: Incarnation(.max)) || machine.feeds?[node] != nil
-                || machine.clusterVersion >= .sixth && machine.hasFragments(of: node)
+                || machine.clusterVersion >= .largeCommandLimits && machine.hasFragments(of: node)
         else { return .never }
         return max(max(since, replica.leadsSince) + context.options.deliveryRequeueTimeout, retryAt(node))
     }

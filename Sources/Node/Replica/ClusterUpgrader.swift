@@ -37,14 +37,14 @@ final class ClusterUpgrader {
         if newest <= machine.clusterVersion || proposed == (newest, raft.term) { return }
         proposed = (newest, raft.term)
         let isNew: Bool = hasLedBlankCluster && machine.clusterVersion == .first
-        let enablesProtectedMode: Bool = isNew && newest >= .third && context.options.access.protectsNewCluster
+        let enablesProtectedMode: Bool = isNew && newest >= .accessControl && context.options.access.protectsNewCluster
         proposer.propose(.clusterVersion, [UInt64(newest.rawValue)] + (enablesProtectedMode ? [1] : []))
     }
 
     /// A shard's first version is the first that has shards. Every node that accepts `--shards` supports it.
     private func createShard(of slots: SlotMap) {
-        if proposed == (.fifth, replica.raft.term) { return }
-        proposed = (.fifth, replica.raft.term)
+        if proposed == (.shards, replica.raft.term) { return }
+        proposed = (.shards, replica.raft.term)
         proposer.propose(
             .shardCreated, UInt64(context.id.shard.rawValue), UInt64(slots.shardCount), context.random.next() | 1,
             context.options.access.protectsNewCluster ? 1 : 0)

@@ -24,7 +24,7 @@ final class DigestRounds: NodeComponent {
 
     /// On the leader: proposes a round if one is due.
     func requestIfDue() {
-        guard replica.canServe, replica.clusterVersion >= .fourth, !transport.peers.isEmpty,
+        guard replica.canServe, replica.clusterVersion >= .digestChecks, !transport.peers.isEmpty,
             digests.takeDueRound(now: context.now.instant, changes: replica.changes)
         else { return }
         let voters: [NodeID] = replica.raft.configuration(at: replica.raft.commitIndex).voters

@@ -40,7 +40,7 @@ final class ExpiryBarrier {
     /// Whether an entry that was proposed since that instant is applied. Proposes one if necessary.
     @inline(never)
     private func hasAdvanced(since: Instant) -> Bool {
-        if replica.clusterVersion < .fourth { return true }
+        if replica.clusterVersion < .distinctCommandTimes { return true }
         if let proposal {
             if proposer.queue.appliedThrough < proposal.number { return false }
             if since <= proposal.at { return true }

@@ -82,7 +82,7 @@ final class Proposer: NodeComponent {
 
     @inline(never)
     private func proposeReadTime() {
-        if replica.clusterVersion >= .fourth {
+        if replica.clusterVersion >= .distinctCommandTimes {
             propose(.readTime, replica.machine.execution.origin.clock.announceReads())
         }
     }

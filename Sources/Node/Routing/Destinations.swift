@@ -49,7 +49,7 @@ final class Destinations {
     /// The shard that has all keys, if it also has cluster version 6. It then takes what would otherwise concern all shards.
     var ownerOfAllKeys: ShardID? {
         context.topology.ownerOfAllKeys.flatMap {
-            ($0 == own ? replica.clusterVersion : links[$0].clusterVersion) >= .sixth ? $0 : nil
+            ($0 == own ? replica.clusterVersion : links[$0].clusterVersion) >= .ownerOfAllKeys ? $0 : nil
         }
     }
 
@@ -119,8 +119,8 @@ final class Destinations {
 
     /// The shard may send the others a message of cluster version 6.
     private func ofImport(in shard: ShardID) -> Destination {
-        let older: ShardID? = slots.shards.first { $0 != own && links[$0].clusterVersion < .sixth }
-        return older.map { .refused(ErrorText.importNeedsVersion6(in: $0)) } ?? .shard(shard)
+        let older: ShardID? = slots.shards.first { $0 != own && links[$0].clusterVersion < .shardedImport }
+        return older.map { .refused(ErrorText.importNeedsUpgrade(in: $0)) } ?? .shard(shard)
     }
 
     static func mustStandAlone(_ command: Command) -> String {

@@ -238,7 +238,7 @@ final class OwnShard: ShardEndpoint {
 
     /// Only cluster version 6 has a mark for CLIENT NO-TOUCH in the log.
     @inline(__always)
-    private func tracksAccess(_ item: CommandBatch.Item) -> Bool { item.tracksAccess || replica.clusterVersion < .sixth }
+    private func tracksAccess(_ item: CommandBatch.Item) -> Bool { item.tracksAccess || replica.clusterVersion < .noTouchMark }
 
     // MARK: reads
 

@@ -57,7 +57,7 @@ extension ShardSession: ShardEndpoint {
 
     /// A leader of an earlier release serves no MULTI block as a read.
     private func mayBypassLog(_ request: Request, of connection: ClientConnection) -> Bool {
-        request.isPlainRead || request.block?.isRead == true && connection.tracking == nil && hasVersion6
+        request.isPlainRead || request.block?.isRead == true && connection.tracking == nil && clusterVersion >= .readMarks
     }
 
     /// Nil if the connection's next command may go to the shard now. It is queued while the shard has no leader.

@@ -110,10 +110,12 @@ final class ClusterWideCommands: NodeComponent {
         let parameters: [ClusterParameter] = stride(from: 1, to: arguments.count, by: 2).compactMap {
             ClusterParameter.named(arguments[$0])
         }
-        guard let newer = parameters.first(where: { $0.version >= .sixth }),
-            let older = shards.sessions.first(where: { !$0.hasVersion6 })
-        else { return nil }
-        return "ERR '\(newer.name)' needs cluster version 6, which shard \(older.shard) has not reported; nothing was changed"
+        for parameter in parameters {
+            guard let older = shards.sessions.first(where: { $0.clusterVersion < parameter.version }) else { continue }
+            return "ERR '\(parameter.name)' needs cluster version \(parameter.version), which shard \(older.shard) has not "
+                + "reported; nothing was changed"
+        }
+        return nil
     }
 
     // MARK: reads

@@ -50,7 +50,8 @@ final class CrossShardCommands {
         -> Dispatch
     {
         let command: Command = request.command
-        let block: SplitRead? = request.isBlock && haveVersion6(all) ? reads.split(block: request, from: connection) : nil
+        let block: SplitRead? =
+            request.isBlock && commonVersion(of: all) >= .readMarks ? reads.split(block: request, from: connection) : nil
         let isSplit: Bool = isSplitRead(request, in: all)
         if let error = refusal(of: request, by: all, needsLocks: !isSplit && block == nil) { throw Refusal(error) }
         // While a shard has no leader, a transaction would only keep the other shards' keys locked.
@@ -64,7 +65,7 @@ final class CrossShardCommands {
         // The wait has copied a single command's arguments already.
         let words: [[UInt8]] = (request.isBlock ? nil : connection.requests.call?.words) ?? request.arguments.copies
         let stored: StoredRequest = StoredRequest(request.item, words, watched: request.watched, from: shards.own.shard)
-        let mayBeGrouped: Bool = groups.suits(request, of: connection) && haveVersion6(all)
+        let mayBeGrouped: Bool = groups.suits(request, of: connection) && commonVersion(of: all) >= .writeGroups
         if mayBeGrouped && groups.hold(command, stored, in: all, of: connection) { return .taken }
         if request.isBlock || !waits.begin(command, stored, for: connection) {
             transact(command, stored, scripts: scripts, for: connection)
@@ -74,7 +75,7 @@ final class CrossShardCommands {
 
     /// Whether a command goes to each of its shards directly, and not through a home.
     func isSplitRead(_ request: Request, in all: [ShardID]) -> Bool {
-        CrossShardReads.isDivisibleRead(request) && haveVersion6(all)
+        CrossShardReads.isDivisibleRead(request) && commonVersion(of: all) >= .readMarks
     }
 
     private func refusal(of request: Request, by all: [ShardID], needsLocks: Bool) -> String? {
@@ -84,7 +85,7 @@ final class CrossShardCommands {
             return suggestingRule(in: error, for: StoredRequest(request, from: shards.own.shard))
         }
         let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
-        if bytes > limits.bytesMax && !haveVersion6(all) { return limits.refusal(ofLarge: "arguments") }
+        if bytes > limits.bytesMax && commonVersion(of: all) < .transactionOptions { return limits.refusal(ofLarge: "arguments") }
         // A `TransactionRequest` has two arguments of its own, and a MULTI block a third.
         if request.arguments.count - (request.isBlock ? 1 : 0) > CommandBatch.argumentsMax - 3 {
             return ErrorText.needsOneShard("a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
@@ -105,7 +106,7 @@ final class CrossShardCommands {
         for connection: ClientConnection
     ) {
         let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
-        let hasOptions: Bool = !isOldFormat && replica.clusterVersion >= .sixth
+        let hasOptions: Bool = !isOldFormat && replica.clusterVersion >= .transactionOptions
         // The limits depend on the shards, which only the plan tells.
         sender.encode(
             request, limit: nil, options: hasOptions ? TransactionOptions(workBytes: 0, home: home) : nil, into: arguments)
@@ -116,7 +117,7 @@ final class CrossShardCommands {
         } catch {
             return refuse(request, error.text, of: id)
         }
-        if hasOptions && !haveVersion6(plan.shards) {
+        if hasOptions && commonVersion(of: plan.shards) < .transactionOptions {
             return transact(command, request, scripts: scripts, isOldFormat: true, for: connection)
         }
         // A shard may have failed while it was asked for sizes.
@@ -194,7 +195,7 @@ final class CrossShardCommands {
                 context.topology.rules.command(joining: decode(arguments).keys(replica.table))
             }
         }
-        return replica.clusterVersion >= .sixth ? ErrorText.suggesting(rule: rule(), in: error) : error
+        return replica.clusterVersion >= .placementRules ? ErrorText.suggesting(rule: rule(), in: error) : error
     }
 
     private func decode(_ arguments: Arguments) -> TransactionRequest {
@@ -204,7 +205,7 @@ final class CrossShardCommands {
         return decoded
     }
 
-    private func haveVersion6(_ all: [ShardID]) -> Bool {
-        replica.clusterVersion >= .sixth && all.allSatisfy { shards.session(of: $0)?.hasVersion6 ?? true }
+    private func commonVersion(of all: [ShardID]) -> ClusterVersion {
+        all.reduce(replica.clusterVersion) { min($0, shards.session(of: $1)?.clusterVersion ?? $0) }
     }
 }

@@ -57,7 +57,7 @@ final class OutboxSender: NodeComponent {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
                 continue
             }
-            let identity: [UInt64] = replica.clusterVersion >= .sixth ? session.identity.map { [$0] } ?? [] : []
+            let identity: [UInt64] = replica.clusterVersion >= .shardReplacement ? session.identity.map { [$0] } ?? [] : []
             proposer.propose(
                 .messagesAcknowledged,
                 [UInt64(session.shard.rawValue), min(session.appliedMessages, outboxes[session.shard].last)] + identity)

@@ -51,7 +51,7 @@ final class RollbackDetector {
     }
 
     private func report(to shard: ShardID, of release: Release?, on link: PeerLink) {
-        guard let release, min(release.newest, replica.clusterVersion) >= .sixth, replica.resync == nil,
+        guard let release, min(release.newest, replica.clusterVersion) >= .shardReplacement, replica.resync == nil,
             let identity = replica.shardState?.members(of: shard)?.identity
         else { return }
         let index: LogIndex = indexes[shard].flatMap { $0.identity == identity ? $0.index : nil } ?? .zero

@@ -23,7 +23,7 @@ package struct ShardStatus: Equatable {
         /// The size of the shard's quorum, less one: a committed entry is on at least this many replicas.
         var quorumReplicas: Int = 0
         /// It is sent from version 6 on.
-        var clusterVersion: ClusterVersion = .fifth
+        var clusterVersion: ClusterVersion = .shards
     }
 
     /// The node's own memory and disk. Nodes of several shards may share a machine.
@@ -77,8 +77,9 @@ package struct ShardStatus: Equatable {
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity, status: status,
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
             isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
-        role.clusterVersion = max(.fifth, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
-        let databases: Int = role.clusterVersion < .sixth ? 0 : min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
+        role.clusterVersion = max(.shards, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
+        let databases: Int =
+            role.clusterVersion < .extendedShardStatus ? 0 : min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
         keyCounts = (0..<databases).compactMap { _ in KeyCounts(&reader) }
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
@@ -107,7 +108,7 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: stateBytes))
         output.append(integer: seed)
         output.append(byte: role.status.rawValue)
-        if role.clusterVersion < .sixth { return }
+        if role.clusterVersion < .extendedShardStatus { return }
         output.append(byte: role.clusterVersion.rawValue)
         output.append(byte: UInt8(keyCounts.count))
         for counts in keyCounts { counts.append(to: output) }

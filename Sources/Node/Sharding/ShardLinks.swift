@@ -74,7 +74,7 @@ final class ShardLinks: NodeComponent {
         fileprivate(set) var settingsVersion: UInt64 = 0
         /// These four are as its last known leader reported.
         fileprivate(set) var quorumReplicas: Int = 0
-        fileprivate(set) var clusterVersion: ClusterVersion = .fifth
+        fileprivate(set) var clusterVersion: ClusterVersion = .shards
         fileprivate(set) var keyCounts: [KeyCounts] = []
         fileprivate(set) var stateBytes: Int = 0
         /// The highest `stateBytes` so far.

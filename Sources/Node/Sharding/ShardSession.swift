@@ -104,15 +104,15 @@ final class ShardSession {
 
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
-    /// Whether the shard's log may hold what cluster version 6 has added, such as the mark for CLIENT NO-TOUCH.
-    var hasVersion6: Bool { hadVersion6 || leaderStatus?.role.clusterVersion ?? .fifth >= .sixth }
+    /// The cluster version that the shard is known to have reached.
+    var clusterVersion: ClusterVersion { max(lastVersion, leaderStatus?.role.clusterVersion ?? .shards) }
 
     /// A shard's version never decreases, so a failover must not bring the older limits back.
-    private var hadVersion6: Bool = false
+    private var lastVersion: ClusterVersion = .shards
 
     func noteLeaderStatus() {
         isBusy = leaderStatus?.role.isBusy == true
-        hadVersion6 = hasVersion6
+        lastVersion = clusterVersion
     }
 
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
@@ -157,7 +157,7 @@ final class ShardSession {
     /// Adds an item for the shard's log, in fragments if it is large.
     func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ pending: Pending) {
         var (item, pending): (CommandBatch.Item, Pending) = (header, pending)
-        if !item.tracksAccess && !hasVersion6 { item.tracksAccess = true }
+        if !item.tracksAccess && clusterVersion < .noTouchMark { item.tracksAccess = true }
         if item.needsFragments(arguments, context.options.limits) {
             addFragments(item, arguments)
         } else {

@@ -32,7 +32,7 @@ final class SlotMover: NodeComponent {
         } else {
             let budget: MoveBudget = pacer.step(move, now: context.now.instant)
             var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
-            if let wholeBytes = budget.wholeBytesMax, commonVersion(with: move.peer) ?? .fifth >= .sixth {
+            if let wholeBytes = budget.wholeBytesMax, commonVersion(with: move.peer) ?? .shards >= .largeKeyMoves {
                 numbers.append(UInt64(wholeBytes))
             }
             proposer.propose(.moveStep, numbers)

@@ -96,8 +96,9 @@ final class SnapshotCoordinator: NodeComponent {
     }
 
     /// Whether this shard has cluster version 6, and the linked nodes of the others support it.
-    private var hasVersion6: Bool {
-        replica.clusterVersion >= .sixth && links.all.allSatisfy { $0.link == nil || $0.peer.release?.newest ?? .sixth >= .sixth }
+    private var allowsLargeSnapshots: Bool {
+        replica.clusterVersion >= .largeSnapshots
+            && links.all.allSatisfy { $0.link == nil || $0.peer.release?.newest ?? .largeSnapshots >= .largeSnapshots }
     }
 
     /// The size of the largest shard's state.
@@ -107,7 +108,9 @@ final class SnapshotCoordinator: NodeComponent {
 
     func begin(_ request: SnapshotRequest) throws(SnapshotRefusal) -> SnapshotID {
         // A node of an earlier release could not read its own part.
-        if request.participants.count + request.unreachable.count > SnapshotOptions.earlierParticipantsMax && !hasVersion6 {
+        if request.participants.count + request.unreachable.count > SnapshotOptions.earlierParticipantsMax
+            && !allowsLargeSnapshots
+        {
             throw .needsUpgrade(limit: SnapshotOptions.earlierParticipantsMax)
         }
         let id: SnapshotID = try participant.initiate(request, now: context.now)

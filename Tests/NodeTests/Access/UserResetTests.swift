@@ -12,7 +12,7 @@ import Testing
         var hasOldNode: Bool = false
 
         func configure(_ options: inout NodeOptions) {
-            if hasOldNode && options.id == NodeID(3) { options.release.semantics.removeLast() }
+            if hasOldNode && options.id == NodeID(3) { options.release.semantics.removeSubrange(5...) }
             guard let password = passwords[options.id] else { return }
             let text: [UInt8] = Array("user default on >\(password) ~* &* +@all".utf8)
             try? options.access.begin(withUsers: text, path: "users", commands: .standard)

@@ -133,14 +133,14 @@ extension Execution {
     /// When `trimHistory` has work, in milliseconds since 1970. It is a whole second, so that an idle cluster doesn't write an
     /// entry for each message.
     var nextHistoryTrim: Int64? {
-        if pubSub.history.isEmpty || clusterVersion < .sixth { return nil }
+        if pubSub.history.isEmpty || clusterVersion < .historyTrimming { return nil }
         if hasTooManyMessages || hasTooManyEmptyChannels { return 0 }
         return pubSub.history.oldest().map { ($0.time / 1000 + Int64(historyLimits.seconds) + 1) * 1000 }
     }
 
     /// Called at the end of each entry, so that messages leave even if no others are published.
     func trimHistory() {
-        if pubSub.history.isEmpty || clusterVersion < .sixth { return }
+        if pubSub.history.isEmpty || clusterVersion < .historyTrimming { return }
         trimToLimits(atMost: HistoryLimits.removedPerEntry)
         services.endCommand()
     }

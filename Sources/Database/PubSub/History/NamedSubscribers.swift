@@ -194,7 +194,8 @@ final class NamedSubscribers {
             others = certain
         } else if isGone {
             // The client did not get the messages between an earlier subscriber's departure and its own subscription.
-            let earlier = execution.clusterVersion >= .second ? deliveredByUnreachable(others, execution) ?? .max : .max
+            let earlier =
+                execution.clusterVersion >= .messagesForAbsentNodes ? deliveredByUnreachable(others, execution) ?? .max : .max
             setDeparture(kind, topic, name, after: earlier < own.since ? min(sequence, earlier) : sequence, execution)
         }
         let later = others.compactMap { index.first(in: $0, after: sequence, beside: own) }

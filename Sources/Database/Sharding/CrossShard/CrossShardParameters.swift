@@ -62,7 +62,9 @@ extension Execution {
     }
 
     /// A limit for each queue of commands or messages that follows the free memory. Those can fill between two measurements.
-    var queuedBytesMax: Int { clusterVersion < .sixth ? MemoryBudget.unlimited : budget.workBytes / 2 + 1 << 20 }
+    var queuedBytesMax: Int {
+        clusterVersion < .transactionMemoryLimits ? MemoryBudget.unlimited : budget.workBytes / 2 + 1 << 20
+    }
 
     /// The error at `transactionBytesMax`.
     func refusal(ofStoring what: String, in shard: ShardID) -> String {

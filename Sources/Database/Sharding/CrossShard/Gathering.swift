@@ -66,7 +66,7 @@ final class Gathering {
     /// Whether a command with `Command.addsData` has run.
     private var hasAddedData: Bool = false
     /// Whether the commands have only consumed or moved elements and set TTLs. One shard accepts that at its limit, so several do too.
-    private var onlyDrains: Bool { !hasAddedData && execution.clusterVersion >= .sixth }
+    private var onlyDrains: Bool { !hasAddedData && execution.clusterVersion >= .drainingAtMemoryLimit }
 
     init(
         _ execution: Execution, home: ShardID, keys: [(name: [UInt8], owner: ShardID)], votes: [Vote], limit: TransactionLimit,
@@ -115,7 +115,7 @@ final class Gathering {
         install()
         before = (execution.changes, execution.budget.charged)
         execution.shard?.gathering = self
-        execution.changeTracker.set(.gathering, isActive: execution.clusterVersion >= .sixth)
+        execution.changeTracker.set(.gathering, isActive: execution.clusterVersion >= .gatheredKeyChanges)
         ShareRun(share, replyBytesMax: (ownLimit ?? limit).bytes, execution).start(at: time) { [self] replies in
             execution.changeTracker.set(.gathering, isActive: false)
             let outcome: Outcome = collect(replies, at: time)

@@ -21,7 +21,9 @@ enum MessageParts {
     /// Returns the whole message, or nil after storing a part.
     static func join(_ message: TransactionMessage, from sender: ShardID, _ execution: Execution) -> TransactionMessage? {
         if message.kind == .part {
-            guard message.id < countMax, message.payload.count == bytesMax, execution.clusterVersion >= .sixth else { return nil }
+            guard message.id < countMax, message.payload.count == bytesMax, execution.clusterVersion >= .transactionOptions else {
+                return nil
+            }
             key(sender, message.id).withView { key in message.payload.withView { execution.setSystemKey(.messagePart, key, $0) } }
             return nil
         }

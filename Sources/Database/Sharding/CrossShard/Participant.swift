@@ -52,7 +52,7 @@ final class Participant {
     /// Whether a share that may use the slots still holds locks that it took at or before a time in µs. Before cluster version 6,
     /// and while scripts may use undeclared keys, any share counts.
     func hasLocks(in slots: SlotSet, takenBy time: Int64, _ execution: Execution) -> Bool {
-        let countsAll: Bool = execution.clusterVersion < .sixth || execution.shardState.ownsAllSlots
+        let countsAll: Bool = execution.clusterVersion < .narrowMoveWaits || execution.shardState.ownsAllSlots
         return records.values.contains {
             $0.isLocked && $0.time <= time && (countsAll || $0.share.mayUse(slots, holding: $0.locks, execution))
         }
@@ -124,7 +124,7 @@ final class Participant {
     /// and a state file has no wake-ups. In any other state, every waiting share is blocked.
     @inline(never)
     func wakeUnblockedShares(_ execution: Execution) {
-        if execution.clusterVersion < .sixth { return }
+        if execution.clusterVersion < .restoredShareWakeUp { return }
         for record in records.values where !record.isLocked && !locks.mustWait(for: record.locks, sequence: record.sequence) {
             locks.wake(record.sequence)
         }

@@ -168,7 +168,9 @@ struct Share {
         var mayWrite: Bool = false
         forEachCommand(execution.table) { command, arguments in
             guard command.runsScript && !command.flags.contains(.readonly) else { return }
-            if execution.clusterVersion < .sixth || mayBeRefused(command, arguments, execution) { mayWrite = true }
+            if execution.clusterVersion < .drainingAtMemoryLimit || mayBeRefused(command, arguments, execution) {
+                mayWrite = true
+            }
         }
         return mayWrite ? execution.budget.refusal : nil
     }

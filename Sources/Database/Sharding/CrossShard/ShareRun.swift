@@ -20,7 +20,7 @@ final class ShareRun {
     init(_ share: Share, replyBytesMax: Int, _ execution: Execution) {
         (self.execution, self.share) = (execution, share)
         let limit: Int? = share.limit?.bytes ?? share.bytesMax.map { min($0, replyBytesMax / 2) }
-        dataBytesMax = execution.clusterVersion < .sixth ? nil : limit
+        dataBytesMax = execution.clusterVersion < .transactionMemoryLimits ? nil : limit
         bytesMax = dataBytesMax.map { min(replyBytesMax, 2 * $0 + 64 << 10) } ?? replyBytesMax
         for source in share.scripts { scripts[source.withView { SHA1.hash($0) }] = source }
     }

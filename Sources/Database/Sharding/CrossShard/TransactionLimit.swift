@@ -10,7 +10,9 @@ struct TransactionLimit {
     init(_ execution: Execution, announced: AnnouncedLimit?, bytesMax: Int? = nil) {
         parameters = execution.crossShard
         let spare: Int = min(AnnouncedLimit.bytes(forWork: execution.budget.workBytes), announced?.bytes ?? .max)
-        bytes = execution.clusterVersion < .sixth ? parameters.bytesMax : min(bytesMax ?? parameters.bytesMax, spare)
+        bytes =
+            execution.clusterVersion < .transactionMemoryLimits
+            ? parameters.bytesMax : min(bytesMax ?? parameters.bytesMax, spare)
     }
 
     /// - Parameter what: a plural noun.

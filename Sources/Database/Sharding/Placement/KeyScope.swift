@@ -16,7 +16,7 @@ package struct KeyScope {
     private let execution: Execution
     private let shard: ShardState
     private var rules: PlacementRules { execution.rules }
-    private var hasVersion6: Bool { execution.clusterVersion >= .sixth }
+    private var isWide: Bool { execution.clusterVersion >= .wideScriptScope }
 
     /// Nil if the running command may use every key.
     package init?(_ execution: Execution) {
@@ -27,7 +27,7 @@ package struct KeyScope {
 
     /// Whether this shard serves all keys, and no other transaction has locked one.
     private var hasAllKeys: Bool {
-        shard.ownsAllSlots && hasVersion6 && !shard.moves.store.move.isFrozen && shard.gathering == nil
+        shard.ownsAllSlots && isWide && !shard.moves.store.move.isFrozen && shard.gathering == nil
             && shard.transactions.locks.holderCount == (shard.isRunningShare ? 1 : 0)
     }
 
@@ -39,7 +39,7 @@ package struct KeyScope {
         case .publish:
             shard.declaredKeys.hasPublished = true
             return .allowed
-        case .channels where hasVersion6 && shard.record.shard == .first: return .allowed
+        case .channels where isWide && shard.record.shard == .first: return .allowed
         case .firstKey, .keys, .allShards, .slot, .wrapped: if hasAllKeys { return .allowed }
         default: break
         }
@@ -47,7 +47,7 @@ package struct KeyScope {
         case .firstKey where command.kind == .shardPublish && shard.gathering != nil:
             return .refused("ERR a script with keys in several shards can't call SPUBLISH")
         case .firstKey, .keys: return verdict(onKeys: command.routingKeys(in: arguments), arguments)
-        case .allShards where hasVersion6: return verdict(onAllKeys: command, arguments)
+        case .allShards where isWide: return verdict(onAllKeys: command, arguments)
         default: return .refused(KeyScope.otherShardsError)
         }
     }
@@ -56,7 +56,7 @@ package struct KeyScope {
         "ERR in a sharded cluster a script can't call a command that involves other shards"
 
     private func verdict(onKeys indexes: [Int], _ arguments: Arguments) -> Verdict {
-        if hasVersion6, shard.declaredKeys.isOpen, let first = indexes.first,
+        if isWide, shard.declaredKeys.isOpen, let first = indexes.first,
             let verdict = take(
                 rules.tag(of: arguments[first]), from: arguments[first], isHeld: execution.isHeld(arguments[first]))
         {
@@ -104,7 +104,7 @@ package struct KeyScope {
     }
 
     private func refusal(ofUndeclared key: ByteView) -> Verdict {
-        let advice: String? = hasVersion6 ? ", or " + advice(toJoin: key, isPrefix: false, with: scriptKeys) : nil
+        let advice: String? = isWide ? ", or " + advice(toJoin: key, isPrefix: false, with: scriptKeys) : nil
         if shard.gathering != nil {
             return .refused(
                 "ERR across shards a script may only use the keys that it declares; pass every key in KEYS", advice: advice)
@@ -160,7 +160,7 @@ package struct KeyScope {
         let (prefix, key): (ByteView, ByteView) = (pattern.slice(0, star), execution.arguments[1])
         guard tag(ofPrefix: prefix)?.equals(rules.tag(of: key)) == true else {
             let rule: String = "ERR in a sharded cluster, the \(option) pattern of SORT needs the key's hash tag before its '*'"
-            return hasVersion6 ? "\(rule), or \(advice(toJoin: prefix, isPrefix: true, with: [key.array]))" : rule
+            return isWide ? "\(rule), or \(advice(toJoin: prefix, isPrefix: true, with: [key.array]))" : rule
         }
         if shard.owns(rules.slot(of: key)) { return nil }
         return "ERR across shards, SORT with a \(option) pattern must sort the first key of its transaction or script"

@@ -37,7 +37,9 @@ final class PlacementStore {
 
     /// Gives a new shard the rules of shard 0.
     func copy(_ value: ByteView, _ execution: Execution) {
-        guard execution.clusterVersion >= .sixth, let record = Record(value), record.change.phase == .finished else { return }
+        guard execution.clusterVersion >= .placementRules, let record = Record(value), record.change.phase == .finished else {
+            return
+        }
         take(record, execution)
         save(execution)
     }

@@ -15,7 +15,7 @@ struct RuleChanger {
 
     /// Returns the reason if the change can't begin.
     func begin(setting new: PlacementRules, removing removed: [[UInt8]]) -> String? {
-        if execution.clusterVersion < .sixth { return "placement rules need cluster version 6; upgrade all nodes first" }
+        if execution.clusterVersion < .placementRules { return "placement rules need cluster version 6; upgrade all nodes first" }
         if execution.isSharded && own != .first { return "only a node of shard 0 can change the placement rules" }
         if store.change.phase != .finished { return "another change of the placement rules is under way" }
         if let obstacle = execution.importObstacle { return obstacle }
@@ -64,7 +64,7 @@ struct RuleChanger {
     // MARK: voting, in every shard
 
     func receive(_ message: ShardMessage, from sender: ShardID) {
-        if execution.clusterVersion < .sixth { return }
+        if execution.clusterVersion < .placementRules { return }
         if message.kind == .rulesProposed && sender == .first { return check(message) }
         guard message.number == store.change.id, store.change.phase != .finished else { return }
         switch (message.kind, store.change.phase) {

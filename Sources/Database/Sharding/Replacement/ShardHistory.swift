@@ -52,7 +52,7 @@ extension StateMachine {
 
     /// What the report says about this state. A state that merely lags looks rolled back too, so only the log decides.
     package func fault(shownBy history: ShardHistory) -> RepairState.Fault? {
-        guard let shard, clusterVersion >= .sixth, shard.repair.fault == nil,
+        guard let shard, clusterVersion >= .shardReplacement, shard.repair.fault == nil,
             shard.members(of: history.witness)?.identity == history.witnessIdentity
         else { return nil }
         if history.identity != shard.record.identity {

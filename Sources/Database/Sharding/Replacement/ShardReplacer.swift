@@ -82,7 +82,7 @@ struct ShardReplacer {
     // MARK: in the new shard
 
     func receive(_ message: ShardMessage, from sender: ShardID) {
-        if machine.clusterVersion < .sixth { return }
+        if machine.clusterVersion < .shardReplacement { return }
         message.payload.withView { payload in
             switch message.kind {
             case .settingsReset: SettingsCopy(machine).reset(payload)

@@ -133,7 +133,7 @@ final class MoveSource {
         }
         if let deadline, deadline <= execution.now.microseconds {
             let waitsForRelay: Bool =
-                execution.clusterVersion >= .sixth
+                execution.clusterVersion >= .narrowMoveWaits
                 && execution.shardState.outboxes[.first].acknowledged + 1 < store.move.relayedEnd
             let advice: String =
                 waitsForRelay
@@ -159,7 +159,7 @@ final class MoveSource {
     /// Since cluster version 6 other messages don't count, so that slots can move while shard 0 is down.
     private func lastRelayedMessage(_ execution: Execution) -> UInt64 {
         let (box, arguments): (Outboxes.Box, Arguments) = (execution.shardState.outboxes[.first], Arguments())
-        if execution.clusterVersion < .sixth { return box.last }
+        if execution.clusterVersion < .narrowMoveWaits { return box.last }
         return stride(from: box.last, to: box.acknowledged, by: -1).first { number in
             var reader: ByteReader = ByteReader(execution.message(number, to: .first))
             return CommandBatch.item(&reader, end: reader.view.count, arguments: arguments) == nil
@@ -180,7 +180,7 @@ final class MoveSource {
     private func commit(targetTime: Int64, _ execution: Execution) {
         let lag: Int64 = (store.move.time - max(0, targetTime)) / 1000
         if lag <= store.move.pauseLimit {
-            if execution.clusterVersion >= .sixth { reportExpiries(by: targetTime / 1000, execution) }
+            if execution.clusterVersion >= .expiriesAtMoveSwitch { reportExpiries(by: targetTime / 1000, execution) }
             return giveUpSlots(execution)
         }
         let own: ShardID = execution.shardState.record.shard

@@ -77,7 +77,7 @@ final class MoveTarget {
 
     private func applyEdits(_ payload: ByteView, _ execution: Execution) {
         // A source sends none before it has seen version 6 here, but a restored snapshot may hold an earlier state of this shard.
-        if execution.clusterVersion < .sixth {
+        if execution.clusterVersion < .largeKeyMoves {
             return fail("shard \(execution.shardState.record.shard) has not reached cluster version 6", execution)
         }
         if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }

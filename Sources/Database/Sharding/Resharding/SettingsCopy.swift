@@ -37,7 +37,9 @@ struct SettingsCopy {
         var defaults: ClusterParameter.Values = ClusterParameter.Values()
         for parameter in ClusterParameter.all {
             // A replica of an earlier release must send the same messages.
-            if !isResent && parameter.version >= .sixth && parameter.path(&values, nil) == parameter.path(&defaults, nil) {
+            if !isResent && parameter.version >= .sparseSettingsCopy
+                && parameter.path(&values, nil) == parameter.path(&defaults, nil)
+            {
                 continue
             }
             send(

@@ -12,7 +12,9 @@ struct ShardLayout {
 
     func enable(identity: UInt64) -> String? {
         if machine.shard != nil { return nil }
-        if machine.clusterVersion < .fifth { return "the cluster has version \(machine.clusterVersion); upgrade all nodes first" }
+        if machine.clusterVersion < .shards {
+            return "the cluster has version \(machine.clusterVersion); upgrade all nodes first"
+        }
         if execution.isImporting { return "a live import is running" }
         guard var record = ShardRecord(shard: 0, count: 1, identity: identity) else { return "the identity is 0" }
         record.lastUserID = execution.changes
@@ -21,13 +23,15 @@ struct ShardLayout {
         return nil
     }
 
-    func add(_ members: ShardMembers, hasVersion6: Bool) -> String? {
+    func add(_ members: ShardMembers, supportsRules: Bool) -> String? {
         guard let shard = machine.shard, shard.record.shard == .first else { return "only a node of shard 0 can add a shard" }
         if shard.members(of: members.shard)?.identity == members.identity { return nil }
         if shard.isChangingRules { return "the placement rules are being changed" }
         if let obstacle = execution.importObstacle { return obstacle }
         // An older shard would ignore them.
-        if execution.ruleChange.id != 0 && !hasVersion6 { return "the cluster has placement rules, which need cluster version 6" }
+        if execution.ruleChange.id != 0 && !supportsRules {
+            return "the cluster has placement rules, which need cluster version 6"
+        }
         // Only a replacement takes a generation beyond the settings version.
         let earlier: UInt64 = max(
             shard.record.generation, machine.lastApplied(of: members.shard.sender)?.incarnation.rawValue ?? 0)
@@ -152,7 +156,9 @@ struct ShardLayout {
         if shard.moves.move.peer == removed { shard.moves.source.abort("shard \(removed) was removed", execution) }
         shard.transactions.coordinator.abortTransactions(with: removed, execution)
         // A shard that was dropped has not finished what it had begun.
-        if machine.clusterVersion >= .sixth { ShardReplacer(machine).sever(removed, reason: "shard \(removed) was removed") }
+        if machine.clusterVersion >= .shardReplacement {
+            ShardReplacer(machine).sever(removed, reason: "shard \(removed) was removed")
+        }
         execution.removeOutbox(for: removed)
         execution.removeSystemKey(.shard, execution.systemKeys.number(UInt64(removed.rawValue)).dropFirst(7))
         record.slots = slots

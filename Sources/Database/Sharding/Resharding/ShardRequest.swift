@@ -6,7 +6,7 @@ package enum ShardRequest {
     /// Makes an unsharded cluster shard 0 of one.
     case enable(identity: UInt64)
     /// In shard 0: adds the next shard. Only version 6 knows the mark that the new shard has that version too.
-    case add(ShardMembers, hasVersion6: Bool = false)
+    case add(ShardMembers, supportsRules: Bool = false)
     /// Removes this shard.
     case remove
     case move(SlotSet, to: ShardID, rate: UInt64, pauseLimit: UInt64)
@@ -27,8 +27,8 @@ package enum ShardRequest {
             case .enable(let identity):
                 number = 1
                 payload.append(integer: identity)
-            case .add(let members, let hasVersion6):
-                number = hasVersion6 ? 7 : 2
+            case .add(let members, let supportsRules):
+                number = supportsRules ? 7 : 2
                 members.encode(into: payload)
             case .remove: number = 3
             case .move(let slots, let target, let rate, let pauseLimit):
@@ -67,7 +67,7 @@ package enum ShardRequest {
             self = .enable(identity: identity)
         case 2, 7:
             guard let members = ShardMembers(arguments[2]) else { return nil }
-            self = .add(members, hasVersion6: arguments[1][0] == 7)
+            self = .add(members, supportsRules: arguments[1][0] == 7)
         case 3: self = .remove
         case 4:
             guard let target = reader.variable(), target < ShardID.countMax, let rate = reader.variable(),
@@ -111,9 +111,9 @@ extension StateMachine {
         case (.enable(let identity), _): return ShardLayout(self).enable(identity: identity)
         case (.place(let rules, let removed), _): return RuleChanger(execution).begin(setting: rules, removing: removed)
         case (_, nil): return "the cluster is not sharded; KV.SHARD ENABLE comes first"
-        case (.add(let members, let hasVersion6), _): return ShardLayout(self).add(members, hasVersion6: hasVersion6)
-        case (.describe, _) where clusterVersion < .sixth, (.replace, _) where clusterVersion < .sixth,
-            (.drop, _) where clusterVersion < .sixth:
+        case (.add(let members, let supportsRules), _): return ShardLayout(self).add(members, supportsRules: supportsRules)
+        case (.describe, _) where clusterVersion < .shardReplacement, (.replace, _) where clusterVersion < .shardReplacement,
+            (.drop, _) where clusterVersion < .shardReplacement:
             return "this needs cluster version 6; upgrade all nodes first"
         case (.describe, _): return nil
         case (.replace(let order), _): return ShardReplacer(self).replace(order)

@@ -53,7 +53,7 @@ final class HealthExchange: NodeComponent {
         }
     }
 
-    private func hasReports(_ release: Release?) -> Bool { release.map { $0.newest >= .sixth } ?? false }
+    private func hasReports(_ release: Release?) -> Bool { release.map { $0.newest >= .healthReports } ?? false }
 
     /// Takes a `healthRequest` or a `healthReport`. A malformed report leaves its node unknown.
     func take(_ frame: PeerFrame, from peer: Peer?, on link: PeerLink, of carrier: PeerTransport) {

@@ -118,7 +118,8 @@ final class RunCollector {
     /// A shard that is down or slow must not hold up the commands before its first, or keep their keys locked.
     private func isReady(_ shard: ShardID, forWrites isWrite: Bool) -> Bool {
         let session: ShardSession? = shards.session(of: shard)
-        guard replica.clusterVersion >= .sixth, session.map({ $0.hasVersion6 && !$0.expectsTooMuch }) ?? (replica.leader != nil)
+        guard replica.clusterVersion >= .pipelineRuns,
+            session.map({ $0.clusterVersion >= .pipelineRuns && !$0.expectsTooMuch }) ?? (replica.leader != nil)
         else { return false }
         return !shards[shard].isCongested(forBytes: 0) && shards[shard].refusal(bytes: 0, isWrite: isWrite, mayGrow: true) == nil
     }

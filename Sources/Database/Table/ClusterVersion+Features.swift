@@ -1,0 +1,124 @@
+/// The first cluster version of each feature. Code compares with these names, so a reader sees what a gate is for.
+/// docs/internals/stored-formats.md describes the features.
+extension ClusterVersion {
+    // MARK: Version 2
+
+    /// WATCH and `keymiss` behave as in Redis.
+    @inlinable package static var exactKeyEvents: Self { second }
+    /// Subscribers on unreachable nodes miss no messages.
+    @inlinable package static var messagesForAbsentNodes: Self { second }
+    @inlinable package static var subscriptionNameLimit: Self { second }
+    @inlinable package static var removedNodeCleanup: Self { second }
+    /// A KV.ONCE reply can be replayed in RESP2 and RESP3.
+    @inlinable package static var onceAcrossProtocols: Self { second }
+    @inlinable package static var exactTimeouts: Self { second }
+    @inlinable package static var idleConsumerSkipping: Self { second }
+    /// A pending delivery follows SWAPDB and survives FLUSHDB.
+    @inlinable package static var deliveriesFollowDatabases: Self { second }
+    @inlinable package static var blockingCommandsInScripts: Self { second }
+
+    // MARK: Version 3
+
+    @inlinable package static var accessControl: Self { third }
+    /// Scripts run in instruction quotas, which count the work inside commands.
+    @inlinable package static var scriptQuotas: Self { third }
+    @inlinable package static var onceRetriesMissingScripts: Self { third }
+    /// CLUSTER and SENTINEL.
+    @inlinable package static var topologyCommands: Self { third }
+    @inlinable package static var readOnlyScriptCaching: Self { third }
+    @inlinable package static var healthInKeepalives: Self { third }
+    @inlinable package static var scriptSourceLimits: Self { third }
+    @inlinable package static var scriptCallsOfRedis72: Self { third }
+
+    // MARK: Version 4
+
+    @inlinable package static var distinctCommandTimes: Self { fourth }
+    @inlinable package static var memoryBudget: Self { fourth }
+    @inlinable package static var oncePerUser: Self { fourth }
+    @inlinable package static var emptyScriptFlags: Self { fourth }
+    @inlinable package static var digestChecks: Self { fourth }
+    @inlinable package static var boundedTableFunctions: Self { fourth }
+
+    // MARK: Version 5
+
+    @inlinable package static var shortScanCursors: Self { fifth }
+    /// ACL rules may name commands that Coracle lacks.
+    @inlinable package static var unsupportedNamesInRules: Self { fifth }
+    /// A plain script that only reads may call node-specific commands.
+    @inlinable package static var nodeCommandsInScripts: Self { fifth }
+    @inlinable package static var scriptEvictionByUse: Self { fifth }
+    @inlinable package static var shards: Self { fifth }
+    @inlinable package static var leaseReads: Self { fifth }
+    @inlinable package static var logProbes: Self { fifth }
+    @inlinable package static var listenerAddresses: Self { fifth }
+    /// The options that Redis 7.4 to 8.4 added to older commands.
+    @inlinable package static var optionsOfRedis8: Self { fifth }
+    /// KV.SUBSCRIBE excludes a named client from late replays.
+    @inlinable package static var lateReplayExclusion: Self { fifth }
+    /// Scripts may use XREAD BLOCK, `redis.set_repl`, deep replies and long pattern matches.
+    @inlinable package static var lenientScripts: Self { fifth }
+    @inlinable package static var renameExpiresDestination: Self { fifth }
+    @inlinable package static var slotListingPermissions: Self { fifth }
+
+    // MARK: Version 6
+
+    /// The end of each entry trims the message history.
+    @inlinable package static var historyTrimming: Self { sixth }
+    @inlinable package static var userReset: Self { sixth }
+    @inlinable package static var replyAllowances: Self { sixth }
+    @inlinable package static var systemMemoryShares: Self { sixth }
+    /// Commands that only move or expire data pass a memory limit.
+    @inlinable package static var drainingAtMemoryLimit: Self { sixth }
+    /// Large keys move in fragments.
+    @inlinable package static var largeKeyMoves: Self { sixth }
+    @inlinable package static var largeCommandLimits: Self { sixth }
+    @inlinable package static var shardReplacement: Self { sixth }
+    @inlinable package static var importTimes: Self { sixth }
+    @inlinable package static var shardedImport: Self { sixth }
+    @inlinable package static var backupReports: Self { sixth }
+    @inlinable package static var causalTime: Self { sixth }
+    /// The working memory limits transactions across shards.
+    @inlinable package static var transactionMemoryLimits: Self { sixth }
+    /// Transactions across shards have `TransactionOptions`, and leave large values in place.
+    @inlinable package static var transactionOptions: Self { sixth }
+    /// A key that a script across shards creates and empties counts as changed.
+    @inlinable package static var gatheredKeyChanges: Self { sixth }
+    /// A frozen move waits only for the transactions and events of its slots.
+    @inlinable package static var narrowMoveWaits: Self { sixth }
+    @inlinable package static var expiriesAtMoveSwitch: Self { sixth }
+    /// A new shard gets parameters of this version or later only if they are not the default.
+    @inlinable package static var sparseSettingsCopy: Self { sixth }
+    /// A shard refuses DEBUG POPULATE and DEBUG DIGEST unless it has all keys.
+    @inlinable package static var wholeKeyspaceCheck: Self { sixth }
+    @inlinable package static var settingsInTransactions: Self { sixth }
+    @inlinable package static var placementRules: Self { sixth }
+    /// Scripts in a shard may use more keys and commands.
+    @inlinable package static var wideScriptScope: Self { sixth }
+    /// A shard that has all keys takes the commands for all shards.
+    @inlinable package static var ownerOfAllKeys: Self { sixth }
+    @inlinable package static var restoredShareWakeUp: Self { sixth }
+    @inlinable package static var noTouchMark: Self { sixth }
+    /// The release stores keys in less memory.
+    @inlinable package static var compactKeys: Self { sixth }
+    /// Snapshots cover up to 256 nodes.
+    @inlinable package static var largeSnapshots: Self { sixth }
+    @inlinable package static var healthReports: Self { sixth }
+    /// A shard's status has its cluster version and key counts.
+    @inlinable package static var extendedShardStatus: Self { sixth }
+    @inlinable package static var pipelineRuns: Self { sixth }
+    /// A guest may read a MULTI block or a `ReadList`.
+    @inlinable package static var readMarks: Self { sixth }
+    @inlinable package static var writeGroups: Self { sixth }
+    /// XSETID refuses an ID before a deleted entry that is still stored.
+    @inlinable package static var deletedStreamIDCheck: Self { sixth }
+
+    // MARK: Version 7
+
+    @inlinable package static var logPositionTransactionIDs: Self { seventh }
+    @inlinable package static var stableKeyVersions: Self { seventh }
+    @inlinable package static var counterChecksums: Self { seventh }
+    @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
+    @inlinable package static var wholeReplies: Self { seventh }
+    @inlinable package static var onceWindow: Self { seventh }
+    @inlinable package static var chosenSubscriberNames: Self { seventh }
+}
