@@ -47,6 +47,9 @@ package struct ReplyWriter {
     /// Allows `bytes` more than the buffer's growth limit (`ByteBuffer.limitGrowth`).
     package func raiseLimit(by bytes: Int) { if !discards { buffer.raiseLimit(by: bytes) } }
 
+    /// Allocates the memory for a large reply at once. Growing step by step would briefly take twice as much.
+    package func reserve(_ bytes: Int) { if bytes > 64 << 10 && !discards { _ = buffer.reserve(bytes + 4096) } }
+
     /// Whether everything written since the buffer's growth limit was set is still there.
     package var isWithinLimit: Bool { buffer.admits(0) }
 

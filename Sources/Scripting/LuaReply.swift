@@ -9,10 +9,12 @@ import RESP
 struct LuaReply {
     let heap: Heap
     let names: LuaNames
-    let writer: ReplyWriter
+    var writer: ReplyWriter
     unowned(unsafe) let host: ScriptHost
     /// Whether the empty slots of a map or set count towards `valuesMax`: one large, emptied table can appear millions of times.
     let countsEmptySlots: Bool
+    /// About the size of what has been written.
+    var bytes: Int = 0
 
     /// The maximum nesting depth of tables.
     private static let depthMax = 200
@@ -21,7 +23,15 @@ struct LuaReply {
     /// The maximum number of values in one reply that are replaced with an error for their depth.
     private static let truncationsMax = 1024
 
-    func write(_ value: Value) {
+    /// The approximate size of the reply. It is the same on every replica, and in both RESP versions.
+    func byteCount(of value: Value) -> Int {
+        var (counter, left): (LuaReply, Int) = (self, LuaReply.valuesMax)
+        counter.writer.discards = true
+        // A value that can't be written gets its own error.
+        return counter.write(value, depth: 0, &left) ? counter.bytes : 0
+    }
+
+    mutating func write(_ value: Value) {
         if writer.discards { return }
         let begun = writer.beginArray()
         var left = LuaReply.valuesMax
@@ -33,10 +43,12 @@ struct LuaReply {
         )
     }
 
-    private func write(_ value: Value, depth: Int, _ left: inout Int) -> Bool {
+    private mutating func write(_ value: Value, depth: Int, _ left: inout Int) -> Bool {
         left -= 1
+        bytes += 12
         if left < 0 || depth > LuaReply.depthMax { return truncate(&left) }
         if let string = value.string {
+            bytes += string.view.count
             writer.bulk(string.view)
         } else if let number = value.number {
             writer.integer(LuaReply.integer(number))
@@ -69,19 +81,23 @@ struct LuaReply {
 
     private func field(_ name: ByteString, of table: Table) -> Value { table.get(name, heap) }
 
-    private func write(_ table: Table, depth: Int, _ left: inout Int) -> Bool {
+    private mutating func write(_ table: Table, depth: Int, _ left: inout Int) -> Bool {
         if let error = field(names.error, of: table).string {
             if depth == 0 { host.noteErrorReply() }
+            bytes += error.view.count
             writer.error(error.view)
         } else if let status = field(names.status, of: table).string {
-            LuaReply.oneLine(status.view).withView { writer.simple($0) }
+            bytes += status.view.count
+            if !writer.discards { LuaReply.oneLine(status.view).withView { writer.simple($0) } }
         } else if let number = field(names.double, of: table).number {
             writer.double(number)
         } else if let digits = field(names.bigNumber, of: table).string {
-            LuaReply.oneLine(digits.view).withView { writer.bigNumber($0) }
+            bytes += digits.view.count
+            if !writer.discards { LuaReply.oneLine(digits.view).withView { writer.bigNumber($0) } }
         } else if let parts = field(names.verbatim, of: table).table, let text = field(names.string, of: parts).string,
             let format = field(names.format, of: parts).string
         {
+            bytes += text.view.count
             writer.verbatim(text.view, format: format.view.equals(ByteView("mkd")) ? "mkd" : "txt")
         } else if let map = field(names.map, of: table).table {
             return write(pairs: map, depth: depth, &left)
@@ -101,7 +117,7 @@ struct LuaReply {
         return true
     }
 
-    private func write(pairs table: Table, depth: Int, _ left: inout Int) -> Bool {
+    private mutating func write(pairs table: Table, depth: Int, _ left: inout Int) -> Bool {
         let map = writer.beginMap()
         var (place, count) = (0, 0)
         while let (key, value) = table.next(&place) {
@@ -112,7 +128,7 @@ struct LuaReply {
         return charge(emptySlots: place - count, &left)
     }
 
-    private func write(members table: Table, depth: Int, _ left: inout Int) -> Bool {
+    private mutating func write(members table: Table, depth: Int, _ left: inout Int) -> Bool {
         let set = writer.beginSet()
         var (place, count) = (0, 0)
         while let (member, _) = table.next(&place) {

@@ -171,7 +171,10 @@ final class ScriptEngine {
     /// Runs a script. Its keys, then its other arguments, start at the command's argument 3.
     func run(_ script: Script, keys: Int, isReadOnly: Bool) {
         let execution = host.execution
-        if !execution.admitsScript(declaring: script.header.byteCount == 0 ? nil : script.header.flags) { return }
+        let mayAddData: Bool = execution.budget.isExhausted && execution.scriptMayAddData(script.hash)
+        if !execution.admitsScript(declaring: script.header.byteCount == 0 ? nil : script.header.flags, mayAddData: mayAddData) {
+            return
+        }
         begin(label: script.digits, isReadOnly: isReadOnly || script.header.flags.contains(.noWrites), globals: nil, execution)
         guard let (keys, arguments) = tables(keys, execution) else { return }
         engine.set(variables[0], keys)
@@ -340,10 +343,14 @@ final class ScriptEngine {
 
     private func finish(_ progress: Engine.Progress) {
         if case .finished(let values) = progress {
-            LuaReply(heap: engine.heap, names: names, writer: reply, host: host, countsEmptySlots: engine.limits.boundsTableWork)
-                .write(values.count > 0 ? values[0] : .nil)
+            let value: Value = values.count > 0 ? values[0] : .nil
+            var result: LuaReply = LuaReply(
+                heap: engine.heap, names: names, writer: reply, host: host, countsEmptySlots: engine.limits.boundsTableWork)
+            let isMeasured: Bool = (value.string != nil || value.table != nil) && host.execution.measuresScriptReply
+            if !isMeasured || host.execution.admitsScriptReply(bytes: result.byteCount(of: value), reply) { result.write(value) }
             return
         }
+        if case .exceeded(.memory) = progress { host.execution.scriptRanOutOfMemory() }
         host.noteErrorReply()
         let text = failure(progress)
         if let position = engine.failurePosition {

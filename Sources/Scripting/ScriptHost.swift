@@ -30,6 +30,8 @@ final class ScriptHost {
     var keyWatch: ScriptKeyWatch = ScriptKeyWatch()
     /// The instructions charged for the command being called, beyond the cost of a PING.
     private var commandCost = 0
+    /// Whether that command has deleted data, so that the heap may grow further.
+    private var hasFreedMemory: Bool = false
     /// The code of the latest failed call, until it is known whether the script ends with that error.
     private var unreportedErrorCode: [UInt8]?
     /// Answers INFO and similar commands for a script that runs as a read.
@@ -159,6 +161,7 @@ final class ScriptHost {
                 answer = try error(rejection, heap)
             } else {
                 let reply = host.reply.view
+                if exchange(&host.hasFreedMemory, with: false) { heap.raiseLimit(to: host.execution.scriptBytesMax) }
                 try call.charge(host.commandCost + reply.count / 16)
                 if host.execution.scripting.slice <= 0 { call.requestPause() }
                 try heap.requireMemory(forString: reply.count)
@@ -279,9 +282,11 @@ final class ScriptHost {
         execution.call(command, arguments.views, reply: writer, mayWait: false)
         if reply.endLimit() {
             reply.removeAll()
+            execution.scriptRanOutOfMemory()
             let isWrite: Bool = command.flags.contains(.write)
             writers.two.error(text: ErrorText.replyTooLarge(limit: execution.budget.workBytes, wasExecuted: isWrite))
         }
+        if execution.noteScriptCall(command, replyBytes: reply.count) { hasFreedMemory = true }
         commandCost = 120
         // Redis flags some commands `fast` although their work grows with the data (DIGEST). They count that work themselves.
         let hasCounted: Bool = work == .argumentsAndReply && execution.scriptMeter.work > 0

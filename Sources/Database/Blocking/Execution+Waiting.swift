@@ -200,6 +200,11 @@ extension Execution {
         statistics.waitersTried += 1
         blocking.beginRetry()
         executeBlockedCommand(waiter)
+        if blocking.isRetryBounced {
+            _ = blocking.endRetry()
+            indexes.bounces.bounce(waiter, self) { _ in true }
+            return true
+        }
         if !blocking.endRetry() { return false }
         removeWaiter(waiter)
         if let once = waiter.once { replyToDuplicates(with: once) }

@@ -3,7 +3,7 @@
 package enum DeclaredError: CaseIterable, Sendable {
     case clusterDown, moved, loading, ownDiskFull, disksFull, busy, notLeader, tryAgain, noQuorum
     case maxmemory, nodeMemory, stateShare, largeRequest, largeReadReply, largeWriteReply, largeAcrossShards, memoryContention
-    case lostReply, lostRepliesAcrossShards, scriptMemory
+    case lostReply, lostRepliesAcrossShards, scriptMemory, stoppedTransaction
     case noAuthentication, wrongPassword, noPermission, denied
     case generic, wrongType, crossSlot, execAbort, noScript, notBusy, unkillable, unblocked
     case noGroup, busyGroup, busyKey, invalidObject, testFailed, noProtocol
@@ -130,14 +130,22 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .memoryContention:
             Facts(
                 .outOfMemory, "other replies have taken ...", "other large commands have taken ...", executed: .no,
-                cause: "Other commands return or bring much data at the same moment.",
+                cause:
+                    "Other commands return or bring much data at the same moment. A write has waited 15 s for other replies to be sent.",
                 advice: "Retry after a short pause.")
         case .lostReply:
             Facts(
                 .outOfMemory, "the reply is larger ...; the command was executed", executed: .yes,
-                cause: "The reply of a script, a transaction, KV.ONCE, a command across shards or a write that removes "
-                    + "nothing did not fit.",
+                cause: "A script returned more than its Lua heap may hold, or the reply of a command that removes nothing, "
+                    + "such as XCLAIM, did not fit.",
                 advice: "Don't retry.")
+        case .stoppedTransaction:
+            Facts(
+                .outOfMemory, "the transaction was stopped...", executed: .no,
+                cause:
+                    "A script in a transaction ran out of memory, or replies that could not be measured in advance did not fit. "
+                    + "Each remaining command gets this error; the earlier ones were executed.",
+                advice: "Send the remaining commands in smaller transactions.")
         case .lostRepliesAcrossShards:
             Facts(
                 .outOfMemory, "the replies of a command across shards ...; the command was executed...", executed: .yes,

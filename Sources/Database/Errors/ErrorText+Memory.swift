@@ -106,7 +106,27 @@ extension ErrorText {
                 + "available for it; the command was not executed. Take the data in smaller parts")
     }
 
-    static func otherReplies(limit: Int) -> String {
+    static func repliesWouldNotFit(limit: Int) -> String {
+        text(
+            .largeWriteReply,
+            "the reply needs more than the \(size(limit)) of memory that are available for it; nothing was executed. "
+                + "Take the data in smaller parts")
+    }
+
+    static func transactionStopped(limit: Int) -> String {
+        text(
+            .stoppedTransaction,
+            "the transaction was stopped: its scripts and replies need more than the \(size(limit)) of memory available for them. "
+                + "This command was not executed")
+    }
+
+    /// Whether a reply is `otherReplies`, for a command or a transaction.
+    package static func isOtherReplies(_ reply: ByteView) -> Bool {
+        if reply.isEmpty || reply[0] != UInt8(ascii: "-") { return false }
+        return ["", TransactionItem.abortPrefix].contains { reply.text.hasPrefix("-\($0)OOM other replies have taken ") }
+    }
+
+    package static func otherReplies(limit: Int) -> String {
         text(
             .memoryContention,
             "other replies have taken the \(size(limit)) of memory that are available for replies; "

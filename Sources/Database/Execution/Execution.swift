@@ -29,6 +29,10 @@ import Structures
     /// A buffer for short-lived bytes, such as the decimal text of a number.
     package let scratch = ByteBuffer()
     var blocking: BlockingState = BlockingState()
+    /// The arguments of the current log item.
+    let itemArguments: Arguments = Arguments()
+    /// Whether `Bounces` has any client. Every item tests this.
+    var hasBouncedClients: Bool = false
     var onceCapture: OnceCapture = OnceCapture()
     /// The keyspace events of the running command.
     @usableFromInline package let events = KeyspaceEvents()

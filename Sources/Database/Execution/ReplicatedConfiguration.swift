@@ -36,6 +36,7 @@ import Structures
     }
 
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }
+    mutating func setNotified(_ kinds: KeyspaceEventKinds) { notified = kinds }
     mutating func setHistory(_ limits: HistoryLimits) { history = limits }
 
     /// Sets the memory parameters, and makes `usage` record accesses in the format that the eviction policy reads.

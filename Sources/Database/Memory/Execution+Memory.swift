@@ -105,7 +105,7 @@ extension Execution {
     /// Why a transaction is refused as a whole. Once it has started, only `reserve` can fail one of its commands.
     func memoryRefusal(of transaction: TransactionItem.Reader, _ all: Arguments, _ arguments: Arguments) -> String? {
         let bound: Int = Command.growthFactorMax * (all.byteCountBound + all.count * MemoryBudget.overheadBytes)
-        let mayReply: Bool = replyBytesRemaining > 0
+        let mayReply: Bool = admitsWholeReplies || replyBytesRemaining > 0
         if !budget.isExhausted && bound <= budget.nodeRemaining && mayReply { return nil }
         var (transaction, first, total) = (transaction, 0, 0)
         for _ in 0..<transaction.commands {
@@ -130,9 +130,12 @@ extension Execution {
 
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
     /// its first write. In a transaction, the budget at the transaction's start decides.
-    package func admitsScript(declaring flags: ScriptFlags?) -> Bool {
+    ///
+    /// - Parameter mayAddData: `scriptMayAddData`. It matters only while the budget is exhausted.
+    package func admitsScript(declaring flags: ScriptFlags?, mayAddData: Bool = false) -> Bool {
+        if !admitsReplyOfScript() { return false }
         let isAdmitted: Bool = scripting.memory.isTransactionAdmitted && item.kind == .transaction
-        scripting.memory.begin(allowsOOM: isAdmitted || flags?.contains(.allowOOM) == true)
+        scripting.memory.begin(allowsOOM: isAdmitted || flags?.contains(.allowOOM) == true, mayAddData: mayAddData, budget)
         guard !isAdmitted, !isRead, budget.isExhausted, let flags, flags.isDisjoint(with: [.allowOOM, .noWrites]) else {
             return true
         }
@@ -157,16 +160,48 @@ extension Execution {
         if scripting.memory.heldBytes > budget.workBytes {
             return !refuse(workError(needed: scripting.memory.heldBytes, available: budget.workBytes), reply)
         }
+        // It could be stopped between taking a job and storing it elsewhere.
+        if !scripting.memory.ignoresMaxmemory && scripting.memory.mayAddData && command.flags.contains(.write)
+            && admitsWholeReplies && !scriptMayOverdraw
+        {
+            return !refuse(budget.refusal, reply)
+        }
         if command.growthFactor == 0 { return true }
         let cost: Int = cost(of: command, arguments)
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
         if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
         if command.drains && clusterVersion >= .drainingAtMemoryLimit && mayDrain(command, cost: cost) { return true }
+        if cost <= scriptGrowthRemaining { return true }
         return !refuse(ErrorText.scriptGrowth(budget), reply)
     }
 
+    /// Whether the source of a cached script names a command that a full store refuses.
+    package func scriptMayAddData(_ hash: [UInt8]) -> Bool {
+        admitsWholeReplies && script(hash).map { ScriptCallFinder.mayAddData($0, table) } == true
+    }
+
+    /// Scripts that begin by removing data may add data up to the limit for draining.
+    private var scriptMayOverdraw: Bool { scripting.memory.drainRemaining + Execution.overdraftBytes > 0 }
+
+    /// What the running script may still add, however far the node budget was exceeded when it started.
+    private var scriptGrowthRemaining: Int {
+        guard admitsWholeReplies, scriptMayOverdraw else { return 0 }
+        let credit: Int = min(scripting.memory.takenBytes, budget.workBytes)
+        return Execution.overdraftBytes + credit - (budget.charged - scripting.memory.charged)
+    }
+
+    var scriptHeapCredit: Int { admitsWholeReplies ? min(scripting.memory.takenBytes, budget.workBytes / 2) : 0 }
+
+    /// Call after each command of a script. Returns true if `scriptBytesMax` may have grown.
+    @inline(__always)
+    package func noteScriptCall(_ command: Command, replyBytes: Int) -> Bool {
+        let removes: Bool = command.keyFlags.contains(.delete)
+        scripting.memory.noteCall(replyBytes: replyBytes, removes: removes)
+        return removes
+    }
+
     /// The most memory that the Lua heap of a script may take.
-    package var scriptBytesMax: Int { min(scriptLimits.bytes, budget.workBytes) }
+    package var scriptBytesMax: Int { min(scriptLimits.bytes, budget.workBytes + scriptHeapCredit) }
 
     // MARK: commands that need much more than their arguments
 

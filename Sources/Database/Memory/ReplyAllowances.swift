@@ -6,6 +6,9 @@ import Structures
 ///
 /// A node can't refuse a committed write by its own measurement, and dropping the reply of a pop would lose data. So every replica
 /// adds up the sizes of these replies, which depend only on content, and refuses the same writes before they change anything.
+///
+/// Since cluster version 7 the `UnconfirmedReplies` of earlier entries count too, a write waits if that would help, and no admitted reply
+/// is dropped.
 final class ReplyAllowances {
     struct Allowance {
         /// Replies up to this size are admitted after larger ones have been refused.
@@ -20,6 +23,11 @@ final class ReplyAllowances {
         func fits(_ bytes: Int) -> Bool {
             bytes <= remainingBytes || bytes <= Allowance.smallBytes && usedBytes < limitBytes + limitBytes / 4
         }
+
+        /// `remainingBytes` since cluster version 7. A few small replies don't keep the largest one waiting.
+        func room(removes: Bool) -> Int {
+            usedBytes <= limitBytes / 16 ? ReplyAllowances.bytesMax(limit: limitBytes, removes: removes) : remainingBytes
+        }
     }
 
     private var entry: LogIndex = .zero
@@ -33,6 +41,15 @@ final class ReplyAllowances {
     /// Set while replies go to no client.
     fileprivate var isSuspended: Bool = false
 
+    /// Set while a transaction runs whose replies were admitted together.
+    var transaction: TransactionReplies?
+    let forecaster: ReplyForecaster = ReplyForecaster()
+    /// The writer to which the running KV.ONCE command will copy its reply.
+    var onceWriter: ReplyWriter?
+
+    /// The largest reply. Data that is removed frees its memory, of which a part is credited: the allocator may not reuse it at once.
+    static func bytesMax(limit: Int, removes: Bool) -> Int { max(Allowance.smallBytes, removes ? limit + limit / 2 : limit) }
+
     func limitBytes(of node: NodeID) -> Int? { nodes.first { $0.node == node }?.allowance.limitBytes }
 
     fileprivate func setLimit(_ bytes: Int?, of node: NodeID) {
@@ -41,18 +58,50 @@ final class ReplyAllowances {
         if let bytes { nodes.append((node, Allowance(limitBytes: bytes, usedBytes: used))) }
     }
 
-    /// The allowance of the running item that has less left.
     @inline(__always)
-    fileprivate func tightest(in execution: Execution) -> Allowance {
+    private func followEntry(_ execution: Execution) {
         if entry != execution.origin.entryIndex {
             entry = execution.origin.entryIndex
             shared.usedBytes = 0
             for index in nodes.indices { nodes[index].allowance.usedBytes = 0 }
         }
         shared.limitBytes = execution.budget.workBytes
-        if nodes.isEmpty { return shared }
-        let own: Allowance? = nodes.first { $0.node == execution.item.owner }?.allowance
-        return own.flatMap { $0.remainingBytes < shared.remainingBytes ? $0 : nil } ?? shared
+    }
+
+    /// The allowance of the running item that has less left.
+    @inline(__always)
+    fileprivate func tightest(in execution: Execution) -> Allowance { tightest(for: execution.item.owner, execution) }
+
+    fileprivate func tightest(for node: NodeID, _ execution: Execution) -> Allowance {
+        followEntry(execution)
+        let unconfirmed: UnconfirmedReplies = execution.indexes.unconfirmedReplies
+        if nodes.isEmpty && unconfirmed.isEmpty { return shared }
+        var all: Allowance = shared
+        all.usedBytes += unconfirmed.bytes(competingWith: node, execution)
+        guard var own = nodes.first(where: { $0.node == node })?.allowance else { return all }
+        own.usedBytes += unconfirmed.bytes(of: node)
+        return own.remainingBytes < all.remainingBytes ? own : all
+    }
+
+    /// The largest reply that a node's client can get now.
+    func room(for node: NodeID, removes: Bool, _ execution: Execution) -> Int {
+        let room: Int = tightest(for: node, execution).room(removes: removes)
+        return max(room, shared.usedBytes < 2 * shared.limitBytes ? Allowance.smallBytes : 0)
+    }
+
+    /// Whether the rules of cluster version 7 apply to the running command. Gathered commands don't need them: they can be undone.
+    @inline(__always)
+    func countsWholeReplies(_ execution: Execution) -> Bool {
+        execution.clusterVersion >= .wholeReplies && !isSuspended && (transaction != nil || execution.item.kind == .command)
+    }
+
+    /// Counts a reply to the running item until its node has confirmed it.
+    ///
+    /// - Parameter isPart: it is one of many in a reply, and so counts however small it is.
+    func count(_ bytes: Int, isPart: Bool = false, _ execution: Execution) {
+        followEntry(execution)
+        use(bytes, by: execution.item.owner)
+        if isPart || bytes > Allowance.smallBytes { execution.indexes.unconfirmedReplies.add(bytes, for: execution.item.owner) }
     }
 
     /// A transaction starts only while something remains, and then has the whole working memory for itself. So the replies of
@@ -81,16 +130,57 @@ extension PackedElement {
 extension Execution {
     @inlinable package static var replyOverheadBytes: Int { 64 }
 
-    /// Admits a write that is about to reply with stored data. Call it before changing anything. Returns false after replying with `OOM`.
+    /// Admits a write that is about to reply with stored data. Call it before changing anything. Returns false after replying with `OOM`,
+    /// or if the write will be retried.
     ///
     /// - Parameters:
     ///   - bytes: must depend only on the content of the data.
     ///   - isOnlyCopy: the write removes the data, so its reply must not be dropped later, however short of memory the node is.
     package func admitsReply(bytes: Int, isOnlyCopy: Bool) -> Bool {
         if indexes.replyAllowances.isSuspended { return true }
+        if indexes.replyAllowances.countsWholeReplies(self) && !isInScript {
+            if indexes.replyAllowances.transaction != nil { return transactionAdmits(bytes: bytes, reply) }
+            if !hasRoom(forReply: bytes, removes: isOnlyCopy) { return false }
+            count(replyBytes: bytes, reply)
+            reply.reserve(bytes)
+            return true
+        }
         if !takeReplyAllowance(bytes: bytes) { return !refuse(replyRefusal(bytes: bytes), reply) }
         if isOnlyCopy && !isReplyReplicated { reply.raiseLimit(by: bytes + Execution.replyOverheadBytes) }
         return true
+    }
+
+    /// Returns false after replying with `OOM`, or if the write will be retried.
+    private func hasRoom(forReply bytes: Int, removes: Bool) -> Bool {
+        if bytes <= indexes.replyAllowances.room(for: item.owner, removes: removes, self) { return true }
+        let limit: Int = ReplyAllowances.bytesMax(limit: budget.workBytes, removes: removes)
+        if bytes > limit { return !refuse(ErrorText.replyWouldNotFit(bytes: bytes, limit: limit), reply) }
+        waitForOtherReplies()
+        return false
+    }
+
+    /// Whether a node can take a reply of unknown size.
+    func hasReplyRoom(for node: NodeID) -> Bool { indexes.replyAllowances.tightest(for: node, self).remainingBytes > 0 }
+
+    /// Sends the running item back to its node, which retries it. It must have changed nothing.
+    @inline(never)
+    func waitForOtherReplies() {
+        if isRetry { return blocking.bounceRetry() }
+        indexes.bounces.bounceExecuting(item, itemArguments, reason: .otherReplies, self)
+    }
+
+    /// Counts a reply that can't be refused any more, and keeps it from being dropped.
+    func count(replyBytes bytes: Int, isPart: Bool = false, _ reply: ReplyWriter) {
+        let allowances: ReplyAllowances = indexes.replyAllowances
+        if allowances.transaction?.role == .trial { return }
+        if allowances.transaction == nil { allowances.count(bytes, isPart: isPart, self) }
+        if allowances.transaction?.isExact == false { allowances.transaction?.usedBytes += bytes }
+        protect(reply, bytes: 2 * bytes + Execution.replyOverheadBytes)
+    }
+
+    func protect(_ reply: ReplyWriter, bytes: Int) {
+        reply.raiseLimit(by: bytes)
+        if isOnceRunning { indexes.replyAllowances.onceWriter?.raiseLimit(by: bytes) }
     }
 
     /// Runs writes whose replies go to no client, and so can't be too large. The caller must limit their buffer.
@@ -120,7 +210,10 @@ extension Execution {
 
     /// How many bytes the running item should return at most.
     package var replyBytesRemaining: Int {
-        replyAllowance.map { min($0.remainingBytes, indexes.replyAllowances.shareBytesRemaining) } ?? .max
+        if let replies = indexes.replyAllowances.transaction, !isInScript { return replies.streamBytes }
+        // The reply of a script's call must not exceed the working memory after its entries were delivered.
+        if isInScript && admitsWholeReplies { return budget.workBytes / 2 }
+        return replyAllowance.map { min($0.remainingBytes, indexes.replyAllowances.shareBytesRemaining) } ?? .max
     }
 
     /// Whether earlier replies of this entry have used much of the allowance, or the client's node is short of memory.
@@ -128,11 +221,19 @@ extension Execution {
 
     /// `admitsReply` without counting the reply.
     package func allowsReply(bytes: Int) -> Bool {
-        replyAllowance == nil || indexes.replyAllowances.fits(bytes, in: self) || !refuse(replyRefusal(bytes: bytes), reply)
+        if indexes.replyAllowances.countsWholeReplies(self) && !isInScript {
+            return indexes.replyAllowances.transaction != nil || hasRoom(forReply: min(bytes, budget.workBytes), removes: false)
+        }
+        return replyAllowance == nil || indexes.replyAllowances.fits(bytes, in: self)
+            || !refuse(replyRefusal(bytes: bytes), reply)
     }
 
     /// Counts an element that the write is about to return, and keeps the reply from being dropped for it.
     package func countReply(bytes: Int) {
+        if indexes.replyAllowances.countsWholeReplies(self) && !isInScript {
+            indexes.replyAllowances.transaction?.streamBytes -= bytes
+            return count(replyBytes: bytes, isPart: true, reply)
+        }
         if replyAllowance != nil { indexes.replyAllowances.use(bytes, by: item.owner) }
         // Before version 6 nothing bounds the number of blocked commands that one write answers.
         if !isReplyReplicated && (clusterVersion >= .replyAllowances || !isRetry) { reply.raiseLimit(by: 2 * bytes) }

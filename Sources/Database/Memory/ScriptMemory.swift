@@ -7,8 +7,25 @@ struct ScriptMemory {
     private(set) var heldBytes: Int = 0
     /// Whether memory was available when the latest transaction was admitted.
     var isTransactionAdmitted: Bool = false
+    private(set) var mayAddData: Bool = false
+    /// The values of the `MemoryBudget` when the script started.
+    private(set) var charged: Int = 0
+    private(set) var drainRemaining: Int = 0
+    private var receivedBytes: Int = 0
+    /// The replies that the script has received up to its last command that deletes data. They stand for the memory that it has freed.
+    private(set) var takenBytes: Int = 0
 
-    mutating func begin(allowsOOM: Bool) {
+    mutating func noteCall(replyBytes: Int, removes: Bool) {
+        receivedBytes &+= replyBytes
+        if removes { takenBytes = receivedBytes }
+    }
+
+    mutating func begin(allowsOOM: Bool, mayAddData: Bool, _ budget: MemoryBudget) {
+        self.mayAddData = mayAddData
+        charged = budget.charged
+        drainRemaining = budget.drainRemaining
+        receivedBytes = 0
+        takenBytes = 0
         ignoresMaxmemory = allowsOOM
         heldBytes = 0
     }

@@ -68,7 +68,7 @@ package final class ShardState {
     package let outboxes: Outboxes = Outboxes()
     package let transactions: CrossShardTransactions
     package let moves: SlotMoves = SlotMoves()
-    let bounces: Bounces = Bounces()
+    let bounces: Bounces
     package private(set) var repair: RepairState = .healthy
     /// Whether it has replaced a lost shard, and still waits for the others. Its settings may be out of date until then.
     package private(set) var isRejoining: Bool = false
@@ -86,7 +86,8 @@ package final class ShardState {
     /// Set while such a transaction's gathered commands run.
     var gathering: Gathering?
 
-    fileprivate init(_ record: ShardRecord) {
+    fileprivate init(_ record: ShardRecord, _ bounces: Bounces) {
+        self.bounces = bounces
         self.record = record
         transactions = CrossShardTransactions(record)
         followRecord()
@@ -168,7 +169,7 @@ extension Execution {
 
     func setShardRecord(_ record: ShardRecord) {
         record.encoded.withView { setSystemKey(.shard, .empty, $0) }
-        if let shard { shard.set(record) } else { shard = ShardState(record) }
+        if let shard { shard.set(record) } else { shard = ShardState(record, indexes.bounces) }
     }
 
     /// Stores the report in `value`, unless it is older than the stored one or comes from a shard with another identity.
@@ -239,7 +240,7 @@ struct ShardSystemTable: SystemTable {
 
     static func index(_ execution: Execution) {
         guard let record = execution.systemValue(kind, .empty).flatMap(ShardRecord.init) else { return }
-        let shard: ShardState = ShardState(record)
+        let shard: ShardState = ShardState(record, execution.indexes.bounces)
         execution.forEachSystemKey(kind) { key, value, _ in
             if !key.isEmpty, let members = ShardMembers(value) { shard.store(members) }
         }

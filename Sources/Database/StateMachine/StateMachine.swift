@@ -88,7 +88,7 @@ import RESP
     /// The item that `nextItem` found.
     @inlinable @inline(__always) package var current: Item { execution.origin.item }
     /// The current item's arguments.
-    package let arguments = Arguments()
+    package let arguments: Arguments
     /// The arguments of the running command inside a transaction.
     let innerArguments = Arguments()
     /// The result of looking up the current command. If the lookup failed, `execute` replies with an error.
@@ -122,6 +122,7 @@ import RESP
     package init(seed: UInt64, table: CommandTable, version: ClusterVersion = .newest) {
         self.table = table
         execution = Execution(seed: seed, table: table)
+        arguments = execution.itemArguments
         setVersion(version)
     }
 
@@ -152,7 +153,8 @@ import RESP
     package func nextItem() -> Bool {
         check(open != nil, "items are read between begin and end")
         check(!cursor.itemIsOpen && !execution.isSuspended, "every item is executed")
-        return execution.isSharded ? nextItemInShard() : nextLoggedItem()
+        if execution.isSharded { return nextItemInShard() }
+        return execution.hasBouncedClients ? nextUnbouncedItem() : nextLoggedItem()
     }
 
     @inline(__always)
@@ -309,6 +311,7 @@ import RESP
         check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
         removeExpiredAndSettle()
         execution.trimHistory()
+        execution.indexes.unconfirmedReplies.endEntry(execution)
         if let shard = execution.shard {
             shard.moves.saveChanges(execution)
             if shard.isChangingRules { RuleChanger(execution).saveFailure() }

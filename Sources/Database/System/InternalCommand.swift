@@ -82,6 +82,7 @@ package enum InternalCommand: UInt8, Sendable {
     /// Another shard has applied this one's messages. Arguments: its number, and the number of the last message.
     case messagesAcknowledged = 194
     /// The sender is a guest, and has received its feed up to an entry. Argument: the entry's index.
+    /// Since cluster version 7 it also confirms the `UnconfirmedReplies` of any node, unless it has a second argument.
     case feedReceived = 195
     /// Changes a setting of all shards. Arguments: those of the command, or of `firstUsers` or `usersLoaded`.
     case changeSetting = 196
@@ -175,10 +176,11 @@ extension StateMachine {
         case .deliveriesConfirmed: for number in numbers { execution.confirmDelivery(number, by: item.owner, item.incarnation) }
         // It has passed the connection's bounced commands, of which a transaction may rely on the watches.
         case .unwatched
-        where !numbers.isEmpty && shard.map { numbers.count == 2 || $0.bounces.clients.contains(client(numbers[0])) } == true:
+        where !numbers.isEmpty && (shard != nil || clusterVersion >= .wholeReplies)
+            && (numbers.count == 2 || isBounced(client(numbers[0]))):
             execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
-        case .clientResumed where numbers.count == 1: shard?.bounces.resume(client(numbers[0]), execution)
+        case .clientResumed where numbers.count == 1: execution.indexes.bounces.resume(client(numbers[0]), execution)
         case .moveStep where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .largeKeyMoves:
             var budget: MoveBudget = MoveBudget()
             (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
@@ -211,7 +213,11 @@ extension StateMachine {
             }
         case .messagesAcknowledged where numbers.count == 2:
             execution.acknowledgeMessages(to: ShardID(Int(clamping: numbers[0])), through: numbers[1])
-        case .feedReceived where numbers.count == 1: feeds?.trim(item.owner, through: LogIndex(numbers[0]))
+        case .feedReceived where numbers.count == 1 || numbers.count == 2 && clusterVersion >= .wholeReplies:
+            feeds?.trim(item.owner, through: LogIndex(numbers[0]))
+            if numbers.count == 1 {
+                execution.indexes.unconfirmedReplies.confirm(through: LogIndex(numbers[0]), by: item.owner, execution)
+            }
         case .clusterVersion where numbers.count == 1: raiseVersion(to: numbers[0])
         case .clusterVersion where numbers.count == 2 && clusterVersion < .accessControl:
             raiseVersion(to: numbers[0])

@@ -11,6 +11,8 @@ struct SystemIndexes {
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
     let sizes: SystemMemory = SystemMemory()
     let replyAllowances: ReplyAllowances = ReplyAllowances()
+    let unconfirmedReplies: UnconfirmedReplies = UnconfirmedReplies()
+    let bounces: Bounces = Bounces()
     let encoder: SystemKeyEncoder = SystemKeyEncoder()
     /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
     let storedArguments: Arguments = Arguments()

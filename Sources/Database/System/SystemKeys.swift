@@ -66,6 +66,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case replyAllowance = 42
     /// The placement rules, and their current or last change. Since cluster version 6.
     case placement = 43
+    /// The large replies that a node has not confirmed yet. Since cluster version 7.
+    case unconfirmedReplies = 44
     /// Why a shard serves no clients (`RepairState`).
     case shardRepair = 48
 }

@@ -83,6 +83,7 @@ enum SystemTables {
         LargeKeySystemTable.self,
         ArrivingKeySystemTable.self,
         ReplyAllowanceSystemTable.self,
+        UnconfirmedReplySystemTable.self,
         RepairSystemTable.self,
     ]
 
@@ -194,7 +195,7 @@ extension StateMachine {
     func incarnationsEnded(of owner: NodeID, before incarnation: Incarnation) {
         execution.shard?.transactions.forgetClients(of: owner, before: incarnation, execution)
         for client in BouncedClientSystemTable.clients(of: owner, before: incarnation, execution) {
-            shard?.bounces.resume(client, execution)
+            execution.indexes.bounces.resume(client, execution)
         }
         clientsClosing(of: owner, before: incarnation)
     }

@@ -118,6 +118,7 @@ extension ClusterVersion {
     @inlinable package static var stableKeyVersions: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
+    /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
     @inlinable package static var wholeReplies: Self { seventh }
     @inlinable package static var onceWindow: Self { seventh }
     @inlinable package static var chosenSubscriberNames: Self { seventh }

@@ -36,6 +36,8 @@ package final class Command: Sendable {
     package let isDivisible: Bool
     /// Whether it may bring new data into the shard of one of its keys.
     let addsData: Bool
+    /// The flags of all its keys together.
+    let keyFlags: KeyFlags
     /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
     package let runsScript: Bool
     /// Whether it is one of the (un)subscribe commands. Their replies are messages, which CLIENT REPLY does not turn off.
@@ -83,6 +85,7 @@ package final class Command: Sendable {
             default: false
             }
         addsData = definition.flags.contains(.denyOOM) && !drains || definition.traits.contains(.movesValue)
+        keyFlags = KeyFlags(rawValue: definition.keys.reduce(0) { $0 | $1.flags.rawValue })
         runsScript = categories.contains(.scripting) && container == nil
         changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)
         isConditional = !definition.readsWithout.isEmpty

@@ -107,6 +107,7 @@ extension Execution {
     func once(_ once: OnceID, _ outer: ReplyWriter, _ body: (ReplyWriter) -> Void) {
         let writer: ReplyWriter = onceCapture.restart(item.version, at: clusterVersion)
         onceCapture.begin(once, changes: changes, replyBytesMax: budget.workBytes)
+        indexes.replyAllowances.onceWriter = outer
         body(writer)
         if isSuspended { return afterScriptEnds { [unowned self] in end(once, outer) } }
         end(once, outer)

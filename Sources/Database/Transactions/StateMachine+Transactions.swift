@@ -41,9 +41,18 @@ extension StateMachine {
             execution.refuse(TransactionItem.abortPrefix + error, reply)
             return
         }
+        switch execution.admitReplies(of: item, arguments, innerArguments) {
+        case .admitted: break
+        case .mustWait: return execution.waitForOtherReplies()
+        case .refused(let error):
+            execution.stopWatching(client)
+            execution.refuse(TransactionItem.abortPrefix + error, reply)
+            return
+        }
         // If the client claims to watch keys but has no watch here, its WATCH was refused, so the transaction must abort.
         let isUnknown = item.flags & TransactionItem.watches != 0 && execution.indexes.watches.watcher(client) == nil
         let holds = execution.stopWatching(client) && !isUnknown
+        if !holds { execution.indexes.replyAllowances.transaction = nil }
         guard let once else { return holds ? runCommands(item, reply) : reply.nullArray() }
         if holds { return execution.once(once, reply) { runCommands(item, $0) } }
         execution.rememberLostWatch(once)
@@ -60,6 +69,7 @@ extension StateMachine {
     /// Executes the commands after the first `done`; their arguments start at index `first`.
     private func runCommands(_ item: TransactionItem.Reader, after done: Int, from first: Int, _ reply: ReplyWriter) {
         var (item, first, reply) = (item, first, reply)
+        execution.protectReplies(of: item, arguments, reply)
         for number in done..<item.commands {
             if number % KeyPrefetcher.depth == 0 { prefetchAhead(item, from: first) }
             let count = item.next()
@@ -76,6 +86,7 @@ extension StateMachine {
                 }
             }
         }
+        execution.endTransactionReplies()
     }
 
     /// Executes the command in `innerArguments`; returns the writer for the next reply.
@@ -93,6 +104,9 @@ extension StateMachine {
         }
         if execution.isOnceRunning && command.isNodeSpecific {
             reply.error(Execution.nodeSpecificError)
+        } else if command.body != nil && !execution.transactionAdmits(command, innerArguments, reply) {
+            host?.didReplyWithoutExecuting()
+            return reply
         } else if command.placement == .setting && !relaySetting(ofTransaction: command, reply) {
             host?.didReplyWithoutExecuting()
             return reply

@@ -145,6 +145,9 @@ package struct Heap: BitwiseCopyable {
     /// Whether the run has exceeded its memory limit by more than the margin allowed between two collections.
     var isFull: Bool { used > state.pointee.limits.bytesMax + state.pointee.limits.stringBytesMax }
 
+    /// Raises `Limits.bytesMax` for the rest of a run.
+    package func raiseLimit(to bytes: Int) { state.pointee.limits.bytesMax = max(state.pointee.limits.bytesMax, bytes) }
+
     /// The run's remaining instructions, ignoring the `collectionDue` offset.
     var instructionsLeft: Int {
         let budget = state.pointee.allocator.budget

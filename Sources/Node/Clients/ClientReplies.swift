@@ -103,7 +103,7 @@ final class ClientReplies: ReplySink {
         }
         let index: Int? = machine.commandIndex
         let taken: Instant? = index == nil ? nil : takenAt(item, connection, machine)
-        if machine.execution.isSharded && machine.hasBouncedItem { return }
+        if machine.hasBouncedItem { return }
         if machine.isWaiting { return blocked.block(connection, index, machine.arguments) }
         if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
         if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }
@@ -248,7 +248,8 @@ final class ClientReplies: ReplySink {
         var closed: Int = 0
         for number in Set(proposer.queue.connections(through: last.number) + served + waited).ordered() {
             // A bounce may be among the replies.
-            if machine.shard != nil && number != 0 { proposer.propose(.clientResumed, number) }
+            let client: ClientReference = ClientReference(owner: context.id, incarnation: context.incarnation, connection: number)
+            if machine.shard != nil && number != 0 || machine.isBounced(client) { proposer.propose(.clientResumed, number) }
             guard let connection = clients[number] else { continue }
             if !connection.isClosing && blocked.isBlockedInState(connection) {
                 if !connection.isBlocked { blocked.block(connection, nil, machine.arguments) }

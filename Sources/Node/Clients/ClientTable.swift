@@ -156,6 +156,9 @@ final class ClientTable: NodeComponent {
 
     // MARK: memory
 
+    /// Whether unsent replies have taken so much memory that no further large ones should be produced.
+    var isBacklogged: Bool { account.isTight && all.reduce(0) { $0 + $1.output.count } > account.limitBytes / 4 }
+
     /// Whether there is memory to add a message, or a reply from another shard, to the client's unsent output.
     ///
     /// - Parameter wasExecuted: it answers an executed write, and so may use the account's overdraft.

@@ -125,7 +125,7 @@ final class ReadServer: NodeComponent {
     ) {
         check(replica.resync == nil, "a state that is being replaced is not read")
         let database: Int = read.database
-        if machine.execution.isSharded && waitsForLock(read, connection, machine) { return }
+        if (machine.execution.isSharded || connection.requests.hasBounced) && waitsForLock(read, connection, machine) { return }
         guard let command = read.command else {
             return executeTransaction(for: connection, database: database, of: batch, machine)
         }

@@ -18,9 +18,15 @@ final class MemoryManager: NodeComponent {
     private var gauge: MemoryGauge = MemoryGauge()
     /// The state machine's memory other than the data, at the last measurement.
     private var heldBytes: Int = 0
+    /// The resident size without buffers, and the size of the data, when no view was open last.
+    private var withoutViews: (resident: Int, data: Int)?
+    /// How much more than its data the process has grown since.
+    private var viewGrowthBytes: Int = 0
     private var allowance: AnnouncedAllowance = AnnouncedAllowance()
     /// `MemoryAccount.shareBytes` when the allowances were last checked; 0 after a measurement.
     private var followedShare: Int = 0
+    /// The number of the last confirmation of replies that this node has proposed.
+    private var confirmedThrough: UInt64 = 0
     private var releasedAt: Instant = Instant(nanoseconds: 0)
     private var governor: MemoryGovernor = MemoryGovernor()
     /// The node that limits the data (`MemoryGovernor.limitingNode`).
@@ -52,7 +58,7 @@ final class MemoryManager: NodeComponent {
     var catchUpBytes: Int {
         if report.limitBytes == 0 { return 0 }
         let data: Int = replica.machine.dataBytes
-        return report.catchUpBytes(held: replica.usedMemory - data, data: data)
+        return report.catchUpBytes(held: max(replica.usedMemory - data, viewGrowthBytes), data: data)
     }
 
     func measured(_ sample: MemorySample) {
@@ -75,8 +81,9 @@ final class MemoryManager: NodeComponent {
         let own: MemoryReport = gauge.report
         accountLimit.measured(own, data: data)
         heldBytes = machine.usedMemory - data
+        measureViews(resident: sample.residentBytes - buffers, data: data)
         // The pages that changes to large collections copy for a view are not charged.
-        if let free = own.measured?.freeBytes, free < min(own.reserveBytes / 4, machine.bytesHeldForViews) {
+        if let free = own.measured?.freeBytes, free < min(own.reserveBytes / 4, max(machine.bytesHeldForViews, viewGrowthBytes)) {
             machine.abandonViews()
         }
         sharding?.links.ownResources.memoryPool = sample.pool
@@ -87,6 +94,17 @@ final class MemoryManager: NodeComponent {
         governedAt = nil
         followedShare = 0
         logChanges(own, data: data)
+    }
+
+    /// A view that has reached a large collection keeps the pages that commands remove from it afterwards. No counter includes
+    /// those, so only the growth of the process shows them.
+    private func measureViews(resident: Int, data: Int) {
+        guard replica.machine.openViews > 0, let before = withoutViews else {
+            withoutViews = (resident, data)
+            viewGrowthBytes = 0
+            return
+        }
+        viewGrowthBytes = max(0, resident - before.resident - max(0, data - before.data))
     }
 
     /// Releases before cluster version 6 take more memory for each key, so the same number means fewer keys there.
@@ -121,10 +139,20 @@ final class MemoryManager: NodeComponent {
         for session in sharding?.endpoints.sessions ?? [] { session.announceAllowance() }
     }
 
+    /// Lets the shard produce further large replies for this node's clients (`UnconfirmedReplies`).
+    private func confirmReplies() {
+        guard proposer.queue.appliedThrough >= confirmedThrough, context.lifecycle.isActive,
+            !context.lifecycle.hasEndedIncarnation, !clients.isBacklogged
+        else { return }
+        proposer.propose(.feedReceived, replica.appliedIndex.rawValue)
+        confirmedThrough = proposer.lastNumber
+    }
+
     /// Acts within the turn if the account has changed much, because a measurement may be 250 ms away.
     func prepareTurn() {
         // A state file may have been installed.
         accountLimit.followState()
+        if replica.machine.hasUnconfirmedReplies(for: context.id) { confirmReplies() }
         if account.shareBytes >= followedShare / 4 * 3 && account.shareBytes <= followedShare + followedShare / 2
             && !account.isTight
         {

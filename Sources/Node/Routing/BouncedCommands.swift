@@ -57,13 +57,14 @@ final class BouncedCommands {
             item, bounce.words, watched: watches ? [shard.shard] : [], from: shard.shard,
             error: bounce.error.isEmpty ? nil : bounce.error)
         request.slot = bounce.slot
+        request.awaitsMemory = bounce.awaitsMemory
         if let slot = bounce.slot { connection.shardRouting.scriptSlot = slot }
         let attempts: Attempts = takeBack(request, from: bounce.wasBlocked ? .waiting : .logged, of: connection)
         attempts.hasFailed = true
         if bounce.wasBlocked { attempts.position = nil } else { attempts.bouncingShard = shard }
     }
 
-    /// Takes back a request that waits for several shards, because a slot has moved.
+    /// Takes back a request that waits for several shards, because a slot has moved or memory is short.
     func retry(_ request: StoredRequest, of id: ConnectionID) {
         if let connection = clients.open(id.rawValue) { takeBack(request, from: .waiting, of: connection).hasFailed = true }
     }

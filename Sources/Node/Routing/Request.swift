@@ -49,6 +49,8 @@ final class StoredRequest {
     let error: String?
     /// The slot that a script without declared keys has turned out to need.
     var slot: Int?
+    /// It has come back because other replies have taken the memory for its own.
+    var awaitsMemory: Bool = false
 
     init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String? = nil) {
         self.item = item
@@ -73,6 +75,11 @@ struct Refusal: Error {
         self.text = text
         self.isRejection = isRejection
     }
+}
+
+extension Command {
+    /// - Parameter inBlocks: whether EXEC, scripts and KV.ONCE count, which lack the flag `write`.
+    func mayRemoveWhatItReturns(inBlocks: Bool) -> Bool { flags.contains(.write) || inBlocks && !flags.contains(.readonly) }
 }
 
 extension CommandTable {

@@ -5,8 +5,11 @@ import RESP
 /// Decides when bounced requests take the route again: in their order, and once none of their connection's requests is in a shard.
 ///
 /// While a slot is frozen, its commands keep coming back. They are then sent one at a time with short pauses, and at once when the
-/// slot map changes.
+/// slot map changes. The same goes for commands that wait for other replies to be sent.
 final class Resender: NodeComponent {
+    /// Longer than a client that has stopped reading may hold memory.
+    private static let memoryTimeout: Nanoseconds = .milliseconds(15_000)
+
     private let context: NodeContext
     private let replica: Replica
     private let clients: ClientTable
@@ -28,6 +31,8 @@ final class Resender: NodeComponent {
         self.watches = watches
         self.router = router
     }
+
+    var isIdle: Bool { bounced.connections.isEmpty }
 
     func beforeProposing() {
         if bounced.connections.isEmpty { return }
@@ -66,8 +71,8 @@ final class Resender: NodeComponent {
         }
         let hasNewMap: Bool = attempts.mapChanges != context.topology.changes
         if exchange(&attempts.hasFailed, with: false) {
-            if attempts.count > 0 && hasTimedOut(attempts) {
-                failFirst(of: connection, timeoutError)
+            if attempts.count > 0, let error = timeoutError(attempts, of: connection) {
+                failFirst(of: connection, error)
                 // A command that has waited behind it gets one attempt, and not another period.
                 attempts.position = connection.requests.firstUnrouted == nil ? nil : connection.requests.answeredCount
             } else if !hasNewMap {
@@ -82,11 +87,14 @@ final class Resender: NodeComponent {
         resend(of: connection, attempts, mayPipeline: mayPipeline)
     }
 
-    private var timeoutMilliseconds: Int { replica.crossShard.timeoutMilliseconds }
-    private var timeoutError: String { ErrorText.slotMoveTimeout(milliseconds: timeoutMilliseconds) }
-
-    private func hasTimedOut(_ attempts: Attempts) -> Bool {
-        context.now.instant - attempts.since >= .milliseconds(UInt64(timeoutMilliseconds))
+    /// Nil while the first request may wait longer.
+    private func timeoutError(_ attempts: Attempts, of connection: ClientConnection) -> String? {
+        let waited: Nanoseconds = context.now.instant - attempts.since
+        if connection.requests.firstUnrouted?.awaitsMemory == true || !context.topology.isSharded {
+            return waited >= Resender.memoryTimeout ? ErrorText.otherReplies(limit: replica.budget.workBytes) : nil
+        }
+        let milliseconds: Int = replica.crossShard.timeoutMilliseconds
+        return waited >= .milliseconds(UInt64(milliseconds)) ? ErrorText.slotMoveTimeout(milliseconds: milliseconds) : nil
     }
 
     /// 1 ms at first, and 32 ms at most.
@@ -111,7 +119,7 @@ final class Resender: NodeComponent {
                 let outcome: Dispatch = try router.submit(request(stored, of: connection), of: connection)
                 guard outcome == .taken || outcome == .inFragments else {
                     if !isFirst { return }
-                    if hasTimedOut(attempts) { throw Refusal(timeoutError) }
+                    if let error = timeoutError(attempts, of: connection) { throw Refusal(error) }
                     return pause(attempts, of: connection)
                 }
                 context.statistics.commandsResent += 1

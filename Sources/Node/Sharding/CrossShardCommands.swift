@@ -140,12 +140,17 @@ final class CrossShardCommands {
         var item: CommandBatch.Item = request.item
         // The home passes the mark of CLIENT NO-TOUCH on to the other shards.
         if !item.tracksAccess && !hasOptions { item.tracksAccess = true }
+        let isAdmitted: Bool = commonVersion(of: plan.shards) >= .wholeReplies
         sender.send(
             Request(command: command, arguments: arguments, item: item), to: plan.home, among: plan.shards, for: connection
         ) {
             [unowned self] outcome in
             if case .moved = outcome { return bounced.retry(request, of: id) }
-            finish(request, outcome, of: id)
+            if case .reply(let error, nil) = outcome, ErrorText.isOtherReplies(error) {
+                request.awaitsMemory = true
+                return bounced.retry(request, of: id)
+            }
+            finish(request, outcome, isAdmitted: isAdmitted, of: id)
         }
     }
 
@@ -164,7 +169,8 @@ final class CrossShardCommands {
         sender.send(request, to: run.entries[0].shard, among: run.shards, for: connection, then: completion)
     }
 
-    private func finish(_ request: StoredRequest, _ outcome: TransactionOutcome, of id: ConnectionID) {
+    /// - Parameter isAdmitted: the home has counted the reply against this node's allowance, so it must not be dropped.
+    private func finish(_ request: StoredRequest, _ outcome: TransactionOutcome, isAdmitted: Bool, of id: ConnectionID) {
         // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
         watches.release(request.watched, of: id)
         guard case .reply(let reply, let database) = outcome else { return responder.giveUp(on: id) }
@@ -176,7 +182,10 @@ final class CrossShardCommands {
             let extended: String = suggestingRule(in: error, for: request)
             if extended != error { return responder.endShardWait(of: id) { $0.error(text: extended) } }
         }
-        responder.endShardWait(of: id) { $0.preformatted(reply) }
+        responder.endShardWait(of: id) {
+            if isAdmitted { $0.raiseLimit(by: reply.count) }
+            $0.preformatted(reply)
+        }
     }
 
     private func refuse(_ request: StoredRequest, _ reason: String, of id: ConnectionID) {

@@ -113,10 +113,11 @@ final class ForwardedReplies {
         case .reply:
             session.recentReply.note(record.bytes.count)
             if let completion = request.completion { return completion(.reply(record.bytes)) }
-            answer(request, .logged, record.bytes, delivery: record.detail)
+            answer(request, .logged, record.bytes, delivery: record.detail, from: session)
         case .blocked: block(request)
         case .bounced:
             guard let bounce = Bounce(record.bytes) else { return close([request], of: session) }
+            if bounce.awaitsMemory { session.confirmFeedSoon() }
             guard let completion = request.completion else { return bounced.take(bounce, of: request.connection, from: session) }
             guard clients[request.connection]?.requests.wait == .run else { return close([request], of: session) }
             session.propose(.clientResumed, [request.connection.rawValue])
@@ -167,10 +168,17 @@ final class ForwardedReplies {
         defer { if !item.isEmpty { item.removeAll() } }
         _ = session.takeRead()
         session.recentReply.note(bytes.count)
-        if let completion = request.completion { completion(reply) } else { answer(request, .forwardedRead, bytes) }
+        if let completion = request.completion {
+            completion(reply)
+        } else {
+            answer(request, .forwardedRead, bytes, from: session)
+        }
     }
 
-    private func answer(_ request: ShardSession.Pending, _ stage: RequestQueue.Stage, _ reply: ByteView, delivery: UInt64 = 0) {
+    private func answer(
+        _ request: ShardSession.Pending, _ stage: RequestQueue.Stage, _ reply: ByteView, delivery: UInt64 = 0,
+        from session: ShardSession
+    ) {
         guard let connection = connection(of: request, stage) else { return }
         // The delivery stays unconfirmed, so the shard puts the element back when the connection has closed.
         if delivery != 0 && connection.isClosing { return }
@@ -180,7 +188,7 @@ final class ForwardedReplies {
         if connection.getsReply(to: command) {
             clients.appendReply(
                 reply, to: connection, wasExecuted: !isRead,
-                isOnlyCopy: delivery != 0 || !isRead && command.flags.contains(.write))
+                isOnlyCopy: delivery != 0 || !isRead && command.mayRemoveWhatItReturns(inBlocks: session.admitsWholeReplies))
         }
         recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)
         if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }

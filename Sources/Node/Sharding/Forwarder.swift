@@ -92,7 +92,7 @@ final class Forwarder: NodeComponent {
     private func runTimers() {
         timersDue = .never
         for session in shards.sessions {
-            if session.confirmationDue <= context.now.instant { session.confirmFeed() }
+            if session.confirmationDue <= context.now.instant { session.confirmFeed(isBacklogged: clients.isBacklogged) }
             timersDue = min(timersDue, session.confirmationDue)
             guard let since = session.unavailableSince, session.handledOutage != since else { continue }
             if session.isRefusingCommands {

@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// Creates and owns the components for sharding (docs/internals/sharding.md). Apart from `Router`, they do nothing until the cluster is sharded.
+/// Creates and owns the components for sharding (docs/internals/sharding.md). Apart from `Router` and `Resender`, they do nothing until the cluster is sharded.
 final class ShardComponents {
     private let topology: Topology
     let links: ShardLinks
@@ -91,6 +91,7 @@ final class ShardComponents {
     func forEach(_ visitor: inout some ComponentVisitor) {
         if !topology.hasLinks {
             if !callbacks.isEmpty { visitor.visit(callbacks) }
+            if !resender.isIdle { visitor.visit(resender) }
             return
         }
         visitor.visit(directory)

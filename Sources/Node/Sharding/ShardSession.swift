@@ -38,6 +38,8 @@ final class ShardSession {
     /// Unconfirmed records above this size are confirmed at once, and others after `confirmationDelay`.
     private static let unconfirmedBytesMax: Int = 64 << 10
     private static let confirmationDelay: Nanoseconds = .milliseconds(1_000)
+    /// How often a node with too many unsent replies checks whether they have left.
+    private static let backlogInterval: Nanoseconds = .milliseconds(10)
     private static let readFrameBytesMax: Int = 1 << 20
 
     let shard: ShardID
@@ -132,6 +134,9 @@ final class ShardSession {
             && (writes.count + reads.count) * recentReply.bytes > min(
                 context.account.shareBytes, leaderStatus?.workBytes ?? .max) / 4
     }
+
+    /// Whether the shard admits the replies of transactions and scripts by this node's allowance.
+    var admitsWholeReplies: Bool { clusterVersion >= .wholeReplies && leaderStatus?.workBytes != MemoryBudget.unlimited }
 
     func announceAllowance() {
         guard attachment != nil, let status = leaderStatus else { return }
@@ -329,10 +334,19 @@ final class ShardSession {
         if recordBytes > 0 || header.followsGap {
             confirmationDue = min(confirmationDue, context.now.instant + ShardSession.confirmationDelay)
         }
-        if unconfirmedBytes >= ShardSession.unconfirmedBytesMax { confirmFeed() }
+        if unconfirmedBytes >= ShardSession.unconfirmedBytesMax { confirmFeed(isBacklogged: context.account.isTight) }
     }
 
-    func confirmFeed() {
+    /// Call when a command waits for the confirmation.
+    func confirmFeedSoon() { confirmationDue = context.now.instant }
+
+    /// - Parameter isBacklogged: the shard may trim the feed, but its replies must still count (`UnconfirmedReplies`).
+    func confirmFeed(isBacklogged: Bool = false) {
+        if isBacklogged && clusterVersion >= .wholeReplies {
+            if exchange(&unconfirmedBytes, with: 0) > 0 { propose(.feedReceived, [position.rawValue, 0]) }
+            confirmationDue = context.now.instant + ShardSession.backlogInterval
+            return
+        }
         (unconfirmedBytes, confirmationDue) = (0, .never)
         propose(.feedReceived, [position.rawValue])
     }

@@ -222,8 +222,8 @@ import Testing
         let tooLarge: String = "-OOM the reply is larger than the 1 KiB of memory available for it; the command was executed"
         driver.expect(
             """
-            kv.once e getdel text => \(tooLarge)
-            kv.once e getdel text => \(tooLarge)
+            kv.once e get text => \(tooLarge)
+            kv.once f getdel text => $…
             exists text => :0
             """, throughLog: true)
     }

@@ -31,7 +31,7 @@ import Testing
         return driver
     }
 
-    /// Applies the commands in one entry. Returns "data", "small" or "refused" for each.
+    /// Applies the commands in one entry. Returns "data", "small" or "refused" for each that is answered.
     private func outcomes(_ commands: [String], _ driver: LogDriver) -> [String] {
         let items: [[UInt8]] = commands.map { LogDriver.item(.command, LogDriver.words($0), connection: 1) }
         let output = ByteBuffer()
@@ -47,7 +47,7 @@ import Testing
     }
 
     @Test(arguments: writes) func aWriteWhoseReplyDoesNotFitChangesNothing(command: String) {
-        let driver = filled(workBytes: 20_000)
+        let driver = filled(workBytes: 15_000)
         let before = driver.machine.contentDigest()
         expectEqual(outcomes([command], driver), ["refused"])
         expectEqual(driver.machine.contentDigest(), before)
@@ -65,7 +65,7 @@ import Testing
 
     @Test(arguments: ["getex string", "lpop list", "xreadgroup group g# c count 1 streams stream >"])
     func theRepliesOfAnEntryAddUpAndSmallOnesStillFit(command: String) {
-        let driver = filled(workBytes: 100_000)
+        let driver = filled(version: .sixth, workBytes: 100_000)
         driver.run("rpush short v")
         let commands = (0..<6).map { command.replacing("#", with: "\($0)") }
         expectEqual(
@@ -78,7 +78,7 @@ import Testing
     }
 
     @Test func oneEntryThatWakesManyGroupsServesOnlyThoseThatFit() {
-        let driver = filled(workBytes: 100_000)
+        let driver = filled(version: .sixth, workBytes: 100_000)
         for number: UInt64 in 0..<8 {
             driver.run("xgroup setid stream g\(number) $")
             driver.run("xreadgroup group g\(number) c block 0 streams stream >", client: 10 + number)
@@ -91,7 +91,7 @@ import Testing
     }
 
     @Test func aNodesOwnAllowanceAppliesToItsClientsUntilItRestarts() throws {
-        let driver = filled(workBytes: MemoryBudget.unlimited)
+        let driver = filled(version: .sixth, workBytes: MemoryBudget.unlimited)
         driver.tell(.replyAllowance, 20_000)
         try driver.reload()
         #expect(driver.run("lpop list").hasPrefix("-OOM") && driver.run("lpop list", client: 101).hasPrefix("$"))

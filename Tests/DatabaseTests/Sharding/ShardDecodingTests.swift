@@ -43,14 +43,15 @@ import Testing
             && table.fits
     }
 
-    /// The first name and the first value are valid together, but only in a shard.
+    /// The first name and the first value are valid together, but only in a shard. Any cluster may have bounced clients.
     private func expectKeys(
         _ kind: SystemKeyKind, names: [Wire], badNames: [Wire], values: [Wire], badValues: [Wire],
         at place: SourceLocation = #_sourceLocation
     ) {
         expect(valid: names, invalid: badNames, at: place) { loads(kind, [($0.array, values[0].bytes)]) }
         expect(valid: values, invalid: badValues, at: place) { loads(kind, [(names[0].bytes, $0.array)]) }
-        #expect(!loads(kind, [(names[0].bytes, values[0].bytes)], isShard: false), sourceLocation: place)
+        #expect(
+            loads(kind, [(names[0].bytes, values[0].bytes)], isShard: false) == (kind == .bouncedClient), sourceLocation: place)
     }
 
     @Test func slotsAndLocksMustBeAscendingAndInRange() {

@@ -125,6 +125,8 @@ import Testing
             .parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient, .largeKey, .arrivingKey,
             .messagePart, .shardRepair,
         ]
+        // It exists only until a node has confirmed its replies.
+        absent.append(.unconfirmedReplies)
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

@@ -75,15 +75,17 @@ import Testing
         for _ in 0..<5 { expectEqual(cluster.call(push), "$-1") }
         limit(16, 16)
         var received = 0
-        for client in flood("LPOP \(key)\r\nLPOP \(key)\r\n", clients: 25).clients {
-            cluster.hear(client, origin)
-            cluster.run(milliseconds: 5)
+        let clients = flood("LPOP \(key)\r\nLPOP \(key)\r\n", clients: 25).clients
+        #expect(cluster.call("LLEN \(key)") != ":0")
+        for client in clients { cluster.hear(client, origin) }
+        cluster.run(milliseconds: 2_000)
+        for client in clients {
             let replies = cluster.take(client, origin)
             #expect(!replies.contains("was executed"))
             received += replies.utf8.count / Self.valueBytes
         }
-        #expect((1..<50).contains(received))
-        expectEqual(cluster.call("LLEN \(key)"), ":\(50 - received)")
+        expectEqual(received, 50)
+        expectEqual(cluster.call("LLEN \(key)"), ":0")
     }
 
     @Test func openTransactionsShareTheLimit() {

@@ -363,7 +363,8 @@ import Testing
             #expect(reply.hasPrefix("+PONG\r\n-OOM the reply is larger") && reply.hasSuffix("\r\n+PONG\r\n"), "\(command)")
         }
         #expect(ask("MULTI\r\nMGET\(many)\r\nEXEC").hasSuffix("read the data in smaller parts\r\n"))
-        #expect(ask("MULTI\r\nINCR n\r\nMGET\(many)\r\nEXEC").hasSuffix("the command was executed\r\n"))
+        #expect(
+            ask("MULTI\r\nINCR n\r\nMGET\(many)\r\nEXEC").hasSuffix("nothing was executed. Take the data in smaller parts\r\n"))
         #expect(ask("GET k").utf8.count > 500_000)
         expectEqualReplicas()
     }

@@ -160,6 +160,10 @@ final class Coordinator {
 
     private func excess(of transaction: OpenTransaction, _ what: String, _ execution: Execution) -> String? {
         let limit: TransactionLimit = TransactionLimit(execution, announced: transaction.request.limit)
+        // Each shard has admitted its replies. Only scripts can return more than a record of a feed holds.
+        if transaction.isCommitted && execution.admitsWholeReplies && transaction.request.options != nil {
+            return transaction.payloadBytes > StateMachine.guestReplyBytesMax ? limit.refusal(ofLarge: what) : nil
+        }
         // Replies that have arrived are kept, because they can't be refused any more.
         let bytesMax: Int = transaction.isCommitted ? replyBytesMax(of: transaction, execution) : limit.bytes
         // Each payload has a few bytes of its own.
@@ -223,6 +227,9 @@ final class Coordinator {
 
     private func decide(_ transaction: OpenTransaction, _ execution: Execution) {
         let (plan, request): (TransactionPlan, TransactionRequest) = (transaction.plan, transaction.request)
+        if mustWaitForReplies(transaction, execution) {
+            return abort(transaction, ErrorText.otherReplies(limit: execution.budget.workBytes), execution)
+        }
         var votes: [Gathering.Vote] = []
         for target in plan.shards where !plan.gatheredKeys.isEmpty || plan.elementShards.contains(target) {
             let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction, execution) ?? ByteView("\0")
@@ -249,6 +256,14 @@ final class Coordinator {
             case .lostWatch: abortForWatch(transaction, execution)
             }
         }
+    }
+
+    /// Whether the origin or this shard holds too many other replies. The origin then retries the transaction.
+    private func mustWaitForReplies(_ transaction: OpenTransaction, _ execution: Execution) -> Bool {
+        guard execution.admitsWholeReplies, !transaction.replyingSteps.isEmpty else { return false }
+        return !execution.hasReplyRoom(for: transaction.item.owner)
+            || store.byteCount > execution.transactionBytesMax
+                && store.byteCount - store.largestBytes > execution.transactionBytesMax
     }
 
     private func commit(

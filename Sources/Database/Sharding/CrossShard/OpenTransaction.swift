@@ -134,6 +134,16 @@ final class OpenTransaction {
         return share
     }
 
+    /// The commands that may reply with stored data.
+    private(set) lazy var replyingSteps: [TransactionPlan.Step] = {
+        let arguments: Arguments = Arguments()
+        return plan.steps.filter { step in
+            arguments.take(request.arguments.views, from: step.range.lowerBound, count: step.range.count)
+            return step.command.repliesWithStoredData(arguments)
+        }
+    }()
+    private lazy var replyingShardCount: Int = plan.shards.count { shard in replyingSteps.contains { $0.hasCommand(in: shard) } }
+
     func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.hasCommand(in: shard) } }
 
     /// The cached sources of the EVALSHA commands of a shard, or of all others than the home. Nil if they exceed the limit.
@@ -155,6 +165,10 @@ final class OpenTransaction {
         var share: Share = emptyShare
         share.watches = request.watched.contains(shard)
         share.bytesMax = request.options?.bytesMax
+        if execution.admitsWholeReplies, let bytes = share.bytesMax, replyingShardCount > 1 {
+            // The home holds the replies of all shards at once.
+            share.bytesMax = min(bytes, min(4 * bytes, StateMachine.guestReplyBytesMax / 2) / replyingShardCount)
+        }
         share.isRun = isRun || isGroup
         for (index, owner) in plan.gatheredKeys where owner == shard {
             share.gatheredKeys.append(request.arguments[index].array)

@@ -7,6 +7,9 @@ final class Participant {
     /// A system key, named by the home (UInt8) and the transaction's id:
     ///
     ///     UInt64 sequence | Int64 time in µs | UInt8 1 if it holds its locks | `LockSet` | `Share`
+    ///
+    /// Since cluster version 7 the flag is 2 if it holds its locks and its replies were admitted by an exact `ReplyForecast`, and 3 after
+    /// another forecast. The bytes that are reserved for them (UInt32) then follow the flag.
     fileprivate struct Record {
         let sequence: UInt64
         /// When it took its locks or, until then, when it began to wait.
@@ -15,6 +18,7 @@ final class Participant {
         let locks: LockSet
         /// Decoded, it could take many times as much memory.
         let encodedShare: [UInt8]
+        var replies: (bytes: Int, isExact: Bool)?
 
         var share: Share {
             guard let share = encodedShare.withView(Share.init) else { unreachable("a stored share can be decoded") }
@@ -36,6 +40,10 @@ final class Participant {
     private var records: [Name: Record] = [:]
     private var waiting: [UInt64: Name] = [:]
     private var byteCount: Int = 0
+    /// The memory that is reserved for the replies of the locked shares.
+    private var reservedBytes: Int = 0
+    /// What is reserved for the replies of a share's scripts, which can't be measured.
+    private static let scriptReplyBytes: Int = 256 << 10
 
     init(shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork) {
         self.shard = shard
@@ -147,6 +155,8 @@ final class Participant {
         if share.isRun && share.hasBlockedClient(execution) {
             return refuse(name, "ERR a client is blocked on a key; nothing was executed", execution)
         }
+        var locked: Record = record
+        if let error = reserveReplies(of: share, for: name.home, in: &locked, execution) { return refuse(name, error, execution) }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
         let memoryError: String = share.gatheredKeys.isEmpty ? "" : execution.growthRefusal
         Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
@@ -160,10 +170,31 @@ final class Participant {
         if let error = mail.refusal(ofBytes: payload.count, to: name.home, execution) { return refuse(name, error, execution) }
         // The slots must not leave before the command has run.
         if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped", execution) }
-        var locked: Record = record
         (locked.isLocked, locked.time) = (true, execution.now.microseconds)
         store(locked, name, execution)
         vote(.locked, name, payload: withExtendedLifetime(payload) { payload.view.array }, execution)
+    }
+
+    /// Returns the error if the share's replies don't fit. After the vote it would be too late to refuse them.
+    private func reserveReplies(of share: Share, for home: ShardID, in record: inout Record, _ execution: Execution) -> String? {
+        guard execution.admitsWholeReplies, let limit = share.replyBytesMax else { return nil }
+        let forecast: ReplyForecast = share.forecast(limit: limit, execution)
+        if forecast.error != nil || forecast.bytes > limit {
+            execution.statistics.memoryRefusals += 1
+            return forecast.error ?? ErrorText.repliesWouldNotFit(limit: limit)
+        }
+        let bytes: Int = forecast.bytes + (forecast.hasScript ? min(limit / 4, Participant.scriptReplyBytes) : 0)
+        if bytes > MemoryAccount.shareBytesMin {
+            let state: ShardState = execution.shardState
+            let used: Int = (0..<state.record.slots.shardCount).reduce(reservedBytes) {
+                $0 + state.outboxes[ShardID($1)].byteCount
+            }
+            // The outbox of a shard that is down must not keep all others waiting.
+            let isCrowded: Bool = reservedBytes > limit / 16 || state.outboxes[home].byteCount > limit / 16
+            if used + bytes > limit && isCrowded { return ErrorText.otherReplies(limit: limit) }
+        }
+        record.replies = (bytes, forecast.isExact)
+        return nil
     }
 
     private func appendFindings(of share: Share, to buffer: ByteBuffer, bytesMax: Int, _ execution: Execution) -> Bool {
@@ -230,7 +261,10 @@ final class Participant {
         // As for any message, an outbox that has room takes parts of any total size.
         let replyBytesMax: Int =
             inParts && room > 0 ? StateMachine.guestReplyBytesMax : min(execution.crossShard.bytesMax, max(room, 64 << 10))
-        let run: ShareRun = ShareRun(share, replyBytesMax: replyBytesMax, execution)
+        let admitted: TransactionReplies? = record.replies.map {
+            TransactionReplies(.share, limit: share.replyBytesMax ?? 0, exactBytes: $0.isExact ? $0.bytes : nil)
+        }
+        let run: ShareRun = ShareRun(share, replyBytesMax: replyBytesMax, admitted: admitted, execution)
         run.start(at: WallTime(microseconds: record.time)) { [self, unowned execution] replies in
             let kind: TransactionMessage.Kind = replies == nil ? .doneWithoutReplies : .done
             mail.send(
@@ -258,7 +292,8 @@ final class Participant {
         let value: [UInt8] = ByteBuffer.bytes { value in
             value.append(integer: record.sequence)
             value.append(integer: record.time)
-            value.append(byte: record.isLocked ? 1 : 0)
+            value.append(byte: record.replies.map { $0.isExact ? 2 : 3 } ?? (record.isLocked ? 1 : 0))
+            if let replies = record.replies { value.append(integer: UInt32(replies.bytes)) }
             record.locks.append(to: value)
             value.append(record.encodedShare)
         }
@@ -270,6 +305,7 @@ final class Participant {
         if records.updateValue(record, forKey: name) == nil { byteCount += record.encodedShare.count }
         waiting[record.sequence] = record.isLocked ? nil : name
         if !record.isLocked { return locks.enqueue(record.sequence, for: record.locks) }
+        reservedBytes += record.replies?.bytes ?? 0
         locks.acquire(record.locks)
         locks.dequeue(record.sequence)
     }
@@ -277,6 +313,7 @@ final class Participant {
     private func remove(_ name: Name, _ execution: Execution) {
         guard let record = records.removeValue(forKey: name) else { return }
         byteCount -= record.encodedShare.count
+        reservedBytes -= record.replies?.bytes ?? 0
         name.key.withView { _ = execution.removeSystemKey(.share, $0) }
         waiting[record.sequence] = nil
         if !record.isLocked { return locks.dequeue(record.sequence) }
@@ -296,11 +333,12 @@ extension Participant.Record {
     fileprivate init?(_ value: ByteView) {
         var reader: ByteReader = ByteReader(value)
         guard let sequence = reader.integer(UInt64.self), let time = reader.integer(Int64.self),
-            let flag = reader.integer(UInt8.self), let locks = LockSet(&reader), Share(value.dropFirst(reader.offset)) != nil
+            let flag = reader.integer(UInt8.self), let bytes = flag == 2 || flag == 3 ? reader.integer(UInt32.self) : 0,
+            let locks = LockSet(&reader), Share(value.dropFirst(reader.offset)) != nil
         else { return nil }
         self.init(
-            sequence: sequence, time: time, isLocked: flag == 1, locks: locks,
-            encodedShare: value.dropFirst(reader.offset).array)
+            sequence: sequence, time: time, isLocked: (1...3).contains(flag), locks: locks,
+            encodedShare: value.dropFirst(reader.offset).array, replies: flag == 2 || flag == 3 ? (Int(bytes), flag == 2) : nil)
     }
 }
 

@@ -162,6 +162,35 @@ struct Share {
         return error ?? (isRun && total > 0 && total >= remaining ? ErrorText.maxmemory : nil)
     }
 
+    /// What the replies with stored data may take; nil for a request without `TransactionOptions`.
+    var replyBytesMax: Int? {
+        bytesMax.map { max(MemoryAccount.shareBytesMin, min($0, limit?.bytes ?? .max, StateMachine.guestReplyBytesMax / 2)) }
+    }
+
+    /// Measures the replies. They stay the same until the commit, because the keys are locked.
+    func forecast(limit: Int, _ execution: Execution) -> ReplyForecast {
+        var isNeeded: Bool = false
+        forEachCommand(execution.table) { isNeeded = isNeeded || ReplyForecaster.isMeasured($0, $1) }
+        if !isNeeded { return ReplyForecast() }
+        let arguments: Arguments = Arguments()
+        let steps: [ReplyForecaster.Step] = calls.enumerated().compactMap { index, call in
+            call.read(into: arguments)
+            guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue(), command.body != nil else {
+                return nil
+            }
+            return ReplyForecaster.Step(command: command, database: call.database, source: index..<index + 1)
+        }
+        let outer: StateMachine.Item = execution.item
+        execution.origin.setItem(StateMachine.Item(kind: .transaction, user: user))
+        defer { execution.origin.setItem(outer) }
+        var forecast: ReplyForecast = execution.indexes.replyAllowances.forecaster.forecast(
+            steps, limit: limit, streamBytesMax: limit / 2, execution
+        ) { calls[$0.source.lowerBound].read(into: $1) }
+        // The commit may bring changes that precede the calls.
+        if !gatheredKeys.isEmpty { forecast.isExact = false }
+        return forecast
+    }
+
     /// The error if a script could be refused at its first write, which would be after other shards have executed their shares.
     func scriptRefusal(_ execution: Execution) -> String? {
         guard execution.budget.isExhausted else { return nil }

@@ -9,6 +9,8 @@ final class ShareRun {
     private let bytesMax: Int
     /// What the replies with stored data may take. A command is refused beyond that, so that no popped element is lost.
     private let dataBytesMax: Int?
+    /// Set if the replies were admitted at the vote. The two limits above then don't apply.
+    private let admitted: TransactionReplies?
     /// Each reply after its length (varint); nil once they have exceeded their limit.
     private var replies: ByteBuffer? = ByteBuffer(capacity: 64)
     private let reply: ByteBuffer = ByteBuffer(capacity: 64)
@@ -17,10 +19,11 @@ final class ShareRun {
     /// By hash.
     private var scripts: [[UInt8]: [UInt8]] = [:]
 
-    init(_ share: Share, replyBytesMax: Int, _ execution: Execution) {
+    init(_ share: Share, replyBytesMax: Int, admitted: TransactionReplies? = nil, _ execution: Execution) {
         (self.execution, self.share) = (execution, share)
+        self.admitted = admitted
         let limit: Int? = share.limit?.bytes ?? share.bytesMax.map { min($0, replyBytesMax / 2) }
-        dataBytesMax = execution.clusterVersion < .transactionMemoryLimits ? nil : limit
+        dataBytesMax = execution.clusterVersion < .transactionMemoryLimits || admitted != nil ? nil : limit
         bytesMax = dataBytesMax.map { min(replyBytesMax, 2 * $0 + 64 << 10) } ?? replyBytesMax
         for source in share.scripts { scripts[source.withView { SHA1.hash($0) }] = source }
     }
@@ -38,12 +41,14 @@ final class ShareRun {
         execution.shard?.isRunningShare = true
         // A participant was admitted when it voted. Gathered commands run before the decision, and can still be refused.
         execution.scripting.memory.isTransactionAdmitted = execution.shard?.gathering == nil
+        execution.indexes.replyAllowances.transaction = admitted
         run(from: 0) { [self] in
+            execution.endTransactionReplies()
             execution.shard?.isRunningShare = false
             execution.indexes.replyAllowances.shareBytesRemaining = .max
             execution.origin.setTime(now)
             execution.origin.setItem(outer)
-            completion(replies.map { buffer in withExtendedLifetime(buffer) { buffer.view.array } })
+            completion(replies.take().map { buffer in withExtendedLifetime(buffer) { buffer.view.array } })
         }
     }
 
@@ -63,7 +68,7 @@ final class ShareRun {
 
     private func execute(_ call: Share.Call) {
         call.read(into: arguments)
-        if !call.isSilent { reply.limitGrowth(to: bytesMax) }
+        if !call.isSilent { reply.limitGrowth(to: admitted.map { 4 * $0.limitBytes + 64 << 10 } ?? bytesMax) }
         if let dataBytesMax { execution.indexes.replyAllowances.shareBytesRemaining = dataBytesMax - (replies?.count ?? 0) }
         let writer: ReplyWriter = call.isPart ? ReplyWriter(reply) : ReplyWriter(versionNeutralIn: reply)
         guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue() else {
@@ -82,12 +87,14 @@ final class ShareRun {
         if command.isNodeSpecific {
             writer.error(Execution.nodeSpecificError)
         } else if command.body != nil {
+            if !execution.transactionAdmits(command, arguments, writer) { return }
             execution.call(command, arguments.views, reply: writer)
             // Every replica keeps these replies, so reads share the entry's allowance with writes.
-            if command.scope(of: arguments) == .read && !command.runsScript && writer.isWithinLimit
+            if admitted == nil && command.scope(of: arguments) == .read && !command.runsScript && writer.isWithinLimit
                 && !execution.takeReplyAllowance(bytes: reply.count)
             {
                 let error: String = execution.replyRefusal(bytes: reply.count)
+                if execution.clusterVersion >= .wholeReplies { execution.shard?.gathering?.memoryError = error }
                 reply.truncate(to: 0)
                 writer.error(text: error)
             }
@@ -99,7 +106,7 @@ final class ShareRun {
     }
 
     private func collectReply() {
-        if reply.endLimit() || (replies?.count ?? 0) + reply.count > bytesMax { replies = nil }
+        if reply.endLimit() || admitted == nil && (replies?.count ?? 0) + reply.count > bytesMax { replies = nil }
         if let replies { StoredArguments.append(reply.view, to: replies) }
         reply.removeAll()
     }

@@ -14,7 +14,6 @@ extension StateMachine {
         if transactions.locks.takeUnlock() { removeExpiredAndSettle() }
         while true {
             resumed = nil
-            shard.bounces.hasBouncedCurrentItem = false
             if transactions.hasWork, let item = transactions.nextResumedItem(execution) {
                 resume(item)
             } else if nextLoggedItem() {
@@ -34,6 +33,16 @@ extension StateMachine {
             if !shard.mayBounce || !bounceCurrentItem(shard.bounces) { return true }
             cursor.itemIsOpen = false
         }
+    }
+
+    /// `nextItem` in an unsharded cluster, while clients wait for memory.
+    @inline(never)
+    func nextUnbouncedItem() -> Bool {
+        while nextLoggedItem() {
+            if !bounceCurrentItem(execution.indexes.bounces) { return true }
+            cursor.itemIsOpen = false
+        }
+        return false
     }
 
     private func bounceCurrentItem(_ bounces: Bounces) -> Bool {
@@ -59,7 +68,10 @@ extension StateMachine {
     package var isResumed: Bool { resumed != nil }
 
     /// Whether the current item was bounced while it was being executed, and so has no reply.
-    package var hasBouncedItem: Bool { shard?.bounces.hasBouncedCurrentItem ?? false }
+    package var hasBouncedItem: Bool { execution.blocking.isBounced }
+
+    /// Whether the client's commands go back to its node.
+    package func isBounced(_ client: ClientReference) -> Bool { execution.indexes.bounces.clients.contains(client) }
 
     private var outcome: ResumedItem.Outcome {
         let outcome: ResumedItem.Outcome = resumed?.outcome ?? .execute
@@ -72,7 +84,11 @@ extension StateMachine {
     func answerWithoutExecuting(_ reply: ReplyWriter) -> Bool {
         switch outcome {
         case .execute: return false
-        case .answer(let answer): answer.write(to: reply)
+        case .answer(let answer):
+            if case .executed(let bytes, _) = answer, execution.admitsWholeReplies {
+                execution.count(replyBytes: bytes.count, reply)
+            }
+            answer.write(to: reply)
         case .refuse(let error) where current.kind == .transaction:
             execution.stopWatching(current.client)
             reply.error(text: TransactionItem.abortPrefix + error)

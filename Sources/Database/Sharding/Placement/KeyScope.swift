@@ -179,6 +179,6 @@ extension Execution {
     package func bounceScript(to slot: Int) {
         let script: Arguments = Arguments()
         script.take(arguments, from: 0, count: arguments.count)
-        shardState.bounces.bounceExecuting(item, script, to: slot, self)
+        shardState.bounces.bounceExecuting(item, script, reason: .needsSlot(slot), self)
     }
 }

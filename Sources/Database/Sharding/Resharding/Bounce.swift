@@ -6,10 +6,21 @@ import RESP
 ///     UInt8 flag | varint length, error | the item
 ///
 /// The flag is 1 if its client was blocked. Since cluster version 6 it is 2 if a slot (UInt16) follows it.
+/// Since version 7 it is 3 if the item waits for memory, which an earlier release takes for 0.
 package struct Bounce {
+    enum Reason {
+        /// Its slot has moved, or an earlier command of its client was bounced.
+        case misrouted
+        case wasBlocked
+        case needsSlot(Int)
+        case otherReplies
+    }
+
     package let item: CommandBatch.Item
     package let words: [[UInt8]]
     package var wasBlocked: Bool = false
+    /// Other replies have taken the memory for its own.
+    package var awaitsMemory: Bool = false
     /// The slot of the first key that a script without declared keys has tried to use.
     package var slot: Int?
     /// If it is not empty, the client gets this error. The item may then lack all arguments but its first.
@@ -28,16 +39,23 @@ package struct Bounce {
         else { return nil }
         self.init(item, (0..<arguments.count).map { arguments[$0].array })
         wasBlocked = flag == 1
+        awaitsMemory = flag == 3
         self.slot = slot
         self.error = error.text
     }
 
     static func append(
-        _ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, slot: Int? = nil, error: String,
+        _ item: StateMachine.Item, _ arguments: Arguments, reason: Reason, error: String,
         to buffer: ByteBuffer
     ) {
-        buffer.append(byte: slot != nil ? 2 : wasBlocked ? 1 : 0)
-        if let slot { buffer.append(integer: UInt16(slot)) }
+        switch reason {
+        case .misrouted: buffer.append(byte: 0)
+        case .wasBlocked: buffer.append(byte: 1)
+        case .needsSlot(let slot):
+            buffer.append(byte: 2)
+            buffer.append(integer: UInt16(slot))
+        case .otherReplies: buffer.append(byte: 3)
+        }
         Array(error.utf8).withView { StoredArguments.append($0, to: buffer) }
         item.append(arguments, to: buffer)
     }

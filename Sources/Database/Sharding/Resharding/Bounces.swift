@@ -1,13 +1,12 @@
 import Base
 import RESP
 
-/// Sends commands back to their node if their slots have moved or are frozen.
+/// Sends commands back to their node if their slots have moved or are frozen, or if their replies must wait for memory.
 ///
 /// The connection's later commands must not pass them, so they are bounced too, until the node proposes
 /// `InternalCommand.clientResumed`. Meanwhile the connection has a system key of kind `bouncedClient`.
 final class Bounces {
     private(set) var clients: Set<ClientReference> = []
-    var hasBouncedCurrentItem: Bool = false
 
     /// Bounces the item if it must not be executed here.
     ///
@@ -22,26 +21,27 @@ final class Bounces {
             if error != nil || !isMisrouted(item.kind, command, arguments, execution) { return false }
             add(item.client, execution)
         }
-        send(item, arguments, wasBlocked: false, error: error ?? "", execution)
+        send(item, arguments, reason: .misrouted, error: error ?? "", execution)
         return true
     }
 
-    /// Bounces a script that has turned out to need another shard, or a key that it must wait for.
-    func bounceExecuting(_ item: StateMachine.Item, _ arguments: Arguments, to slot: Int, _ execution: Execution) {
-        hasBouncedCurrentItem = true
+    /// Bounces an item that has turned out to need another shard, or a key or memory that it must wait for.
+    func bounceExecuting(_ item: StateMachine.Item, _ arguments: Arguments, reason: Bounce.Reason, _ execution: Execution) {
+        execution.blocking.isBounced = true
         add(item.client, execution)
-        send(item, arguments, wasBlocked: false, slot: slot, error: "", execution)
+        send(item, arguments, reason: reason, error: "", execution)
     }
 
     private func add(_ client: ClientReference, _ execution: Execution) {
         clients.insert(client)
+        execution.hasBouncedClients = true
         execution.setSystemKey(.bouncedClient, execution.systemKeys.client(client), .empty)
     }
 
     private func isMisrouted(_ kind: CommandBatch.ItemKind, _ command: Command?, _ arguments: Arguments, _ execution: Execution)
         -> Bool
     {
-        let shard: ShardState = execution.shardState
+        guard let shard = execution.shard else { return false }
         if let command, command.placement == .firstKey { return !execution.serves(arguments[1]) }
         // A node that doesn't know yet that the cluster is sharded would change a setting in this shard alone.
         let hasOthers: Bool = shard.record.slots.shardCount > 1
@@ -53,45 +53,51 @@ final class Bounces {
     }
 
     private func send(
-        _ item: StateMachine.Item, _ arguments: Arguments, wasBlocked: Bool, slot: Int? = nil, error: String,
+        _ item: StateMachine.Item, _ arguments: Arguments, reason: Bounce.Reason, error: String,
         _ execution: Execution
     ) {
         execution.statistics.commandsBounced += 1
         execution.deliveries.bounce(item) {
-            Bounce.append(item, arguments, wasBlocked: wasBlocked, slot: slot, error: error, to: $0)
+            Bounce.append(item, arguments, reason: reason, error: error, to: $0)
         }
     }
 
     func resume(_ client: ClientReference, _ execution: Execution) {
         if clients.remove(client) != nil { execution.removeSystemKey(.bouncedClient, execution.systemKeys.client(client)) }
+        execution.hasBouncedClients = !clients.isEmpty
     }
 
     // MARK: clients that wait
 
     /// Bounces the blocked commands whose keys are about to leave.
     func bounceWaiters(_ execution: Execution, where isLeaving: (ItemSlots) -> Bool) {
-        let arguments: Arguments = Arguments()
         for waiter in execution.waiters.inOrder {
-            var reader: ByteReader = ByteReader(execution.systemValue(.waiter, execution.sequenceKey(waiter.sequence)) ?? .empty)
-            guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments) else {
-                unreachable("a blocked command's system key can be decoded")
-            }
-            if !isLeaving(ItemSlots(arguments, isMulti: false, execution)) { continue }
-            var words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
-            if let once = waiter.once {
-                // Other arguments would make it another command.
-                words = [Array("kv.once".utf8), once.id] + words
-            } else if let expiryTime = waiter.expiryTime, let form = execution.table.find(arguments[0])?.definition.blocking {
-                form.setTimeout(in: &words, milliseconds: max(1, expiryTime - execution.nowMilliseconds))
-            }
-            arguments.replace(with: words)
-            execution.removeWaiter(waiter)
-            let item: StateMachine.Item = StateMachine.Item(
-                owner: head.client.owner, incarnation: head.client.incarnation, number: head.item,
-                connection: head.client.connection, database: head.database, version: head.version, user: head.user)
-            send(item, arguments, wasBlocked: true, error: "", execution)
+            bounce(waiter, execution) { isLeaving(ItemSlots($0, isMulti: false, execution)) }
         }
         execution.observersChanged()
+    }
+
+    /// Bounces a blocked command, with the rest of its timeout.
+    func bounce(_ waiter: Waiter, _ execution: Execution, if isAffected: (Arguments) -> Bool) {
+        let arguments: Arguments = Arguments()
+        var reader: ByteReader = ByteReader(execution.systemValue(.waiter, execution.sequenceKey(waiter.sequence)) ?? .empty)
+        guard let head = WaiterHeader(&reader), StoredArguments.read(&reader, into: arguments) else {
+            unreachable("a blocked command's system key can be decoded")
+        }
+        if !isAffected(arguments) { return }
+        var words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
+        if let once = waiter.once {
+            // Other arguments would make it another command.
+            words = [Array("kv.once".utf8), once.id] + words
+        } else if let expiryTime = waiter.expiryTime, let form = execution.table.find(arguments[0])?.definition.blocking {
+            form.setTimeout(in: &words, milliseconds: max(1, expiryTime - execution.nowMilliseconds))
+        }
+        arguments.replace(with: words)
+        execution.removeWaiter(waiter)
+        let item: StateMachine.Item = StateMachine.Item(
+            owner: head.client.owner, incarnation: head.client.incarnation, number: head.item,
+            connection: head.client.connection, database: head.database, version: head.version, user: head.user)
+        send(item, arguments, reason: .wasBlocked, error: "", execution)
     }
 
     func load(_ execution: Execution) {
@@ -99,6 +105,7 @@ final class Bounces {
             var reader: ByteReader = ByteReader(key)
             if let client = ClientReference(&reader) { clients.insert(client) }
         }
+        execution.hasBouncedClients = !clients.isEmpty
     }
 }
 
@@ -106,13 +113,13 @@ struct BouncedClientSystemTable: SystemTable {
     static let kind: SystemKeyKind = .bouncedClient
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
-        state.shard != nil && key.count == ClientReference.byteCount && value.isEmpty
+        key.count == ClientReference.byteCount && value.isEmpty
     }
 
-    static func index(_ execution: Execution) { execution.shard?.bounces.load(execution) }
+    static func index(_ execution: Execution) { execution.indexes.bounces.load(execution) }
 
     static func clientDisconnected(_ client: ClientReference, after sequence: UInt64?, _ execution: Execution) {
-        execution.shard?.bounces.resume(client, execution)
+        execution.indexes.bounces.resume(client, execution)
     }
 
     static func hasClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> Bool {
@@ -120,6 +127,6 @@ struct BouncedClientSystemTable: SystemTable {
     }
 
     static func clients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) -> [ClientReference] {
-        execution.shard?.bounces.clients.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered() ?? []
+        execution.indexes.bounces.clients.filter { $0.owner == owner && $0.incarnation < incarnation }.ordered()
     }
 }

@@ -119,7 +119,8 @@ final class Responder {
         takenAt: Instant
     ) {
         let start: Int = connection.output.count
-        clients.appendReply(reply, to: connection, wasExecuted: !isRead, isOnlyCopy: !isRead && command.flags.contains(.write))
+        clients.appendReply(
+            reply, to: connection, wasExecuted: !isRead, isOnlyCopy: !isRead && command.mayRemoveWhatItReturns(inBlocks: true))
         connection.recentReply.note(reply.count)
         recorder.noteAnswered(command.index, arguments, connection, taken: takenAt)
         sendInOrder(connection, from: start, commandIndex: command.index)

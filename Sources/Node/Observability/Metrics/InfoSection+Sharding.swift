@@ -106,7 +106,9 @@ extension InfoSection {
             .counter("shard_moves_aborted", "Moves out of this shard that were aborted.") {
                 $0.dataStatistics.movesAborted
             },
-            .counter("shard_commands_bounced", "Commands that this shard sent back, because a slot was frozen or had moved.") {
+            .counter(
+                "shard_commands_bounced", "Commands that this shard sent back, for a moving slot or for lack of reply memory."
+            ) {
                 $0.dataStatistics.commandsBounced
             },
             .counter("shard_commands_resent", "Such commands that this node has sent again.") { $0.statistics.commandsResent },

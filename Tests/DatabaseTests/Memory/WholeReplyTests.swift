@@ -1,0 +1,124 @@
+import Base
+import Commands
+import RESP
+import Testing
+
+@testable import Database
+@testable import TestSupport
+
+/// A transaction or script waits or is refused before its first write, or it gets its whole reply.
+@Suite struct WholeReplyTests {
+    private static let job = String(repeating: "x", count: 30_000)
+    private static let popper = "local t = {} for i = 1, ARGV[1] do t[i] = redis.call('lpop', KEYS[1]) end return t"
+    private let driver = LogDriver()
+
+    init() {
+        driver.run("rpush q small")
+        for number in 0..<8 {
+            for command in ["rpush q", "sadd set", "zadd sorted 1"] { driver.run("\(command) \(number)\(Self.job)") }
+            driver.run("xadd stream \(number + 1) f \(Self.job)")
+        }
+        for command in ["setrange long 240000 x", "xgroup create stream g 0", "xreadgroup group g c streams stream >"] {
+            driver.run(command)
+        }
+        driver.execution.budget.workBytes = 100_000
+    }
+
+    private func jobs(in reply: String) -> Int { reply.utf8.count / 30_000 }
+    private func confirm() { driver.tell(.feedReceived, driver.machine.appliedIndex.rawValue) }
+
+    @Test(
+        arguments: [
+            "lrange q 0 -1; del q", "rename q t; lrange t 0 -1; del t", "lpop q; lpop q 3; lpop q 3", "get long; del long",
+            "del set; getdel long", "sunionstore t set; del set; smembers t", "spop set 4; spop set 4", "zpopmin sorted 8",
+            "move q 1; select 1; lrange q 0 -1; del q", "lpop q; xautoclaim stream g d 0 0", "setrange n 240000 x; get n",
+            "xread block 1 streams stream 0; del stream", "sort q alpha; del q",
+            "ltrim q 1 -1; lindex q 0; lindex q 0; lindex q 0; lindex q 0; lindex q 0; lindex q 0; lindex q 0; lindex q 0",
+        ], ["", "id"])
+    func aTransactionWhoseReplyDoesNotFitChangesNothing(text: String, id: String) {
+        let (commands, before) = (text.split(separator: "; ").map(String.init), driver.machine.contentDigest())
+        expectLines([String(driver.exec(commands, once: id).prefix(300))], "-EXECABORT…OOM…")
+        expectEqual(driver.machine.contentDigest(), before)
+        driver.execution.budget.workBytes = 1 << 20
+        #expect(jobs(in: driver.exec(commands, once: id)) >= 6)
+    }
+
+    @Test func aForecastLeavesNoTrace() throws {
+        let unlimited = LogDriver(try driver.machine.readBack().machine, like: driver)
+        unlimited.execution.budget.workBytes = MemoryBudget.unlimited
+        driver.execution.budget.workBytes = 1 << 30
+        let commands = [
+            "get none", "spop set", "srandmember set", "rename q t", "lpop t", "append long y", "getrange long -2 -1",
+        ]
+        let misses = driver.execution.statistics.misses
+        #expect(driver.exec(commands) == unlimited.exec(commands))
+        expectEqual(driver.execution.statistics.misses, misses + 1)
+        expectEqual(driver.execution.changes, unlimited.execution.changes)
+    }
+
+    @Test func removedDataIsCredited() {
+        #expect(driver.exec("lrange q 0 4", "incr n").hasPrefix("-EXECABORT"))
+        expectEqual(jobs(in: driver.exec("lrange q 0 4", "ltrim q 5 -1", once: "id")), 4)
+        confirm()
+        expectEqual(jobs(in: driver.run(["kv.once", "other", "eval", Self.popper, "1", "q", "4"])), 4)
+    }
+
+    @Test(arguments: 0..<5) func aConsumerWaitsUntilEarlierRepliesAreConfirmed(form: Int) throws {
+        func consume() -> String {
+            switch form {
+            case 0: driver.exec("lrange q 0 1", "ltrim q 2 -1", watches: true, once: "id")
+            case 1: driver.run(["eval", Self.popper, "1", "q", "2"])
+            case 2: driver.run(["kv.once", "id", "eval", Self.popper, "1", "q", "2"])
+            case 3: driver.run("kv.once id lpop q 2")
+            default: driver.run("lpop q 2")
+            }
+        }
+        driver.run("watch set")
+        expectEqual(jobs(in: driver.run("lpop q 3", client: 2)), 2)
+        expectEqual(consume(), "")
+        driver.tell(.feedReceived, driver.machine.appliedIndex.rawValue, 0)
+        try driver.reload()
+        driver.execution.budget.workBytes = 100_000
+        expectEqual(driver.run("del q"), "", "a later command does not pass")
+        driver.tell(.clientResumed, 1)
+        expectEqual(consume(), "")
+        expectEqual(jobs(in: driver.run("lpop q 2", client: 101)), 2, "another node has memory of its own")
+        confirm()
+        driver.tell(.clientResumed, 1)
+        expectEqual(jobs(in: consume()), 2)
+        expectEqual(driver.run("llen q"), ":2")
+    }
+
+    @Test func nothingIsDeletedAfterAReplyThatAScriptHasHidden() {
+        let reply = driver.exec("eval return(redis.call('rename','q','t')) 0", "lrange t 0 -1", "del t")
+        expectLines([String(reply.prefix(600))], "*3|+OK|-OOM the transaction was stopped…|-OOM the transaction was stopped…")
+        expectEqual(driver.run("llen t"), ":9")
+    }
+
+    @Test func aScriptThatMovesJobsIsNotStoppedInAFullStore() {
+        let script = ["eval", "return redis.call('rpush', 'active', redis.call('rpop', 'q'))", "0"]
+        driver.execution.budget.nodeLimitBytes = 100 << 20
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged - 5 << 20
+        expectEqual(driver.run(script), ":1")
+        driver.execution.budget.nodeCeiling -= 10 << 20
+        #expect(driver.run(script).hasPrefix("-OOM"))
+        expectEqual(driver.run("llen q"), ":8")
+        expectEqual(jobs(in: driver.run(["eval", Self.popper, "1", "q", "2"])), 1)
+    }
+
+    @Test func aShardVotesAgainstATransactionWhoseRepliesDoNotFit() {
+        let cluster = ThreeShards.withOptions()
+        for _ in 0..<8 { cluster.run("rpush a \(Self.job)") }
+        for shard in cluster.shards { shard.execution.budget.workBytes = 400_000 }
+        cluster.options = TransactionOptions(workBytes: 400_000)
+        cluster.startMulti("incr b", "lrange a 0 -1", "del a")
+        expectLines(cluster.settle(), "-EXECABORT…OOM the reply needs more…")
+        expectEqual([cluster.run("llen a"), cluster.run("exists b")], [":8", ":0"])
+        cluster.startMulti("incr b", "lrange a 0 2", "ltrim a 3 -1")
+        cluster.deliver(from: 0, to: 2)
+        #expect(throws: Never.self) { try cluster[2].reload() }
+        cluster[2].execution.budget.workBytes = 10_000
+        expectEqual(cluster.settle().map(jobs), [3], "memory that is lost after the vote changes nothing")
+        #expect(cluster.isIdle)
+    }
+}
