@@ -78,3 +78,25 @@ def test_nodes_refuse_writes_beyond_their_memory_and_can_restart(start_limited):
     assert client.ask("DEL", "jobs") == 1
     until("writes resume", lambda: client.ask("SET", "more", 1))
     cluster.check_serving()
+
+
+@pytest.mark.full
+def test_a_follower_that_saves_a_busy_queue_stays_within_the_limit(new_cluster):
+    """Its state file holds the consumed elements, while the other nodes reuse that memory for new ones."""
+    cluster = new_cluster(options=["--memory-limit", "160mb", "--state-rate", 65536, "--state-file-log-bytes", "4gb"]).start()
+    client, follower = cluster.leader().connect(), cluster.followers()[0]
+
+    def push():
+        script = "for i = 1, 20 do redis.call('RPUSH', KEYS[1], string.rep('x', 50000)) end return 1"
+        until("jobs are added", lambda: client.ask("EVAL", script, 1, "jobs"))
+
+    for _ in range(90):
+        push()
+    assert follower.ask("LLEN", "jobs") >= 1800
+    follower.ask("BGSAVE")
+    for _ in range(90):
+        client.ask("LTRIM", "jobs", 20, -1)
+        push()
+        follower.ask("LLEN", "jobs")
+    peak_kilobytes = int(re.search(r"VmHWM:\s*(\d+)", Path(f"/proc/{follower.pid}/status").read_text())[1])
+    assert peak_kilobytes < 160 << 10
