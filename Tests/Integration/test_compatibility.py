@@ -1,7 +1,8 @@
 """The data that earlier releases stored, and the names that their users depend on, still work.
 
 released/NAME.tar.xz has a stopped three-node cluster, a snapshot and an RDB export, all written by one release, and a summary of
-the data. released/NAME.names lists that release's options, configuration keys, environment variables, CONFIG parameters, INFO
+the data. NAME-sharded.tar.xz has the same for two shards, with a placement rule and moved slots.
+released/NAME.names lists that release's options, configuration keys, environment variables, CONFIG parameters, INFO
 fields, KV.STATUS fields, metrics and JSON fields. released/record adds a release.
 """
 
@@ -9,26 +10,31 @@ import json
 
 import pytest
 from compatibility import dataset, options, outputs
-from compatibility.releases import ARCHIVES, NAME_LISTS, extract
+from compatibility.releases import ARCHIVES, NAME_LISTS, SHARDED_ARCHIVES, extract
 from harness import BIN, ROOT, private_namespaces, run
 
 SHARED = ROOT.parent / "shared"
 
 
-@pytest.fixture(params=ARCHIVES, ids=lambda path: path.name)
+@pytest.fixture(params=ARCHIVES + SHARDED_ARCHIVES, ids=lambda path: path.name)
 def summary(request, tmp_path):
     """Extracts each archive into `tmp_path`."""
     extract(request.param, tmp_path)
     return json.loads((tmp_path / "summary.json").read_text())
 
 
-def test_released_data_directory_opens(summary, new_cluster, tmp_path):
-    for node in new_cluster(tmp_path / "data").up():
+@pytest.fixture
+def shards(summary, tmp_path):
+    return json.loads((tmp_path / "data/cluster.json").read_text()).get("shards", 1)
+
+
+def test_released_data_directory_opens(summary, shards, new_cluster, tmp_path):
+    for node in new_cluster(tmp_path / "data", shards=shards).up():
         assert not dataset.differences(summary, dataset.summarize(node)), node
 
 
-def test_released_snapshot_restores(summary, new_cluster, tmp_path):
-    cluster = new_cluster()
+def test_released_snapshot_restores(summary, shards, new_cluster, tmp_path):
+    cluster = new_cluster(shards=shards)
     cluster.kvctl("snapshot", "verify", tmp_path / "snapshot")
     cluster.kvctl("snapshot", "restore", tmp_path / "snapshot")
     for node in cluster.up():

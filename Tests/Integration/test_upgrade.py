@@ -12,7 +12,7 @@ from workloads.random_writes import sequence
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("release", "shards"), [("1b3f98f", 1), ("fcf4dfe2", 1), ("fcf4dfe2", 3)])
+@pytest.mark.parametrize(("release", "shards"), [("1b3f98f", 1), ("fcf4dfe2", 1), ("fcf4dfe2", 3), ("303c14ab", 1), ("303c14ab", 3)])
 def test_rolling_upgrade_with_a_rollback_loses_nothing(new_cluster, new_network, release, shards):
     old = programs_of(release)
     cluster = new_cluster(shards=shards, network=new_network(3 * shards))
@@ -31,7 +31,7 @@ def contents(node):
 
 
 @pytest.mark.manual
-@pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2"])
+@pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2", "303c14ab"])
 def test_old_log_replays_to_the_same_data(new_cluster, tmp_path, rounds, seed, release):
     """Today's kvd opens an old node's data twice: before SAVE it must replay the log, and after SAVE it loads the old result."""
     draw = random.Random(seed)

@@ -8,7 +8,8 @@ from pathlib import Path
 from harness import ROOT, require, run
 
 RELEASED = Path(__file__).resolve().parents[1] / "released"
-ARCHIVES = sorted(RELEASED.glob("*.tar.xz"))
+SHARDED_ARCHIVES: list[Path] = sorted(RELEASED.glob("*-sharded.tar.xz"))
+ARCHIVES = sorted(set(RELEASED.glob("*.tar.xz")) - set(SHARDED_ARCHIVES))
 NAME_LISTS = sorted(RELEASED.glob("*.names"))
 
 
