@@ -121,5 +121,4 @@ extension ClusterVersion {
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
     @inlinable package static var wholeReplies: Self { seventh }
     @inlinable package static var onceWindow: Self { seventh }
-    @inlinable package static var chosenSubscriberNames: Self { seventh }
 }

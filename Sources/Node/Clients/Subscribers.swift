@@ -86,11 +86,6 @@ final class Subscribers: NodeComponent {
         registerName(of: connection)
     }
 
-    /// Names that a library gives to the subscribers of every application, so they identify no subscriber.
-    private static let libraryNames: [[UInt8]] = ["ioredis-cluster(subscriber)", "ioredis-cluster(ssubscriber)"].map {
-        Array($0.utf8)
-    }
-
     /// Tells the state machine a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
         if !connection.maySubscribe || connection.name == connection.subscriber.registeredName
@@ -98,7 +93,7 @@ final class Subscribers: NodeComponent {
         {
             return
         }
-        if connection.listener == .sentinel || Subscribers.libraryNames.contains(connection.name) { return }
+        if connection.listener == .sentinel || DefaultClientNames.contains(connection.name) { return }
         connection.subscriber.registeredName = connection.name
         if connection.subscriber.receipts == nil { connection.subscriber.receipts = MessageReceipts() }
         let bytes = ByteBuffer(capacity: 64)

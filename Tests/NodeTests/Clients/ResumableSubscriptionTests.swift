@@ -44,7 +44,11 @@ import Testing
         cluster.run(milliseconds: 10)
     }
 
-    @Test(arguments: [("ioredis-cluster(subscriber)", [Int]()), ("ioredis-cluster(subscriber):mailer", [1])])
+    @Test(arguments: [
+        ("ioredis-cluster(subscriber)", [Int]()), ("ioredis-cluster(subscriber):mailer", [1]),
+        ("web01(SE.Redis-v2.8.16.12844)", []), ("ActionCable-PID-1", []), ("Boost.Redis", []), ("web01", [1]),
+        ("mailer(eu-v2)", [1]),
+    ])
     func onlyANameThatTheApplicationChoseResumes(name: String, missed: [Int]) {
         close(client("CLIENT SETNAME \(name)", "SUBSCRIBE news", at: 1))
         publish(1...1, client(at: 0))
