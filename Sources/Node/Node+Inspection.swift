@@ -14,6 +14,7 @@ package struct DerivedState: Equatable, Sendable {
 
 /// Accessors for the simulator's checkers and for tests. Use them only between events.
 extension Node {
+    package func hasConnection(_ id: ConnectionID) -> Bool { components.clients.table[id] != nil }
     /// A copy of the Raft state. It retains every array in it, so code that runs in each turn reads the single fields below.
     package var raft: Raft { components.replication.replica.raft }
     package var raftRole: Role { components.replication.replica.raft.role }

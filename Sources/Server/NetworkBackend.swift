@@ -31,7 +31,7 @@ package struct SocketPurpose: Hashable, Sendable {
 package enum SendOutcome: Equatable {
     /// Everything was sent.
     case sent
-    /// The socket's buffer is full. The rest stays in the caller's buffer, and `NetworkSink.writable` follows.
+    /// The socket's buffer is full. The rest stays in the caller's buffer, and `NetworkSink.writable` or `ended` follows.
     case blocked
     /// The connection is broken. The socket is closed and its id is invalid; no `ended` follows.
     case broken(reason: String)

@@ -35,13 +35,31 @@ extension SocketBackend {
             if slots[index].isEnding { resume(index) }
         } else if result == 0 {
             setReading(id(index), enabled: false)
-            if !sink.inputEnded(id(index)) { end(index, reason: nil, sink: sink) }
+            if slots[index].isBrokenWhileBlocked || !sink.inputEnded(id(index)) { end(index, reason: nil, sink: sink) }
         } else if result == -Int(EINTR) {
             return true
         } else if result != -Int(EAGAIN) {
             end(index, reason: errorText(Int32(-result)), sink: sink)
         }
         return false
+    }
+
+    private func unreadBytes(_ index: Int) -> Int {
+        var count: Int32 = 0
+        return ioctl(slots[index].descriptor, UInt(FIONREAD), &count) == 0 ? Int(count) : 0
+    }
+
+    /// Ends a broken connection after its last input, even if reading is paused. The socket's buffer bounds that input.
+    func endBroken<Sink: NetworkSink>(_ index: Int, sink: Sink) {
+        let socket: SocketID = id(index)
+        let reason: String? = socketError(slots[index].descriptor)
+        // A Unix socket that has only stopped reading could send for ever.
+        _ = shutdown(slots[index].descriptor, Int32(SHUT_RD))
+        while case let count = recv(slots[index].descriptor, readBuffer, options.readBytes, 0), count > 0 {
+            _ = report(count, in: readBuffer, of: index, sink: sink)
+            if self.index(of: socket) == nil || slots[index].role != .open { return }
+        }
+        end(index, reason: reason, sink: sink)
     }
 
     /// Closes a connection that the remote end closed or that failed, and reports it.
@@ -78,6 +96,14 @@ extension SocketBackend {
             if code == EINTR { continue }
             if code == EAGAIN {
                 slots[index].isBlocked = true
+                return .blocked
+            }
+            if unreadBytes(index) > 0 {
+                // Input can be reported only during `wait`.
+                slots[index].isBlocked = true
+                slots[index].isBrokenWhileBlocked = true
+                slots[index].isEnding = true
+                resume(index)
                 return .blocked
             }
             release(index)

@@ -158,7 +158,7 @@ package final class SocketBackend: NetworkBackend {
                 // A socket that was already read in this turn has been queued again if it is still unfinished.
                 if slots[index].turn != turn { read(index, sink: sink) }
             } else if slots[index].isBrokenWhileBlocked {
-                end(index, reason: socketError(slots[index].descriptor), sink: sink)
+                endBroken(index, sink: sink)
             }
         }
         if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
@@ -233,9 +233,8 @@ package final class SocketBackend: NetworkBackend {
             if slots[index].isReading {
                 if bits & coracle_epollin() != 0 || slots[index].isEnding { read(index, sink: sink) }
             } else if isBroken {
-                // A connection that is closed in both directions is dropped, even if it has unread input. A half-closed one is
-                // read to its end when reading resumes.
-                end(index, reason: socketError(slots[index].descriptor), sink: sink)
+                // A connection that is only half-closed is read to its end when reading resumes.
+                endBroken(index, sink: sink)
             }
         }
     }

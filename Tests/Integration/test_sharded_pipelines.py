@@ -3,7 +3,7 @@
 import statistics
 
 import pytest
-from harness import shard_of
+from harness import shard_of, until
 
 KEYS = [f"item:{number * 7919}" for number in range(1000)]
 
@@ -73,3 +73,11 @@ def test_per_slot_order_takes_one_entry_in_each_shard(shards):
         connection.ask("CONFIG", "SET", "pipeline-order", "per-slot")
         assert entries(shards, connection, commands, ["OK", 2] * 16) <= 4
         assert total(shards, "cross_shard_commits") == 0
+
+
+def test_a_client_that_writes_and_closes_has_all_its_writes_executed(shards):
+    node = shards.leader()
+    for _ in range(20):
+        with node.connect() as connection:
+            connection.send(*(("INCR", key) for key in KEYS[:10]), ("QUIT",))
+    until("all writes are executed", lambda: node.ask("MGET", *KEYS[:10]) == ["20"] * 10)

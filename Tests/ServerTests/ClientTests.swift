@@ -256,7 +256,7 @@ import Testing
         }
         if last.pausesReading { harness.wish { $0.reading.append((ConnectionID(1), enabled: false)) } }
         try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
-        if !last.pausesReading { expectEqual(harness.handler.bytesFromClient[1, default: 0], last.input.count) }
+        expectEqual(harness.handler.bytesFromClient[1, default: 0], last.input.count)
     }
 
     @Test(arguments: NetworkMode.available)
@@ -270,6 +270,24 @@ import Testing
             client.resetOnClose()
         }
         try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
+    }
+
+    @Test(arguments: NetworkMode.available, [false, true])
+    func inputBeforeAResetIsDelivered(network: NetworkMode, isPaused: Bool) throws {
+        var backend = SocketBackend.Options()
+        backend.readBytes = 4096
+        backend.turnBytesMax = 4096
+        let harness = try Harness(network, backend: backend)
+        do {
+            let client = try TestClient(port: harness.clientPort)
+            try harness.turn(until: "it is accepted") { harness.handler.clientOutputs.count == 1 }
+            harness.wish { $0.reading.append((ConnectionID(1), enabled: !isPaused)) }
+            try harness.turns(2)
+            client.send(String(repeating: "x", count: 20_000))
+            client.resetOnClose()
+        }
+        try harness.turn(until: "the node is notified") { harness.handler.closes(of: 1) == 1 }
+        expectEqual(harness.handler.bytesFromClient[1], 20_000)
     }
 
     @Test(arguments: NetworkMode.available)

@@ -28,7 +28,7 @@ extension Visit {
                 "lib-ver": "1.2",
                 "cmd": "client|info", "user": "default", "resp": 2, "multi": -1, "sub": 0, "watch": 0, "redir": -1, "omem": 0,
             ])
-        let wires: [Wire] = record.wires.values.filter(\.isOpen).sorted { $0.id < $1.id }
+        let wires: [Wire] = listedWires.sorted { $0.id < $1.id }
         let rows: [Fields] = clientList(own)
         require(rows.count == wires.count, "\(rows.count) clients are listed, and \(wires.count) are connected")
         for (row, wire) in zip(rows, wires) {
@@ -51,11 +51,14 @@ extension Visit {
             askInfo(own, "clients"),
             [
                 "blocked_clients": Between(count("b"), wires.count { !$0.isIdle }), "tracking_clients": count("t"),
-                "pubsub_clients": subscribers,
+                "pubsub_clients": Between(subscribers - wires.count { !$0.isOpen }, subscribers),
                 "client_recent_max_input_buffer": rows.map { $0.number("qbuf") }.max() ?? 0,
                 "client_recent_max_output_buffer": rows.map { $0.number("omem") }.max() ?? 0,
             ])
     }
+
+    /// A connection may outlive its client, but only if it had unanswered commands.
+    var listedWires: [Wire] { record.wires.values.filter { $0.isOpen || !$0.isIdle && node.hasConnection($0.id) } }
 
     /// Commands whose replies hardly depend on the node's state.
     func checkFixedReplies() {

@@ -205,7 +205,7 @@ extension Visit {
             [
                 "total_error_replies": errors,
                 "total_commands_processed": Between(traffic.hasScripts ? 0 : total, total + rejected),
-                "total_connections_received": record.wires.count, "connected_clients": record.wires.values.count(where: \.isOpen),
+                "total_connections_received": record.wires.count, "connected_clients": listedWires.count,
                 "total_net_input_bytes": Between(traffic.bytesIn - traffic.bytesOfClosed, traffic.bytesIn),
                 "rejected_connections": Between(0, closed),
                 "keyspace_hits": Between(traffic.hits), "keyspace_misses": Between(traffic.misses),

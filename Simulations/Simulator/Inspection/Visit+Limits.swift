@@ -65,7 +65,7 @@ extension Visit {
     func checkClientLimit() {
         let wire: Wire = open()
         let rejected: Int = askInfo(wire, "stats").number("rejected_connections")
-        converse(wire, ["CONFIG SET maxclients \(record.wires.values.count(where: \.isOpen) + 1)": "OK"])
+        converse(wire, ["CONFIG SET maxclients \(listedWires.count + 1)": "OK"])
         if isVoid { return }
         let (last, extra): (Wire, Wire) = (connect(), connect())
         require(!isClosedByNode(last) && isClosedByNode(extra), "the wrong connections are closed")

@@ -125,6 +125,8 @@ final class BlockedClients {
     // MARK: pending deliveries
 
     private func awaitSending(_ delivery: UInt64, _ connection: ClientConnection) {
+        // The element is put back when the connection is removed.
+        if connection.flow.isAbandoned { return }
         connection.deliveries.pending.append(
             (delivery, end: connection.output.passed + connection.output.count, shard: host(of: connection)))
         clients.awaitOutput(of: connection.id)

@@ -109,7 +109,7 @@ final class ClientConnection {
     /// Whether none of its modes and no unanswered request affects how its next command is taken (`ShortPath`).
     @inline(__always) var isPlain: Bool {
         !login.needsAccessCheck && transaction == nil && tracking == nil && !maySubscribe && !flow.isSlowReader
-            && !requests.isHeld && !replyMode.skipsCurrent
+            && !requests.isHeld && !replyMode.skipsCurrent && !flow.isAbandoned
     }
 
     /// Returns false if the next command must wait, because its meaning or its place among the replies depends on an unanswered one.

@@ -18,6 +18,8 @@ struct FlowState {
     fileprivate(set) var isListedForOutput: Bool = false
     /// The client has closed its sending side, and may be gone entirely.
     fileprivate(set) var hasInputEnded: Bool = false
+    /// The client is gone and the driver has forgotten the connection, but its received commands are still being executed.
+    fileprivate(set) var isAbandoned: Bool = false
     /// No more input is read, and the connection closes as soon as its output is sent.
     fileprivate(set) var isClosing: Bool = false
     /// The driver was told to close it after sending its output.
@@ -68,7 +70,7 @@ final class ClientTable: NodeComponent {
 
     @inline(__always) subscript(number: UInt64) -> ClientConnection? { connections[number] }
     @inline(__always) subscript(id: ConnectionID) -> ClientConnection? { connections[id.rawValue] }
-    /// The connection without reference counting. It stays alive until the driver reports `clientClosed`.
+    /// The connection without reference counting. It stays alive until `ConnectionEvents` removes it.
     @inline(__always) func unretained(_ number: UInt64) -> Unmanaged<ClientConnection>? {
         connections.position(of: number).map { .passUnretained(connections.values[$0]) }
     }
@@ -100,6 +102,7 @@ final class ClientTable: NodeComponent {
     func close(_ connection: ClientConnection, _ closing: Closing) {
         if !connection.isClosing { connection.subscriber.stopReceiving(after: messagesWrittenThrough) }
         connection.flow.isClosing = true
+        if connection.flow.isAbandoned { return }
         context.effects.closeClients.append((connection.id, afterOutput: closing == .afterOutput))
     }
 
@@ -225,6 +228,8 @@ final class ClientTable: NodeComponent {
 
     func noteInputEnded(_ connection: ClientConnection) { connection.flow.hasInputEnded = true }
 
+    func markAbandoned(_ connection: ClientConnection) { connection.flow.isAbandoned = true }
+
     /// Asks the driver for `NodeEvent.clientOutputSent`.
     func awaitOutput(of id: ConnectionID) { awaitedOutput.append(id) }
 
@@ -240,6 +245,7 @@ final class ClientTable: NodeComponent {
     func regulateReading(_ connection: ClientConnection) {
         let limit: Int = min(context.options.limits.clientWaitingBytesMax, account.shareBytes)
         if connection.input.count <= limit && !connection.flow.isReadingPaused || connection.isClosing { return }
+        if connection.flow.isAbandoned { return }
         let mayNeverEnd: Bool = connection.requests.wait?.isBlocking == true
         let endsByItself: Bool = connection.flow.isStalled && !connection.flow.isSlowReader && !mayNeverEnd || isDispatchSuspended
         let isPaused: Bool = endsByItself && connection.input.count > limit

@@ -8,6 +8,9 @@ struct IdleTimer {
 }
 
 /// Handles the events of a client connection: open, the driver's output reports, half-close, idle timeout and close.
+///
+/// A client may send commands and close without reading. Its connection is then *abandoned*: it continues like a half-closed one,
+/// and this type discards its output.
 final class ConnectionEvents: NodeComponent {
     /// Output capacity that is kept for a client's next replies.
     private static let outputBytesKept: Int = 16 << 20
@@ -28,6 +31,7 @@ final class ConnectionEvents: NodeComponent {
     private let large: LargeCommands
     /// Connections whose client has closed its sending side, until their commands are answered.
     private var halfClosed: [ConnectionID] = []
+    private var abandoned: [ClientConnection] = []
     private var idleCheckedAt: Instant = Instant(nanoseconds: 0)
 
     init(_ context: NodeContext, _ clients: ClientComponents, _ transactions: Transactions, _ reads: ReadServer) {
@@ -61,11 +65,52 @@ final class ConnectionEvents: NodeComponent {
     }
 
     func closed(_ id: ConnectionID) {
-        guard let connection = clients.remove(id) else { return }
-        monitors.remove(connection)
-        tracker.stop(connection)
+        guard let connection = clients[id], !connection.flow.isAbandoned else { return }
         // An element whose reply was sent counts as delivered, even if the client closed right afterwards.
         if connection.output.isEmpty { blocked.confirmSent(connection) }
+        if !hasCommandsToExecute(connection) { return remove(connection) }
+        connection.deliveries.abandon()
+        subscribers.noteAbandoned(connection)
+        clients.markAbandoned(connection)
+        abandoned.append(connection)
+        if !connection.flow.hasInputEnded { inputEnded(id) }
+        discardOutput(of: connection)
+    }
+
+    /// A request that was sent counts too, because it may have to take the route again.
+    private func hasCommandsToExecute(_ connection: ClientConnection) -> Bool {
+        if connection.isClosing || connection.requests.wait?.takesData == true { return false }
+        return connection.awaitsExecution || connection.flow.isStalled || !context.lifecycle.isActive && !connection.input.isEmpty
+    }
+
+    private func discardOutput(of connection: ClientConnection) {
+        connection.output.consume(connection.output.count)
+        outputSent(connection.id)
+    }
+
+    private func needsTurn(_ abandoned: ClientConnection) -> Bool {
+        abandoned.isClosing || !abandoned.output.isEmpty || abandoned.flow.isSlowReader
+    }
+
+    func prepareTurn() { if !abandoned.isEmpty { advanceAbandoned() } }
+
+    var deadline: Instant { !abandoned.isEmpty && abandoned.contains(where: needsTurn) ? context.now.instant : .never }
+
+    var leak: String? { abandoned.isEmpty ? nil : "a connection whose client is gone" }
+
+    @inline(never)
+    private func advanceAbandoned() {
+        for connection in abandoned where needsTurn(connection) {
+            discardOutput(of: connection)
+            if connection.isClosing { remove(connection) }
+        }
+        abandoned.removeAll { clients[$0.id] == nil }
+    }
+
+    private func remove(_ connection: ClientConnection) {
+        _ = clients.remove(connection.id)
+        monitors.remove(connection)
+        tracker.stop(connection)
         transactions.drop(connection)
         // A command that is going into the log in fragments is executed first.
         if large.isSending(for: connection) { return subscribers.deferReport(of: connection) }

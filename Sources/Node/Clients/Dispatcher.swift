@@ -180,6 +180,7 @@ final class Dispatcher {
                 ?? runLocal(command, connection)
         }
         if connection.maySubscribe, let outcome = refuseWhileSubscribed(command, connection) { return outcome }
+        if connection.flow.isAbandoned && command.scope(of: arguments) == .read { return .taken }
         if pause.holds(command, arguments) { return pause.wait(connection) }
         if command.scope == .local { return dispatchLocal(command, connection, rest: rest) }
         if command.flags.contains(.pubsub) || command.flags.contains(.admin), let outcome = takeOutsideLog(command, connection) {

@@ -217,7 +217,7 @@ final class Subscribers: NodeComponent {
     ///
     /// - Parameter bytes: how much of the output the client has received, or is going to.
     func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
-        guard let receipts = connection.subscriber.receipts else { return }
+        guard let receipts = connection.subscriber.receipts, !connection.flow.isAbandoned else { return }
         connection.subscriber.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
     }
 
@@ -232,6 +232,17 @@ final class Subscribers: NodeComponent {
         if departing === closed { departing = nil }
         closed.routing?.disconnect(closed.id)
         if !closed.hasReplicatedState && !closed.isWatching { return }
+        proposer.propose(.clientDisconnected, closed.id.rawValue, position(of: closed))
+    }
+
+    /// Fixes the position of a connection that outlives its client.
+    func noteAbandoned(_ connection: ClientConnection) {
+        let position: UInt64 = position(of: connection)
+        connection.subscriber.receivedThrough = position
+        connection.subscriber.stopReceiving(after: position)
+    }
+
+    private func position(of closed: ClientConnection) -> UInt64 {
         // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
         // noticed.
         var position: UInt64 =
@@ -243,7 +254,7 @@ final class Subscribers: NodeComponent {
                 ? nil : closed.subscriber.receipts?.position(received: closed.output.passed, delivered: position)
             position = min(position, sent ?? closed.subscriber.sentThrough ?? .max)
         }
-        proposer.propose(.clientDisconnected, closed.id.rawValue, position)
+        return position
     }
 
     func beforeProposing() { reportProgress(atOnce: false) }
