@@ -75,6 +75,8 @@ package struct CoverageMark: Sendable {
         .init("sourceRestarted", "A node waits for a marker from an incarnation that has ended."),
         // Database.
         .init("carriedOutOnce", "A command appears in the log a second time."),
+        .init("compactIDFound", "A KV.ONCE id is used again after its reply was dropped."),
+        .init("compactIDsMoved", "KV.ONCE ids move to another shard without their replies."),
         .init("piecesRecorded", "A point-in-time view is taken between the fragments of a command."),
         .init("flushUnderRecord", "A database is flushed while a point-in-time view needs it."),
     ]

@@ -154,6 +154,7 @@ package struct Model: Sendable {
         case "KV.SET-PARAMETER":
             for place in stride(from: 1, to: words.count - 1, by: 2) { parameters[words[place]] = words[place + 1] }
             pubSub.configure(parameters, at: data.now)
+            followOnceLimit()
             return .ok
         case "SELECT":
             guard let database = Int(words[1]) else { return .error("ERR value is not an integer") }

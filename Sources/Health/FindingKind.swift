@@ -47,7 +47,7 @@ package struct FindingKind: Equatable, Sendable {
         .shardLost, .noQuorum, .noNodeServing, .shardLinkDown, .outOfMemory, .diskFull, .replicasDisagree, .locksStuck,
         .importAbandoned,
         .certificateExpired, .backupOverdue, .nodeDown, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused, .nodeLagging,
-        .memoryLow,
+        .memoryLow, .onceWindowShort,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
         .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
     ]
@@ -108,6 +108,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let memoryLow: FindingKind = FindingKind(
         "memory-low", .warning, impact: "Writes will be refused if the data keeps growing.",
         advice: "Delete data, raise maxmemory or add RAM.")
+    package static let onceWindowShort: FindingKind = FindingKind(
+        "once-window-short", .warning, impact: "A late retry of a KV.ONCE command executes it again.",
+        advice: "Add RAM or shards, or use KV.ONCE for fewer commands. If clients retry sooner, lower once-window-seconds.")
     package static let diskLow: FindingKind = FindingKind(
         "disk-low", .warning, impact: "Writes are refused once no quorum has enough disk space.",
         advice: "Free or add disk space.")

@@ -104,6 +104,10 @@ package struct HealthAssessment: Sendable {
                 .memoryLow, shard, [], "the keys of \(name(shard)) use \(report.keyBytes * 100 / report.maxmemory) % of maxmemory"
             )
         }
+        if report.onceHeldSeconds < report.oncePromisedSeconds {
+            let times: String = "\(report.onceHeldSeconds) s instead of \(report.oncePromisedSeconds) s"
+            add(.onceWindowShort, shard, [], "\(name(shard)) remembers KV.ONCE ids for only \(times)")
+        }
         if report.refusesForDisk { add(.diskFull, shard, [], "\(name(shard)) refuses writes for lack of disk space") }
         if shard.current?.hasOldLocks == true {
             add(.locksStuck, shard, [], "a transaction across shards keeps keys of \(name(shard)) locked")

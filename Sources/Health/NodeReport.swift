@@ -52,6 +52,9 @@ package struct NodeReport: Equatable, Sendable {
     package var memoryBytes: Int = 0
     package var memoryLimitBytes: Int = 0
     package var diskFreeBytes: Int = 0
+    /// For how long KV.ONCE should remember an id (0 before cluster version 7), and for how long it does.
+    package var oncePromisedSeconds: Int = 0
+    package var onceHeldSeconds: Int = 0
     /// Unix time in milliseconds; 0 without a certificate.
     package var certificateExpiry: Int = 0
     /// How far the shard's causal time is ahead of this node's clock.
@@ -124,7 +127,7 @@ package struct NodeReport: Equatable, Sendable {
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),
         ("backup-first", \.backup.firstReportAt), ("backup-last", \.backup.lastReportAt), ("snapshot-at", \.backup.snapshotAt),
-        ("archived-at", \.backup.archivedAt),
+        ("archived-at", \.backup.archivedAt), ("once-promised", \.oncePromisedSeconds), ("once-held", \.onceHeldSeconds),
     ]
     private static let lists: [Field<[Int]>] = [
         ("voters", \.voters), ("learners", \.learners), ("unlinked", \.unlinked), ("unlinked-for", \.unlinkedSeconds),

@@ -161,6 +161,8 @@ enum ParameterTable {
             parameter("cross-shard-timeout-ms", .integer(CrossShardParameters.timeoutRange), "5000", replicated: true),
             parameter("cross-shard-max-bytes", .memory(CrossShardParameters.bytesRange), String(8 << 20), replicated: true),
             parameter("pipeline-order", .choice(PipelineOrder.allCases.map(\.name.description)), "strict", replicated: true),
+            parameter("once-window-seconds", .integer(OnceParameters.windowRange), "600", replicated: true),
+            parameter("once-max-replies", .integer(OnceParameters.repliesRange), "0", replicated: true),
             parameter("volatile-channels", .text, "", replicated: true),
             parameter("sentinel-master-names", .text, "mymaster", replicated: true),
             parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),

@@ -157,6 +157,12 @@ import Testing
             $0.set([3], \.certificateExpiry, Self.now + 15 * 86_400_000)
         }
         check("healthy open-access@1") { $0.set([1], \.accessWarning, "no password") }
+        for (held, verdict) in [(599, "degraded once-window-short/1"), (600, "healthy")] {
+            check(verdict) {
+                $0.set([10001], \.oncePromisedSeconds, 600)
+                $0.set([10001], \.onceHeldSeconds, held)
+            }
+        }
         check("degraded causal-time-ahead/1") { $0.set([10001], \.causalLeadMilliseconds, 1001) }
     }
 

@@ -40,6 +40,13 @@ groups:
         annotations:
           summary: Replicas in cluster {{ $labels.job }} have different data, and no version has a majority
           description: "Nothing is repaired automatically. 'kvctl status' lists the digests."
+      - alert: CoracleOnceWindowShort
+        # There is no 'for': the ids are already lost, and after a burst the finding ends by itself.
+        expr: max(coracle_findings{finding="once-window-short"}) by (job) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: Cluster {{ $labels.job }} forgets KV.ONCE ids sooner than once-window-seconds
+          description: "A late retry executes twice. 'kvctl health' shows the shard and its window. Add RAM or shards."
       - alert: CoracleImportActive
         expr: |
           max(coracle_node_findings{finding=~"import-active|import-abandoned"}) by (job) > 0
@@ -83,7 +90,7 @@ groups:
           description: &advice "'kvctl health' shows where it is, what it means for clients, and what to do."
       - alert: CoracleDegraded
         expr: |
-          max(coracle_findings{severity="warning",finding!~"link-down|node-lagging|import-active"}) by (job, finding) > 0
+          max(coracle_findings{severity="warning",finding!~"link-down|node-lagging|import-active|once-window-short"}) by (job, finding) > 0
           unless on (job, finding)
             coracle_node_findings{finding=~"storage-problem|disk-low|memory-low|certificate-expiring"} > 0
         for: 2m

@@ -17,6 +17,8 @@ struct Once: Sendable {
         var answer: Answer
         var expiryTime: Int
         var wasAbortedByWatch: Bool
+        /// `once-max-replies` has been in force since it was stored. That limit also counts the replies of unmodelled clients.
+        var mayBeDropped: Bool
     }
 
     static let lifetime: Int = 86_400_000
@@ -82,14 +84,25 @@ extension Model {
             if blocked == nil || blocked?.request == once.request { return nil }
             return .error("ERR this id was given to another command, which waits for data")
         }
-        return stored.request == once.request
-            ? stored.answer : .error("ERR this id was given to another command, which was executed")
+        if stored.request != once.request { return .error("ERR this id was given to another command, which was executed") }
+        if !stored.mayBeDropped || stored.wasAbortedByWatch { return stored.answer }
+        return .oneOf([stored.answer, .error(Model.droppedReplyError)])
+    }
+
+    package static let droppedReplyError: String = "ERR the command with this id was executed before; its reply was not kept"
+
+    private var limitsOnceReplies: Bool { parameters["once-max-replies", default: "0"] != "0" }
+
+    /// Call after parameters were set.
+    mutating func followOnceLimit() {
+        if limitsOnceReplies { for id in onceReplies.keys { onceReplies[id]?.mayBeDropped = true } }
     }
 
     /// Stores a reply. Other attempts with the same id that are blocked get it too.
     mutating func store(_ answer: Answer, for once: Once, wasAbortedByWatch: Bool = false) {
         answerWaiters(with: answer) { $0.caller.once?.id == once.id }
         onceReplies[once.id] = Once.Stored(
-            request: once.request, answer: answer, expiryTime: data.now + Once.lifetime, wasAbortedByWatch: wasAbortedByWatch)
+            request: once.request, answer: answer, expiryTime: data.now + Once.lifetime, wasAbortedByWatch: wasAbortedByWatch,
+            mayBeDropped: limitsOnceReplies)
     }
 }

@@ -56,7 +56,7 @@ extension Application {
     /// must follow the key through changes of rules and moves.
     final func incrementOnce(_ key: String, from client: Client, to buffer: ByteBuffer) {
         send(["KV.ONCE", key, "INCR", key], from: client, to: buffer) { [unowned self] reply throws(Violation) in
-            guard let reply, reply != .integer(1) else { return }
+            guard let reply, reply != .integer(1), !options.isDroppedOnceReply(reply) else { return }
             if reply.wholeNumber == nil { throw unexpected(reply, to: "KV.ONCE") }
             // An id is kept for 24 hours.
             if world.skippedTime.rawValue / 1_000 + world.jumpedMicroseconds > 23 * 3_600_000_000 { return }

@@ -200,6 +200,7 @@ final class ListApplication: Application {
         let check: (Reply?) throws(Violation) -> Void = { [unowned self, unowned client] reply throws(Violation) in
             guard let reply else { return history.refuseAttempt(number) }
             retries[client.index] = nil
+            if options.isDroppedOnceReply(reply) { return history.complete(number, [.append(list: list, token: token)]) }
             let lengths: [Reply] = reply.elements ?? [reply]
             var steps: [ListHistory.Step] = [.append(list: list, token: token, length: try length(lengths[0]))]
             if let other { steps.append(.length(list: other, try length(lengths[lengths.count - 1]))) }

@@ -17,6 +17,7 @@ final class ModelApplication: Application {
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard !link.pipes[0].isUnused, let keys = keySets[client.index] else {
             let keys: PrivateKeys = PrivateKeys(client, owner: link.number, tags: tags + otherTags)
+            if options.dropsOnceReplies { _ = keys.execute(.command(["KV.SET-PARAMETER", "once-max-replies", "1"])) }
             keySets[client.index] = keys
             client.send("HELLO \(keys.usesRESP3 ? 3 : 2)", .setup, to: buffer)
             // A connection must read its own writes in every mode, and nothing else writes these keys.

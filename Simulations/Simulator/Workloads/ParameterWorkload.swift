@@ -85,6 +85,10 @@ final class ParameterWorkload: Component {
         guard case .server(let machine, let generation, _) = link.ends[1] else { return client.send("PING", .any, to: buffer) }
         let node: [UInt64] = [UInt64(machine), generation]
         if parameters.isEmpty { return client.send("CONFIG GET *", unlessRefused(learn), to: buffer) }
+        // No run has enough KV.ONCE replies to fill their memory, so only this limit leads to compact ids.
+        if client.random.chance(1, in: 8), let position = parameters.firstIndex(where: { $0.name == "once-max-replies" }) {
+            return sendSet([position], to: [client.random.choice(of: ["0", "1", "1", "4"])], at: node, client, buffer)
+        }
         if client.random.chance(1, in: 12) { sendAtLimit(client, buffer) }
         var positions: [Int] = []
         for _ in 0..<client.random.choice(of: [1, 1, 2]) {
@@ -93,7 +97,7 @@ final class ParameterWorkload: Component {
                 positions.append(position)
             }
         }
-        sendSet(positions, at: node, client, buffer)
+        sendSet(positions, to: positions.map { drawValue(of: parameters[$0], &client.random) }, at: node, client, buffer)
         // Also read others, which may have been set before a restart or through another node.
         let names: [String] = (positions + (0..<6).map { _ in client.random.choice(of: weighted) }).map { parameters[$0].name }
         let check: Client.Expectation = unlessRefused { reply throws(Violation) in try self.checkGet(reply, names, at: node) }
@@ -141,8 +145,7 @@ final class ParameterWorkload: Component {
     }
 
     /// CONFIG SET sets all its parameters, or none if one value is invalid.
-    private func sendSet(_ positions: [Int], at node: [UInt64], _ client: Client, _ buffer: ByteBuffer) {
-        let values: [String] = positions.map { drawValue(of: parameters[$0], &client.random) }
+    private func sendSet(_ positions: [Int], to values: [String], at node: [UInt64], _ client: Client, _ buffer: ByteBuffer) {
         let places: [Place] = positions.map { place(of: parameters[$0], at: node) }
         let words: [String] = ["CONFIG", "SET"] + zip(places, values).flatMap { [$0.name, $1] }
         for (place, value) in zip(places, values) { unconfirmed[place, default: []].append(value) }

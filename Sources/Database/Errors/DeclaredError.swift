@@ -103,7 +103,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .stateShare:
             Facts(
                 .outOfMemory, "the ... are limited to ...", executed: .no,
-                cause: "That [kind of state](../guides/memory.md#state-other-than-keys), such as KV.ONCE replies, has used up "
+                cause: "That [kind of state](../guides/memory.md#state-other-than-keys), such as blocked commands, has used up "
                     + "its share of memory.",
                 advice: "Retry after some of it has expired or ended, or add RAM.")
         case .largeRequest:
@@ -257,7 +257,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .replyNotStored:
             Facts(
                 .generic, "the command with this id was executed before...", executed: .yes,
-                cause: "An earlier attempt of this KV.ONCE succeeded, but its reply was too large to store.",
+                cause: "An earlier attempt of this KV.ONCE succeeded, but its reply was too large to store or has been dropped.",
                 advice: "Don't retry.")
         case .unconfirmedChange:
             Facts(

@@ -254,6 +254,10 @@ package enum ErrorText {
         text(.reusedID, "this id was given to another command, which was executed; this one was not")
     }
 
+    package static var replyDropped: String {
+        text(.replyNotStored, "the command with this id was executed before; its reply was not kept, to make room for newer ones")
+    }
+
     package static func replyNotStored(bytes: UInt64, limit: Int) -> String {
         text(
             .replyNotStored,

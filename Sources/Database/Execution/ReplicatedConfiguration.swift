@@ -11,6 +11,7 @@ import Structures
     private(set) var memory: MemoryParameters = MemoryParameters()
     private(set) var reads: ReadParameters = ReadParameters()
     private(set) var crossShard: CrossShardParameters = CrossShardParameters()
+    private(set) var once: OnceParameters = OnceParameters()
     private(set) var rules: PlacementRules = PlacementRules()
     /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package private(set) var removesExpiredKeys: Bool = true
@@ -33,6 +34,7 @@ import Structures
     mutating func setLimits(_ values: ClusterParameter.Values) {
         (collections, notified, scripts, reads) = (values.collections, values.notified, values.scripts, values.reads)
         crossShard = values.crossShard
+        once = values.once
     }
 
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }

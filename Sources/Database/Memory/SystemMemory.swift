@@ -8,7 +8,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
     init(_ kind: SystemKeyKind) {
         switch kind {
         case .history: self = .history
-        case .onceReply, .userOnceReply: self = .onceReplies
+        case .onceReply, .userOnceReply, .onceIDPage: self = .onceReplies
         case .outbox: self = .outboxes
         case .subscription, .subscriberName: self = .subscriptions
         case .departure: self = .positions
@@ -70,8 +70,6 @@ final class SystemMemory {
     func removed(_ kind: SystemKeyKind, _ entry: StoredKey) {
         bytes[SystemUse(kind).rawValue] -= SystemMemory.size(entry.creditBytes)
     }
-
-    func load(_ system: Keyspace) { bytes = SystemMemory.count(system) }
 
     func checkInvariants(_ system: Keyspace) {
         check(bytes == SystemMemory.count(system), "the sizes of the system keys match their keyspace")

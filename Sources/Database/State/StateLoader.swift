@@ -33,6 +33,7 @@ package final class StateLoader {
     private(set) var isInputComplete = false
     private(set) var machine: StateMachine?
     private var keyspace: Keyspace?
+    private var systemKeys: SystemKeyValidator?
     private(set) var database = 0
     /// The number of keys that the header declares for each database.
     private(set) var keys: [Int] = []
@@ -95,7 +96,7 @@ package final class StateLoader {
             guard let machine else { throw error(.truncated) }
             self.machine = nil
             if buildsState {
-                if !machine.execution.validateSystemKeys() {
+                if exchange(&systemKeys, with: nil)?.finish() == false {
                     throw error(.invalid("a system key is incomplete or inconsistent with the others"))
                 }
                 machine.indexSystemKeys()
@@ -255,6 +256,7 @@ package final class StateLoader {
         counts = [Int](repeating: 0, count: keys.count)
         keyspace = created.execution.keyspaces[0]
         machine = created
+        if buildsState { systemKeys = SystemKeyValidator(created.execution) }
     }
 
     /// Counters at or above this are rejected, so that they can't overflow later.
@@ -371,6 +373,7 @@ package final class StateLoader {
             throw .bad("a key is duplicated, or a database has more keys than declared")
         }
         keyspace.insert(entry, hash: hash)
+        if database == Execution.databases { systemKeys?.take(entry) }
         count(digest)
     }
 

@@ -14,6 +14,7 @@ package struct ClusterParameter: Sendable {
         package var memory: MemoryParameters = MemoryParameters()
         package var reads: ReadParameters = ReadParameters()
         package var crossShard: CrossShardParameters = CrossShardParameters()
+        package var once: OnceParameters = OnceParameters()
         var budget: MemoryBudget = MemoryBudget()
 
         var serialized: [Serialized] {
@@ -77,7 +78,7 @@ package struct ClusterParameter: Sendable {
 
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
-        + ReadParameters.parameters + CrossShardParameters.parameters
+        + ReadParameters.parameters + CrossShardParameters.parameters + OnceParameters.parameters
 
     /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
@@ -108,6 +109,9 @@ package struct ClusterParameter: Sendable {
 
     func text(_ value: Int) -> String { words.isEmpty ? String(value) : words[value].description }
 
+    /// False for the fields of the memory budget.
+    var isSettable: Bool { version <= .newest }
+
     /// Looks up a parameter by name, ignoring case.
     package static func named(_ name: ByteView) -> ClusterParameter? { all.first { name.equalsIgnoringCase($0.name) } }
 }
@@ -116,7 +120,7 @@ extension Execution {
     package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
             collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
-            memory: memory, reads: configuration.reads, crossShard: crossShard, budget: budget)
+            memory: memory, reads: configuration.reads, crossShard: crossShard, once: configuration.once, budget: budget)
     }
 
     /// Sets the parameters and applies the side effects of the change. Ignores `values.budget`, which only the leader's internal

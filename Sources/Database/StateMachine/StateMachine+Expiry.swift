@@ -13,6 +13,7 @@ extension StateMachine {
         if let timeout = execution.shard?.transactions.nextTimeout(execution) { next = min(next ?? .max, timeout) }
         if let timeout = execution.shard?.moves.nextTimeout { next = min(next ?? .max, timeout) }
         if let trim = execution.nextHistoryTrim { next = min(next ?? .max, trim) }
+        if execution.hasExcessOnceRecords { next = 0 }
         guard let next else { return nil }
         let (microseconds, overflow) = next.multipliedReportingOverflow(by: 1000)
         return WallTime(microseconds: overflow ? Int64.max : microseconds)

@@ -312,6 +312,7 @@ import RESP
         removeExpiredAndSettle()
         execution.trimHistory()
         execution.indexes.unconfirmedReplies.endEntry(execution)
+        execution.trimOnceRecords()
         if let shard = execution.shard {
             shard.moves.saveChanges(execution)
             if shard.isChangingRules { RuleChanger(execution).saveFailure() }

@@ -3,7 +3,8 @@
 /// Elements are stored in sorted pages of bounded size. A search is two binary searches, and an insertion or removal moves the
 /// elements of one page, so adding or removing N clients costs N log N and not N². A set of up to one page is a single array.
 package struct OrderedSet<Element: Comparable>: Sequence {
-    private static var pageCountMax: Int { 64 }
+    /// Adding or removing a page moves the list of pages, so a set of millions has larger ones.
+    private var pageCountMax: Int { Swift.min(Swift.max(64, count >> 11), 1024) }
 
     /// All pages but the last. None is empty.
     private var pages: [[Element]] = []
@@ -60,18 +61,18 @@ package struct OrderedSet<Element: Comparable>: Sequence {
         count += 1
         let lower =
             index.page < pages.count
-            ? OrderedSet.insert(element, at: index.index, into: &pages[index.page])
-            : OrderedSet.insert(element, at: index.index, into: &tail)
+            ? OrderedSet.insert(element, at: index.index, countMax: pageCountMax, into: &pages[index.page])
+            : OrderedSet.insert(element, at: index.index, countMax: pageCountMax, into: &tail)
         if let lower { pages.insert(lower, at: index.page) }
         return true
     }
 
     /// Inserts an element into a page. If the page overflows, splits it and returns the lower half.
-    private static func insert(_ element: Element, at index: Int, into page: inout [Element]) -> [Element]? {
+    private static func insert(_ element: Element, at index: Int, countMax: Int, into page: inout [Element]) -> [Element]? {
         page.insert(element, at: index)
-        if page.count <= pageCountMax { return nil }
-        let lower = Array(page[..<(pageCountMax / 2)])
-        page = Array(page[(pageCountMax / 2)...])
+        if page.count <= countMax { return nil }
+        let lower = Array(page[..<(page.count / 2)])
+        page = Array(page[lower.count...])
         return lower
     }
 

@@ -10,6 +10,7 @@ struct SystemIndexes {
     let placement: PlacementStore = PlacementStore()
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
     let sizes: SystemMemory = SystemMemory()
+    let directory: SystemKeyDirectory = SystemKeyDirectory()
     let replyAllowances: ReplyAllowances = ReplyAllowances()
     let unconfirmedReplies: UnconfirmedReplies = UnconfirmedReplies()
     let bounces: Bounces = Bounces()

@@ -34,6 +34,10 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case userReset = 56
     /// A KV.ONCE reply, keyed by user and id. Since cluster version 4.
     case userOnceReply = 17
+    /// KV.ONCE ids without their replies (`CompactIDStore`). Since cluster version 7, like the next case.
+    case onceIDPage = 18
+    /// The age of the newest KV.ONCE id or reply that was given up early (`OnceRetention`).
+    case onceLoss = 19
     /// What the backup schedule has reported. Since cluster version 6.
     case backup = 55
     /// The state of a live import. Since cluster version 5.
@@ -83,9 +87,11 @@ extension Execution {
     /// - Parameter expiryTime: its expiry time, in milliseconds since 1970 (`systemKeyExpired`).
     package func setSystemKey(_ kind: SystemKeyKind, _ key: ByteView, _ value: ByteView, expiryTime: Int64? = nil) {
         let stamp = stamp()
+        let name: ByteView = systemKeys.key(kind, key)
         let replaced: Int = system.setString(
-            systemKeys.key(kind, key), value, form: .plain, expiryTime: expiryTime.map { .at($0) } ?? .none, stamp: stamp)
+            name, value, form: .plain, expiryTime: expiryTime.map { .at($0) } ?? .none, stamp: stamp)
         indexes.sizes.added(kind, bytes: 1 + key.count + value.count, replaced: replaced)
+        if replaced == 0 { indexes.directory.added(kind, name, self) }
     }
 
     /// The value of a system key, valid until the next change; nil if it does not exist.
@@ -101,18 +107,14 @@ extension Execution {
         guard let entry = system.find(key) else { return false }
         indexes.sizes.removed(kind, entry)
         _ = stamp()
+        defer { indexes.directory.removed(kind, key, self) }
         return system.remove(key)
     }
 
     /// Calls `body` with the key, value and expiry time of every system key of a kind, in no particular order.
     package func forEachSystemKey(_ kind: SystemKeyKind, _ body: (ByteView, ByteView, Int64?) -> Void) {
         if system.count == 0 { return }
-        system.forEachSubtable { subtable in
-            for index in 0..<Subtable.slots {
-                guard let entry = subtable.entry(at: index), entry.key[0] == kind.rawValue else { continue }
-                body(entry.key.dropFirst(1), entry.bytes, entry.expiryTime)
-            }
-        }
+        indexes.directory.forEach(kind, in: system) { body($0.key.dropFirst(1), $0.bytes, $0.expiryTime) }
     }
 
     /// Encodes a number as the name of a system key.

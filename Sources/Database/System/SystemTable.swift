@@ -63,6 +63,8 @@ enum SystemTables {
         WatchSystemTable.self,
         OnceSystemTable.self,
         UserOnceSystemTable.self,
+        CompactIDSystemTable.self,
+        OnceLossSystemTable.self,
         ScriptSystemTable.self,
         SentinelNameSystemTable.self,
         UserSystemTable.self,
@@ -135,42 +137,16 @@ enum SystemTables {
 }
 
 extension Execution {
-    /// Whether all system keys of a loaded state are well-formed and consistent.
-    func validateSystemKeys() -> Bool {
-        if system.count == 0 { return true }
-        func stored(_ kind: SystemKeyKind) -> ByteView? {
-            systemEntry(kind, .empty).flatMap { $0.isString && $0.integer == nil ? $0.bytes : nil }
-        }
-        let state = SystemTables.LoadedState(
-            changes: changes, table: table, shard: stored(.shard).flatMap(ShardRecord.init),
-            rules: stored(.placement).flatMap(PlacementStore.rules) ?? PlacementRules())
-        var tables = SystemTables.all.map { $0.init() }
-        var isSound = true
-        system.forEachSubtable { subtable in
-            for index in 0..<Subtable.slots {
-                guard isSound, let entry = subtable.entry(at: index) else { continue }
-                guard entry.isString, entry.integer == nil, !entry.key.isEmpty,
-                    let kind = SystemKeyKind(rawValue: entry.key[0]),
-                    let position = SystemTables.all.firstIndex(where: { $0.kind == kind }),
-                    SystemTables.all[position].expiryRule.allows(entry.expiryTime)
-                else {
-                    isSound = false
-                    continue
-                }
-                isSound = tables[position].accepts(entry.key.dropFirst(1), entry.bytes, state)
-            }
-        }
-        return isSound && tables.allSatisfy(\.fits)
-    }
-
     /// Removes an expired system key and notifies its table.
     func systemKeyExpired(_ entry: StoredKey) {
         let (key, bytes) = (entry.key.array, entry.bytes.count)
         guard let kind = SystemKeyKind(rawValue: key[0]) else { unreachable("a system key has a known kind") }
         changeTracker.countChange()
         indexes.sizes.removed(kind, entry)
+        if kind.isNumerous { indexes.onceReplies.willExpire(entry, self) }
         let removed = system.remove(entry.key)
         check(removed, "only an existing system key expires")
+        key.withView { indexes.directory.removed(kind, $0, self) }
         key.withView { SystemTables.of(kind).expired($0.dropFirst(1), bytes: bytes, self) }
     }
 }
@@ -179,7 +155,6 @@ extension StateMachine {
     /// Rebuilds the indexes of the system keys after a state was loaded.
     func indexSystemKeys() {
         check(open == nil, "indexes are rebuilt between entries")
-        execution.indexes.sizes.load(execution.system)
         for table in SystemTables.all { table.index(execution) }
         startFeeds()
     }

@@ -120,5 +120,8 @@ extension ClusterVersion {
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
     @inlinable package static var wholeReplies: Self { seventh }
+    /// A shard sends and takes only the parameters of its version, and the request to add a shard names that shard's version.
+    @inlinable package static var versionedSettingsCopy: Self { seventh }
+    /// KV.ONCE keeps its ids for a time, if need be without their replies, and refuses no new id.
     @inlinable package static var onceWindow: Self { seventh }
 }

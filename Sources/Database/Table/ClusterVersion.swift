@@ -37,7 +37,9 @@ extension StateMachine {
         if clusterVersion < .scriptQuotas && number >= ClusterVersion.scriptQuotas.rawValue {
             execution.configuration.raiseDefaultScriptLimit()
         }
+        let hadOnceWindow: Bool = clusterVersion >= .onceWindow
         setVersion(ClusterVersion(rawValue: number))
+        if !hadOnceWindow && clusterVersion >= .onceWindow { OnceRetention(execution).noteEarlierLosses() }
     }
 
     func setVersion(_ version: ClusterVersion) {

@@ -11,6 +11,7 @@ import Structures
 ///     Digest of the command | UInt64 sequence | UInt8 form | the reply, or its length
 ///
 /// A shard adds `OnceReplyStore.slotFlag` to the form, and appends the slot of the first key as a UInt16, or 65535.
+/// When memory is short, a `CompactID` replaces the oldest reply.
 extension Execution {
     static let onceIDBytesMax = 128
     /// The maximum size of a stored reply. A longer reply is sent once but not stored.
@@ -67,8 +68,9 @@ extension Execution {
         once(sent, outer) { call(inner, commandArguments.views, reply: $0, mayWait: blocking.mayBlock) }
     }
 
-    /// The error if there is no memory for another id. Making room would forget an id early, and its retry would execute twice.
+    /// Before cluster version 7: the error if there is no memory for another id.
     func refusal(ofNew once: OnceID) -> String? {
+        if clusterVersion >= .onceWindow { return nil }
         guard let error = refusal(ofStoring: .onceReplies, bytes: once.id.count) else { return nil }
         return waiters.blockedCommandDigest(with: once.id, user: scope(of: once)) == nil ? error : nil
     }
@@ -164,18 +166,13 @@ extension Execution {
             reply.error(text: ErrorText.idOfBlockedCommand)
             return true
         }
-        var reader = ByteReader(known)
-        guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self), reader.integer(UInt64.self) != nil,
-            let form = reader.integer(UInt8.self).flatMap(OnceForm.init(stored:))
-        else {
-            unreachable("a stored KV.ONCE reply has a complete header")
-        }
-        let rest = known.dropFirst(reader.offset)
-        if Digest(high: high, low: low) != once.digest {
+        if !known.isSameCommand {
             reply.error(text: ErrorText.idOfExecutedCommand)
-            return true
+        } else if let form = known.form {
+            write(known.reply, form, to: reply)
+        } else {
+            reply.error(text: ErrorText.replyDropped)
         }
-        write(rest, form, to: reply)
         return true
     }
 
@@ -184,10 +181,8 @@ extension Execution {
 
     /// Whether an id may be reused: its transaction was aborted by WATCH, and the retry has new watches or different commands.
     func mayReuseID(_ once: OnceID, watches: Bool) -> Bool {
-        guard let known = indexes.onceReplies.find(once, self), known.count >= Execution.onceHeadBytes,
-            OnceForm(stored: known[Execution.onceHeadBytes - 1]) == .lostWatch
-        else { return false }
-        return watches || Execution.commandDigest(in: known) != once.digest
+        guard let known = indexes.onceReplies.find(once, self), known.form == .lostWatch else { return false }
+        return watches || !known.isSameCommand
     }
 
     static func commandDigest(in record: ByteView) -> Digest {

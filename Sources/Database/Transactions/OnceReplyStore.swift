@@ -1,14 +1,24 @@
 import Base
 import Structures
 
-/// The stored replies of KV.ONCE: their system keys, and the windows that bound them. `Execution+Once` describes the format.
+/// The used ids of KV.ONCE, with or without their replies. `Execution+Once` describes the format, and `OnceRetention` bounds them.
 final class OnceReplyStore {
+    /// The earlier use of an id.
+    struct Use {
+        let isSameCommand: Bool
+        /// Nil if the reply was dropped.
+        let form: Execution.OnceForm?
+        /// Valid until the next change.
+        var reply: ByteView = .empty
+    }
+
     static let slotFlag: UInt8 = 0x80
 
     var limits: OnceLimits = OnceLimits()
     /// The replies stored before cluster version 4, when all users shared their ids.
     private(set) var sharedWindow: OnceWindow = OnceWindow()
-    private var userWindows: UserOnceWindows = UserOnceWindows()
+    private(set) var userWindows: UserOnceWindows = UserOnceWindows()
+    let compactIDs: CompactIDStore = CompactIDStore()
 
     /// The name of a `userOnceReply` system key. It depends on the user's name, because ACL LOAD gives every user a new
     /// `User.id`.
@@ -17,14 +27,33 @@ final class OnceReplyStore {
         return withUnsafeBytes(of: tag.littleEndian) { Array($0) } + once.id
     }
 
-    /// The stored value for an id; nil if there is none or it has expired.
-    func find(_ once: OnceID, _ execution: Execution) -> ByteView? {
-        if execution.clusterVersion >= .oncePerUser,
-            let entry = userKey(once, execution).withView({ execution.systemEntry(.userOnceReply, $0) }), execution.isAlive(entry)
-        {
-            return OnceReplyStore.withoutSlot(entry.bytes)
+    /// Nil if the id is new, has expired or was forgotten.
+    func find(_ once: OnceID, _ execution: Execution) -> Use? {
+        var value: ByteView?
+        if execution.clusterVersion >= .oncePerUser {
+            let key: [UInt8] = userKey(once, execution)
+            let entry: StoredKey? = key.withView { execution.systemEntry(.userOnceReply, $0) }
+            // Both exist if an id was reused after WATCH aborted it, or if its slot has left and come back.
+            if let id = key.withView({ compactIDs.find($0, execution) }),
+                entry.map({ id.isNewer(than: CompactID($0, seed: execution.seed)) }) ?? true
+            {
+                markCoverage("compactIDFound")
+                return Use(isSameCommand: id.hasCommand(once.digest), form: id.isLostWatch ? .lostWatch : nil)
+            }
+            if let entry, execution.isAlive(entry) { value = OnceReplyStore.withoutSlot(entry.bytes) }
         }
-        return findShared(once, execution)
+        return (value ?? findShared(once, execution)).map {
+            Use(
+                isSameCommand: Execution.commandDigest(in: $0) == once.digest, form: OnceReplyStore.form(of: $0),
+                reply: $0.dropFirst(Execution.onceHeadBytes))
+        }
+    }
+
+    static func form(of value: ByteView) -> Execution.OnceForm {
+        guard let form = Execution.OnceForm(stored: value[Execution.onceHeadBytes - 1]) else {
+            unreachable("a stored KV.ONCE reply has a known form")
+        }
+        return form
     }
 
     /// The reply for an id that was stored before cluster version 4, unless it may be another user's.
@@ -49,11 +78,10 @@ final class OnceReplyStore {
         if key == nil || findShared(once, execution) != nil { once.id.withView { removeShared($0, execution) } }
         key?.withView { removeReply($0, execution) }
         let isKept = form != .tooLong
-        let sequence = execution.changes + 1
         let value = ByteBuffer(capacity: Execution.onceHeadBytes + (isKept ? reply.count : 8))
         value.append(integer: once.digest.high)
         value.append(integer: once.digest.low)
-        value.append(integer: sequence)
+        value.append(zeros: 8)
         value.append(byte: form.rawValue | (execution.isSharded ? OnceReplyStore.slotFlag : 0))
         if isKept { value.append(reply) } else { value.append(integer: UInt64(reply.count)) }
         if execution.isSharded { value.append(integer: once.slot.map(UInt16.init) ?? .max) }
@@ -62,33 +90,38 @@ final class OnceReplyStore {
     }
 
     /// - Parameters:
-    ///   - value: its sequence number is that of the next change.
+    ///   - value: its sequence number is filled in here.
     ///   - isAdopted: it comes from another shard, and must not push out a reply that is newer.
     private func store(
         _ kind: SystemKeyKind, _ key: ByteView, _ value: ByteBuffer, until expiryTime: Int64, isAdopted: Bool = false,
         _ execution: Execution
     ) {
+        let keepsWindow: Bool = kind == .userOnceReply && execution.clusterVersion >= .onceWindow
+        value.overwrite(at: 16, integer: (execution.changes + 1) | (keepsWindow ? UserOnceWindows.timeOrderFlag : 0))
         execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
-        if let moves = execution.shard?.moves, let entry = execution.systemEntry(kind, key) {
-            moves.noteStoredReply(entry, execution)
-        }
+        guard let entry = execution.systemEntry(kind, key) else { unreachable("a system key exists after it was set") }
+        execution.shard?.moves.noteStoredReply(entry, execution)
         if kind == .onceReply {
             sharedWindow.add(execution.changes, key, bytes: key.count + value.count)
             return removeOldest(execution)
         }
-        userWindows.add(key, sequence: execution.changes, valueBytes: value.count)
-        while let oldest = userWindows.excess(over: limits, after: key) {
-            if isAdopted, oldest.withView({ execution.systemEntry(kind, $0)?.expiryTime }) ?? .min > expiryTime {
-                return removeReply(key, execution)
-            }
-            oldest.withView { removeReply($0, execution) }
+        userWindows.add(entry, in: execution.system)
+        if keepsWindow { return OnceRetention(execution).makeRoom(afterStoring: key.count + value.count) }
+        while let user = userWindows.user(over: limits, after: key.integer(at: 0, as: UInt64.self)) {
+            let oldest: StoredKey = userWindows.oldest(of: user, in: execution.system)
+            if isAdopted && oldest.expiryField > expiryTime { return removeReply(key, execution) }
+            remove(oldest, execution)
         }
     }
 
     private func removeReply(_ key: ByteView, _ execution: Execution) {
-        guard let entry = execution.systemEntry(.userOnceReply, key) else { return }
-        userWindows.remove(key, valueBytes: entry.bytes.count)
-        execution.removeSystemKey(.userOnceReply, key)
+        if let entry = execution.systemEntry(.userOnceReply, key) { remove(entry, execution) }
+    }
+
+    /// Removes a system key of kind `userOnceReply`.
+    func remove(_ reply: StoredKey, _ execution: Execution) {
+        userWindows.remove(reply, in: execution.system)
+        execution.removeSystemKey(.userOnceReply, reply.key.dropFirst(1))
     }
 
     /// Removes the oldest replies while the limits are exceeded.
@@ -118,14 +151,23 @@ final class OnceReplyStore {
 
     static func withoutSlot(_ value: ByteView) -> ByteView { hasSlot(value) ? value.slice(0, value.count - 2) : value }
 
+    /// Nil for a reply from before sharding. It is beyond all slots if the command has no key.
+    static func slot(in value: ByteView) -> Int? {
+        hasSlot(value) ? Int(value.integer(at: value.count - 2, as: UInt16.self)) : nil
+    }
+
     /// Whether a system key is a reply that the new owner of the slots needs. One from before sharding, or from before a change
     /// of the rules, may belong to any slot.
     static func travels(_ entry: StoredKey, with slots: SlotSet, _ execution: Execution) -> Bool {
         guard entry.key[0] == SystemKeyKind.userOnceReply.rawValue || entry.key[0] == SystemKeyKind.onceReply.rawValue else {
             return false
         }
-        if entry.expiryTime ?? .max <= execution.indexes.placement.staleRepliesExpiry { return true }
-        return !hasSlot(entry.bytes) || slots.contains(Int(entry.bytes.integer(at: entry.bytes.count - 2, as: UInt16.self)))
+        return travels(slot: slot(in: entry.bytes), expiryTime: entry.expiryField, with: slots, execution)
+    }
+
+    static func travels(slot: Int?, expiryTime: Int64, with slots: SlotSet, _ execution: Execution) -> Bool {
+        if expiryTime <= execution.indexes.placement.staleRepliesExpiry { return true }
+        return slot.map(slots.contains) ?? true
     }
 
     /// Stores a reply from another shard, given the whole name of its system key. A reply is never removed for being removed there.
@@ -140,21 +182,24 @@ final class OnceReplyStore {
             execution.systemEntry(kind, key)?.expiryTime ?? .min <= expiryTime - (OnceReplyStore.hasSlot(value.view) ? 0 : 1)
         else { return }
         if kind == .onceReply { removeShared(key, execution) } else { removeReply(key, execution) }
-        value.overwrite(at: 16, integer: execution.changes + 1)
         store(kind, key, value, until: expiryTime, isAdopted: true, execution)
     }
 
     // MARK: expiry and loading
 
-    func expired(_ key: ByteView, valueBytes: Int) { userWindows.remove(key, valueBytes: valueBytes) }
+    /// Call before a system key of a numerous kind expires.
+    func willExpire(_ entry: StoredKey, _ execution: Execution) {
+        if entry.key[0] == SystemKeyKind.onceIDPage.rawValue { return compactIDs.willExpire(entry) }
+        userWindows.remove(entry, in: execution.system)
+    }
 
     func sharedExpired(_ id: ByteView, valueBytes: Int) { sharedWindow.removed(bytes: id.count + valueBytes) }
 
-    func load(_ execution: Execution) {
-        userWindows = UserOnceWindows()
-        execution.forEachSystemKey(.userOnceReply) { key, value, _ in
-            userWindows.add(key, sequence: value.integer(at: 16, as: UInt64.self), valueBytes: value.count)
-        }
+    /// Indexes a well-formed system key of a numerous kind. Returns false if it contradicts another.
+    func loaded(_ entry: StoredKey, _ execution: Execution) -> Bool {
+        if entry.key[0] == SystemKeyKind.userOnceReply.rawValue { return userWindows.add(entry, in: execution.system) }
+        compactIDs.loaded(entry)
+        return true
     }
 
     func loadShared(_ execution: Execution) {

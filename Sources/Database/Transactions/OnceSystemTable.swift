@@ -8,7 +8,7 @@ struct OnceSystemTable: SystemTable {
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         guard 1...Execution.onceIDBytesMax ~= key.count, value.count >= Execution.onceHeadBytes,
-            value.integer(at: 16, as: UInt64.self) <= state.changes,
+            value.integer(at: 16, as: UInt64.self) & ~UserOnceWindows.timeOrderFlag <= state.changes,
             let form = Execution.OnceForm(stored: value[Execution.onceHeadBytes - 1]),
             !OnceReplyStore.hasSlot(value) || value.count >= Execution.onceHeadBytes + 2
         else { return false }

@@ -11,12 +11,15 @@ struct OnceID: Equatable {
     var slot: Int?
 }
 
-/// How many KV.ONCE replies are stored per user, and for how long. At a limit the oldest reply is evicted.
+/// How many KV.ONCE replies are stored per user, and for how long. Before cluster version 7, the oldest id is forgotten at a limit.
+/// Since then, `replies` and `bytes` are what a user keeps at any age while the memory allows (`OnceRetention`).
 struct OnceLimits: Equatable {
     var replies = 100_000
     /// The total size of ids and replies.
     var bytes = 64 << 20
     var seconds = 86_400
+    /// The share of the memory while the nodes' size is unknown. It holds all that the limits above allow.
+    var fallbackShareBytes: Int = 320 << 20
 }
 
 /// The replies stored before cluster version 4, when all users shared one window: the index of the system keys of kind
@@ -27,6 +30,8 @@ struct OnceWindow {
     private(set) var count = 0
     private(set) var byteCount = 0
 
+    /// What the replies count in `SystemMemory`.
+    var storedBytes: Int { byteCount + count * (1 + SystemMemory.overheadBytes) }
     var oldest: (sequence: UInt64, id: [UInt8])? { order.first }
 
     mutating func add(_ sequence: UInt64, _ id: ByteView, bytes: Int) {

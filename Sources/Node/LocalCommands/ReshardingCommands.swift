@@ -58,13 +58,14 @@ struct ReshardingCommands: LocalCommandFamily {
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")
         }
-        let supportsRules: Bool = min(status.role.clusterVersion, machine.clusterVersion) >= .placementRules
-        if !supportsRules, let feature = machine.featureOfVersion6 {
+        let version: ClusterVersion = min(status.role.clusterVersion, machine.clusterVersion)
+        if let needed = machine.newShardRequirement, version < needed.version {
             let reason: String =
-                "the cluster has \(feature), so all nodes of the new shard must be running, on a release with cluster version 6"
+                "the cluster has \(needed.feature), so all nodes of the new shard must be running, "
+                + "on a release with cluster version \(needed.version)"
             return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
         }
-        propose(.add(members, supportsRules: supportsRules))
+        propose(.add(members, version: version))
     }
 
     private func describe() {

@@ -49,7 +49,15 @@ struct ServerCommands: LocalCommandFamily {
                 "Client \(worst.address) has \(worst.output.count >> 20) MiB of replies waiting for it: it reads too slowly.\n"
         }
         let execution: Execution = machine.execution
-        if execution.storedBytes(of: .onceReplies) > execution.share(of: .onceReplies) / 10 * 9 {
+        let once: OnceRetention = OnceRetention(execution)
+        if case let held = once.heldSeconds(at: max(context.now.wall, machine.time)), held < once.promisedSeconds {
+            text +=
+                "KV.ONCE remembers ids for only \(held) s instead of \(once.promisedSeconds) s: "
+                + "add memory or shards, or use it for fewer commands.\n"
+        }
+        if machine.clusterVersion < .onceWindow,
+            execution.storedBytes(of: .onceReplies) > execution.share(of: .onceReplies) / 10 * 9
+        {
             text +=
                 "KV.ONCE is refused while its stored replies take \(MemoryBudget.text(execution.share(of: .onceReplies))), and they "
                 + "are above 90 % of that: add memory, or use it for fewer commands or shorter replies.\n"

@@ -62,7 +62,7 @@ struct ShardLinkCommand: LocalCommandFamily {
 
     /// An unsharded cluster refuses the new nodes, and knows them from their hellos.
     private func addRejections(of shard: ShardID, _ report: inout Report) {
-        let feature: String? = machine.featureOfVersion6
+        let needed: (feature: String, version: ClusterVersion)? = machine.newShardRequirement
         for entry in context.peerRejections.recent(at: context.now.instant) {
             guard let hello = entry.hello else {
                 report.problems.append("a connection from \(entry.host) failed: \(entry.reason)")
@@ -73,8 +73,8 @@ struct ShardLinkCommand: LocalCommandFamily {
                 report.problems.append("node \(hello.sender) at \(entry.host) was refused: \(entry.reason)")
             } else if hello.shard?.flags.contains(.candidate) == false {
                 report.problems.append(notNew(hello.sender))
-            } else if let feature, hello.release.newest < .placementRules {
-                report.problems.append("the cluster has \(feature), which the release of node \(hello.sender) lacks")
+            } else if let needed, hello.release.newest < needed.version {
+                report.problems.append("the cluster has \(needed.feature), which the release of node \(hello.sender) lacks")
             } else if context.now.instant - entry.time < ShardLinkCommand.waitingTime {
                 report.nodes.append(hello.sender)
                 // An earlier release doesn't say whether it leads.
@@ -83,16 +83,8 @@ struct ShardLinkCommand: LocalCommandFamily {
                 report.memberCount = Int(hello.shard?.memberCount ?? 0)
             }
         }
-        guard let feature, !context.topology.hasLinks, report.nodes.count < report.memberCount else { return }
+        guard let needed, !context.topology.hasLinks, report.nodes.count < report.memberCount else { return }
         report.leader = nil
-        report.problems.append("the cluster has \(feature), so all nodes of the new shard must be running")
-    }
-}
-
-extension StateMachine {
-    /// What the cluster uses that a new shard needs cluster version 6 for.
-    var featureOfVersion6: String? {
-        execution.ruleChange.id != 0
-            ? "placement rules" : execution.crossShard.pipelineOrder != .strict ? "pipeline-order per-slot" : nil
+        report.problems.append("the cluster has \(needed.feature), so all nodes of the new shard must be running")
     }
 }

@@ -61,13 +61,15 @@ final class SlotMover: NodeComponent {
         endpoints.session(of: shard)?.leaderStatus.map { min($0.role.clusterVersion, replica.clusterVersion) }
     }
 
-    /// A shard never refuses a message, so the source must stop when the target's disk is full.
     private func obstacle(to move: SlotMove) -> String? {
-        guard move.isOutgoing, let status = endpoints.session(of: move.peer)?.leaderStatus, status.role.refusedWrites != .nothing
-        else {
-            return nil
+        guard move.isOutgoing, let status = endpoints.session(of: move.peer)?.leaderStatus else { return nil }
+        // A shard never refuses a message, so the source must stop when the target's disk is full.
+        if status.role.refusedWrites != .nothing { return "shard \(move.peer) refuses writes: \(status.diskError)" }
+        if status.role.clusterVersion < .onceWindow && OnceRetention(replica.machine.execution).exceedsEarlierLimits {
+            return "shard \(move.peer) has cluster version \(status.role.clusterVersion) and would forget KV.ONCE ids; "
+                + "upgrade and start all its nodes first"
         }
-        return "shard \(move.peer) refuses writes: \(status.diskError)"
+        return nil
     }
 
     var leak: String? {

@@ -72,7 +72,18 @@ import Testing
         #expect((share / 2...share).contains(driver.execution.storedBytes(of: .history)))
     }
 
-    @Test func onceIsRefusedInsteadOfForgettingAnID() {
+    @Test func onceDropsRepliesAtItsShare() {
+        driver.run(["set", "k", filler(500_000)])
+        driver.run("kv.once first incr n")
+        for id in 0..<30 { #expect(driver.run("kv.once \(id) get k").hasPrefix("$500000")) }
+        let share: Int = driver.execution.share(of: .onceReplies)
+        #expect((share - 1 << 20...share).contains(driver.execution.storedBytes(of: .onceReplies)))
+        expectEqual(
+            [driver.run("kv.once first incr n"), driver.exec("incr n", once: "block")], ["-" + ErrorText.replyDropped, "*1|:2"])
+    }
+
+    @Test func version6RefusesOnceAtItsShare() {
+        driver.machine.setVersion(.sixth)
         driver.run(["set", "k", filler(500_000)])
         expectEqual(driver.run("kv.once first incr n"), ":1")
         driver.run("kv.once waiting blpop l 0", client: 2)

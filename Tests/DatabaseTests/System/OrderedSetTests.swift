@@ -25,4 +25,12 @@ import Testing
         for element in seed == 1 ? model.sorted().reversed() : model.sorted() { expectEqual(set.remove(element), true) }
         #expect(set.isEmpty && set.first == nil && Array(set).isEmpty)
     }
+
+    @Test(.long) func theOrderHoldsWhileThePageSizeChanges() {
+        var set = OrderedSet<Int>()
+        for number in 0..<200_000 { set.insert(number * 7919 % 200_000 * 2) }
+        for number in 1000..<200_000 { set.remove(number * 2) }
+        for number in 0..<1000 { set.insert(number * 2 + 1) }
+        expectEqual(Array(set), Array(0..<2000))
+    }
 }

@@ -1,4 +1,5 @@
 import Base
+import Structures
 import Testing
 
 @testable import Database
@@ -51,6 +52,21 @@ import Testing
             driver.execution.setSystemKey(.userOnceReply, ByteView("12345678id"), $0, expiryTime: 1 << 42)
         }
         expectEqual((try? driver.reload()) != nil, isValid)
+    }
+
+    @Test func aCompactIDHasTwoDigestsItsExpiryTimeAndItsSlot() throws {
+        driver.run("kv.set-parameter once-max-replies 1")
+        driver.run("kv.once a incr n")
+        var (name, expected): (Wire, Wire) = (Wire(), Wire())
+        driver.execution.forEachSystemKey(.userOnceReply) { key, value, expiryTime in
+            let id: Digest = Digest(key, seed: driver.machine.seed)
+            name = Wire().byte(18).raw(key.slice(0, 8).array).u64(.max)
+            expected = Wire().u64(id.high).raw(value.slice(4, 4).array).u32(UInt32(truncatingIfNeeded: id.low))
+                .u64(UInt64(expiryTime ?? 0) << 16 | 0x7FFE)
+        }
+        driver.run("kv.once b incr n")
+        expectEqual(name.bytes.withView { driver.execution.system.find($0)?.bytes.array }, expected.bytes)
+        expectEqual(SystemKeyKind.onceLoss.rawValue, 19)
     }
 
     @Test func onlyAWellFormedUseOfAScriptChangesTheState() {

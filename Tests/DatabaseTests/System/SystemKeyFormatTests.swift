@@ -156,6 +156,17 @@ import Testing
         }
     }
 
+    @Test func compactIDs() {
+        let id: Wire = empty.u64(5, .max, .max)
+        vary(
+            Key(kind: .onceIDPage, name: empty.u64(1, 6), value: id, expires: true), names: [empty.u64(1, 5)],
+            badNames: [empty.u64(1, 4), empty.filled(15), empty.filled(17)], values: [id.u64(5, 0, 0), id.u64(6, 0, 0)],
+            badValues: [empty, id.dropLast(), id.byte(0), id.u64(4, 0, 0), id.u64(7, 0, 0)])
+        vary(
+            Key(kind: .onceLoss, name: empty.bigEndian(0), value: empty, expires: true), names: [empty.bigEndian(1)],
+            badNames: [empty, empty.bigEndian(2)], badValues: [empty.byte(0)])
+    }
+
     @Test func scripts() {
         vary(
             Key(kind: .script, name: empty.raw("s").filled(20), value: empty.byte(1).u64(changes)), names: [empty.raw("fa")],

@@ -7,9 +7,9 @@ import Testing
 @testable import Structures
 @testable import TestSupport
 
-/// Stored KV.ONCE replies that move between shards, and the windows that bound them.
+/// Stored KV.ONCE replies that move between shards, and the windows that bound them before cluster version 7.
 @Suite struct OnceStoreTests: ComponentSuite {
-    private let driver: LogDriver = LogDriver("set k v")
+    private let driver: LogDriver = LogDriver(version: .sixth, "set k v")
     private var execution: Execution { driver.execution }
 
     /// Offers the reply `:number` from another shard, and returns the number that is then stored.
@@ -72,19 +72,24 @@ import Testing
 
     @Test func theLargestUserPaysOnceFourWindowsAreFull() {
         var windows: UserOnceWindows = UserOnceWindows()
-        func key(_ user: UInt64) -> [UInt8] { Wire().u64(user).byte(1).bytes }
-        func add(_ user: UInt64, bytes: Int, replies: Int = 9) -> [UInt8]? {
-            key(user).withView {
-                windows.add($0, sequence: 9 - user, valueBytes: bytes - 1)
-                return windows.excess(over: OnceLimits(replies: replies, bytes: 10), after: $0)
+        func entry(_ user: UInt64, bytes: Int) -> StoredKey {
+            Wire().u64(user).byte(1).bytes.withView { key in
+                Wire().u64(0, 0, 9 - user).filled(100 * bytes - 25).bytes.withView {
+                    execution.setSystemKey(.userOnceReply, key, $0)
+                }
+                return execution.systemEntry(.userOnceReply, key)!
             }
+        }
+        func add(_ user: UInt64, bytes: Int, replies: Int = 9) -> UInt64? {
+            windows.add(entry(user, bytes: bytes), in: execution.system)
+            return windows.user(over: OnceLimits(replies: replies, bytes: 1000), after: user)
         }
         expectEqual(
             [add(1, bytes: 10), add(3, bytes: 10), add(2, bytes: 10), add(4, bytes: 9), add(5, bytes: 1)].compactMap { $0 }, [])
-        expectEqual(add(6, bytes: 1), key(3))
-        key(3).withView { windows.remove($0, valueBytes: 9) }
-        expectEqual(add(0, bytes: 9, replies: 1), key(6))
-        expectEqual(add(7, bytes: 1), key(2))
+        expectEqual(add(6, bytes: 1), 3)
+        windows.remove(entry(3, bytes: 10), in: execution.system)
+        expectEqual(add(0, bytes: 9, replies: 1), 6)
+        expectEqual(add(7, bytes: 1), 2)
     }
 
     @Test func onlyAMemoryErrorWithoutChangesLeavesTheIDUnused() {

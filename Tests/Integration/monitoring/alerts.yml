@@ -168,6 +168,7 @@ tests:
       - { series: 'coracle_node_findings{job="coracle",instance="1",finding="replicas-disagree"}', values: 1x70 }
       - { series: 'coracle_findings{job="coracle",instance="1",finding="import-active",severity="warning"}', values: 1x70 }
       - { series: 'coracle_node_findings{job="coracle",instance="1",finding="import-active"}', values: 1x70 }
+      - { series: 'coracle_findings{job="coracle",instance="1",finding="once-window-short",severity="warning"}', values: 1x70 }
       - { series: 'coracle_findings{job="coracle",instance="1",finding="backup-overdue",severity="critical"}', values: 1x70 }
       - { series: 'coracle_node_findings{job="coracle",instance="1",finding="backup-overdue"}', values: 1x70 }
     promql_expr_test:
@@ -181,4 +182,5 @@ tests:
           - { labels: '{alertname="CoracleCertificateExpiring",instance="1"}', value: 1 }
           - { labels: '{alertname="CoracleReplicasDisagree"}', value: 1 }
           - { labels: '{alertname="CoracleImportActive"}', value: 1 }
+          - { labels: '{alertname="CoracleOnceWindowShort"}', value: 1 }
           - { labels: '{alertname="CoracleBackupTooOld"}', value: 1 }

@@ -127,6 +127,11 @@ import Testing
         mem_pubsub_history_bytes:0
         mem_once_replies_bytes:0
         mem_once_replies_limit_bytes:0
+        once_replies:0
+        once_compact_ids:0
+        once_promised_window_seconds:0
+        once_held_window_seconds:0
+        once_reply_window_seconds:0
         mem_outboxes_bytes:0
         mem_subscriptions_bytes:0
         mem_subscriber_positions_bytes:0

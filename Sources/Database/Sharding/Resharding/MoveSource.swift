@@ -63,7 +63,12 @@ final class MoveSource {
         store.move.keyCount += chunk.keyCount
         store.move.byteCount += UInt64(chunk.byteCount)
         if !large.hasUnfinished {
-            if store.move.phase == .copying && store.move.cursor == .end { store.move.phase = .catchingUp }
+            if store.move.phase == .copying && store.move.cursor == .end
+                && MovingIDs(execution: execution).nextPage(of: store.move) == nil
+            {
+                store.move.phase = .catchingUp
+                store.move.lastChangedKey = []
+            }
             if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) {
                 freeze(execution)
             }
@@ -93,6 +98,7 @@ final class MoveSource {
             return chunk.noteVisit()
         }
         store.move.cursor = cursor
+        if cursor == .end { MovingIDs(execution: execution).copy(&store.move, into: chunk) }
     }
 
     private func catchUp(into chunk: MoveChunk, _ execution: Execution) {
@@ -104,7 +110,11 @@ final class MoveSource {
             store.move.lastChangedKey = name
             name.withView { name in
                 let (database, key): (Int, ByteView) = (Int(name[0]), name.dropFirst(1))
-                chunk.add(key, execution.keyspaces[database].find(key), in: database)
+                let entry: StoredKey? = execution.keyspaces[database].find(key)
+                chunk.add(key, entry, in: database)
+                if entry == nil && database == Execution.databases {
+                    MovingIDs(execution: execution).copyRemainder(of: key, into: chunk)
+                }
             }
             if !chunk.noteVisit() { return }
         }

@@ -59,8 +59,13 @@ final class MoveTarget {
         let slots: SlotSet = store.move.slots
         if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         var count: UInt64 = 0
-        let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: Execution.databases + 1) {
+        let last: Int = execution.clusterVersion >= .onceWindow ? MovingIDs.database : Execution.databases
+        let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: last + 1) {
             record in
+            if record.database == MovingIDs.database {
+                execution.charge(bytes: record.byteCount)
+                return MovingIDs(execution: execution).adopt(record)
+            }
             count += 1
             if record.database == Execution.databases {
                 execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)

@@ -35,7 +35,7 @@ struct SettingsCopy {
         }
         var values: ClusterParameter.Values = execution.parameters
         var defaults: ClusterParameter.Values = ClusterParameter.Values()
-        for parameter in ClusterParameter.all {
+        for parameter in ClusterParameter.all where isKnownToAllReplicas(parameter) {
             // A replica of an earlier release must send the same messages.
             if !isResent && parameter.version >= .sparseSettingsCopy
                 && parameter.path(&values, nil) == parameter.path(&defaults, nil)
@@ -59,6 +59,11 @@ struct SettingsCopy {
         for (_, value) in stored(.volatileChannels) { send(.volatileChannels, .empty, value) }
         for (_, value) in stored(.sentinelNames) { send(.sentinelNames, .empty, value) }
         for (_, value) in stored(.placement) { send(.placement, .empty, value) }
+    }
+
+    /// A replica of an earlier release neither sends nor takes a later parameter.
+    private func isKnownToAllReplicas(_ parameter: ClusterParameter) -> Bool {
+        parameter.version < .versionedSettingsCopy || !parameter.isSettable || parameter.version <= execution.clusterVersion
     }
 
     // MARK: a shard that has other settings
@@ -127,7 +132,7 @@ struct SettingsCopy {
         let value: ByteView = payload.dropFirst(reader.offset)
         switch part {
         case .parameter:
-            guard value.count == 8, let parameter = ClusterParameter.named(name),
+            guard value.count == 8, let parameter = ClusterParameter.named(name), isKnownToAllReplicas(parameter),
                 parameter.range.contains(value.integer(at: 0, as: Int64.self))
             else { return }
             var values: ClusterParameter.Values = execution.parameters
@@ -149,5 +154,22 @@ struct SettingsCopy {
         guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue() else { return }
         execution.select(0)
         execution.call(command, arguments.views, reply: ReplyWriter(execution.scratch, discards: true))
+    }
+}
+
+extension StateMachine {
+    /// The newest setting in use that a new shard of an earlier cluster version would ignore; nil if any shard can be added.
+    package var newShardRequirement: (feature: String, version: ClusterVersion)? {
+        var newest: (feature: String, version: ClusterVersion)? =
+            execution.ruleChange.id != 0 ? ("placement rules", .placementRules) : nil
+        var values: ClusterParameter.Values = execution.parameters
+        var defaults: ClusterParameter.Values = ClusterParameter.Values()
+        for parameter in ClusterParameter.all where parameter.isSettable && parameter.version > newest?.version ?? .shards {
+            let value: Int = parameter.path(&values, nil)
+            if value != parameter.path(&defaults, nil) {
+                newest = ("\(parameter.name) \(parameter.text(value))", parameter.version)
+            }
+        }
+        return newest
     }
 }

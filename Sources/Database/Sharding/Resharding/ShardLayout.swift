@@ -23,14 +23,19 @@ struct ShardLayout {
         return nil
     }
 
-    func add(_ members: ShardMembers, supportsRules: Bool) -> String? {
+    func add(_ members: ShardMembers, version: ClusterVersion) -> String? {
         guard let shard = machine.shard, shard.record.shard == .first else { return "only a node of shard 0 can add a shard" }
         if shard.members(of: members.shard)?.identity == members.identity { return nil }
         if shard.isChangingRules { return "the placement rules are being changed" }
         if let obstacle = execution.importObstacle { return obstacle }
         // An older shard would ignore them.
-        if execution.ruleChange.id != 0 && !supportsRules {
+        if execution.ruleChange.id != 0 && version < .placementRules {
             return "the cluster has placement rules, which need cluster version 6"
+        }
+        // The node has checked this too, but a parameter may have changed since.
+        if execution.clusterVersion >= .versionedSettingsCopy, let needed = machine.newShardRequirement, version < needed.version
+        {
+            return "the cluster has \(needed.feature), which needs cluster version \(needed.version) in the new shard"
         }
         // Only a replacement takes a generation beyond the settings version.
         let earlier: UInt64 = max(

@@ -10,7 +10,7 @@ struct ShardMessage {
 
         /// The payload is the `SlotSet` and the source's `SlotMap`.
         case begin = 1
-        /// The payload is `ShippedValues`. Database 16 holds the replies of KV.ONCE.
+        /// The payload is `ShippedValues`. Database 16 holds the replies of KV.ONCE, and 17 its compact ids.
         case keys = 2
         /// Everything has been sent.
         case seal = 3

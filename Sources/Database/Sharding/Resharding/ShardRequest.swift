@@ -5,8 +5,8 @@ import RESP
 package enum ShardRequest {
     /// Makes an unsharded cluster shard 0 of one.
     case enable(identity: UInt64)
-    /// In shard 0: adds the next shard. Only version 6 knows the mark that the new shard has that version too.
-    case add(ShardMembers, supportsRules: Bool = false)
+    /// In shard 0: adds the next shard. The version is one that both shards have reached.
+    case add(ShardMembers, version: ClusterVersion = .shards)
     /// Removes this shard.
     case remove
     case move(SlotSet, to: ShardID, rate: UInt64, pauseLimit: UInt64)
@@ -27,8 +27,9 @@ package enum ShardRequest {
             case .enable(let identity):
                 number = 1
                 payload.append(integer: identity)
-            case .add(let members, let supportsRules):
-                number = supportsRules ? 7 : 2
+            case .add(let members, let version):
+                number = version >= .versionedSettingsCopy ? 8 : version >= .placementRules ? 7 : 2
+                if number == 8 { payload.append(byte: version.rawValue) }
                 members.encode(into: payload)
             case .remove: number = 3
             case .move(let slots, let target, let rate, let pauseLimit):
@@ -67,7 +68,12 @@ package enum ShardRequest {
             self = .enable(identity: identity)
         case 2, 7:
             guard let members = ShardMembers(arguments[2]) else { return nil }
-            self = .add(members, supportsRules: arguments[1][0] == 7)
+            self = .add(members, version: arguments[1][0] == 7 ? .placementRules : .shards)
+        case 8:
+            guard let version = reader.integer(UInt8.self), let members = ShardMembers(arguments[2].dropFirst(1)) else {
+                return nil
+            }
+            self = .add(members, version: ClusterVersion(rawValue: version))
         case 3: self = .remove
         case 4:
             guard let target = reader.variable(), target < ShardID.countMax, let rate = reader.variable(),
@@ -111,7 +117,7 @@ extension StateMachine {
         case (.enable(let identity), _): return ShardLayout(self).enable(identity: identity)
         case (.place(let rules, let removed), _): return RuleChanger(execution).begin(setting: rules, removing: removed)
         case (_, nil): return "the cluster is not sharded; KV.SHARD ENABLE comes first"
-        case (.add(let members, let supportsRules), _): return ShardLayout(self).add(members, supportsRules: supportsRules)
+        case (.add(let members, let version), _): return ShardLayout(self).add(members, version: version)
         case (.describe, _) where clusterVersion < .shardReplacement, (.replace, _) where clusterVersion < .shardReplacement,
             (.drop, _) where clusterVersion < .shardReplacement:
             return "this needs cluster version 6; upgrade all nodes first"

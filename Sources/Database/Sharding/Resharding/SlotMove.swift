@@ -43,7 +43,8 @@ package struct SlotMove: Equatable, Sendable {
     package var slots: SlotSet = SlotSet()
     /// The walk continues at this keyspace and `Keyspace.position`.
     var cursor: KeyCursor = KeyCursor()
-    /// How often catching up has been through all changed keys, and the last key that it has sent.
+    /// How often catching up has been through all changed keys, and the last key that it has sent. While copying, that is the
+    /// last page of compact KV.ONCE ids (`MovingIDs`).
     var passes: Int = 0
     var lastChangedKey: [UInt8] = []
     /// In µs: when the source froze or, in the target, when it gave up the slots.

@@ -138,6 +138,9 @@ extension NodeView {
         report.maxmemory = machine.execution.memory.limit
         report.memoryBytes = memory.report.usedBytes(data: machine.dataBytes)
         report.memoryLimitBytes = memory.report.limitBytes
+        let once: OnceRetention = OnceRetention(machine.execution)
+        report.oncePromisedSeconds = once.promisedSeconds
+        report.onceHeldSeconds = once.heldSeconds(at: max(now.wall, machine.time))
         report.diskFreeBytes = Int(clamping: space.own.free)
         report.certificateExpiry = Int(context.driverStatistics.certificateExpiry?.milliseconds ?? 0)
     }

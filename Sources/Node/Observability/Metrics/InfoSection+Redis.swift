@@ -130,10 +130,19 @@ extension InfoSection {
                 $0.machine.keyBytes
             },
             size("mem_pubsub_history_bytes", .history), size("mem_once_replies_bytes", .onceReplies),
-            .gauge("mem_once_replies_limit_bytes", "The size of stored replies at which KV.ONCE is refused; 0 if there is none.")
-            {
-                let limit: Int = $0.machine.execution.share(of: .onceReplies)
-                return limit == MemoryBudget.unlimited ? 0 : limit
+            .gauge("mem_once_replies_limit_bytes", "The memory for KV.ONCE replies and ids; 0 if there is no limit.") {
+                $0.once.shareBytes == MemoryBudget.unlimited ? 0 : $0.once.shareBytes
+            },
+            .gauge("once_replies", "KV.ONCE ids that are stored with their reply.") { $0.once.replyCount },
+            .gauge("once_compact_ids", "KV.ONCE ids that are stored without their reply.") { $0.once.compactIDCount },
+            .gauge("once_promised_window_seconds", "`once-window-seconds`; 0 before cluster version 7.") {
+                $0.once.promisedSeconds
+            },
+            .gauge("once_held_window_seconds", "This shard has forgotten no KV.ONCE id that is younger than this.") {
+                $0.once.heldSeconds(at: max($0.node.now.wall, $0.machine.time))
+            },
+            .gauge("once_reply_window_seconds", "This shard has dropped no KV.ONCE reply that is younger than this.") {
+                $0.once.replySeconds(at: max($0.node.now.wall, $0.machine.time))
             },
             size("mem_outboxes_bytes", .outboxes), size("mem_subscriptions_bytes", .subscriptions),
             size("mem_subscriber_positions_bytes", .positions), size("mem_blocked_commands_bytes", .blockedCommands),
@@ -339,4 +348,8 @@ extension Metric {
         }
         return unit == 0 ? "\(bytes)B" : Value.decimal(UInt64(max(0, value)), digits: 2).text + units[unit]
     }
+}
+
+extension MetricSource {
+    fileprivate var once: OnceRetention { OnceRetention(machine.execution) }
 }

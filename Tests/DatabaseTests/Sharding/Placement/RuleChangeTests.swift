@@ -94,7 +94,7 @@ import Testing
         expectEqual(finish(), "")
         let members = try #require(ShardDriver.members(3, 30_001).bytes.withView(ShardMembers.init))
         #expect(ask(.add(members)).contains("need cluster version 6"))
-        expectEqual(ask(.add(members, supportsRules: true)), "+OK")
+        expectEqual(ask(.add(members, version: .sixth)), "+OK")
     }
 
     @Test func heldKeysAreBouncedAndOthersServed() {

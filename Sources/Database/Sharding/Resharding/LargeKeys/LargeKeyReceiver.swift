@@ -53,6 +53,7 @@ final class LargeKeyReceiver {
         execution.indexes.sizes.added(.arrivingKey, bytes: 1 + offset + slice.first.count, replaced: replaced)
         let name: ByteView = execution.systemKeys.key(.arrivingKey, .empty)
         execution.system.write(slice.first, at: offset, into: name, capacity: total, isRaw: false, expiryTime: nil, stamp: stamp)
+        if replaced == 0 { execution.indexes.directory.added(.arrivingKey, name, execution) }
         guard let bytes = execution.systemValue(.arrivingKey, .empty), bytes.count == total else { return }
         var reader: ByteReader = ByteReader(bytes)
         guard let edit = ValueEdit(&reader) else { throw .malformed }
