@@ -64,6 +64,11 @@ extension Raft {
         (votesWithheldUntil, acknowledgementsWithheldUntil) = (votesUntil, acknowledgementsUntil)
     }
 
+    /// Counts the running election timeout from `start`, which may be in the future.
+    package mutating func restartElectionTimer(at start: Instant) {
+        electionDeadline = max(electionDeadline, start + electionDelay())
+    }
+
     /// The member has contacted all peers, or has resynced from them.
     package mutating func endWithholding() {
         (votesWithheldUntil, acknowledgementsWithheldUntil) = (Instant(nanoseconds: 0), Instant(nanoseconds: 0))

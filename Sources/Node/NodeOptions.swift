@@ -35,6 +35,8 @@ package struct NodeOptions: Sendable {
     /// The delay before redialling a peer. It doubles after each failure, up to the maximum.
     package var dialRetryMin = Nanoseconds.milliseconds(20)
     package var dialRetryMax = Nanoseconds.milliseconds(500)
+    /// The least time before a new unsharded cluster elects a leader. Above `dialRetryMax`, every running shard dials it first.
+    package var firstElectionDelay: Nanoseconds = Nanoseconds(0)
     /// A command that arrives while no leader has been known for this long is refused (it is definitely not executed).
     package var noLeaderGrace = Nanoseconds.milliseconds(5_000)
     /// If a node has had no link to the leader for this long, its blocked clients are skipped when data arrives. This leaves time

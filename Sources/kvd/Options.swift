@@ -304,6 +304,7 @@ extension Options {
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)
         (node.slots, node.isNewShard) = (values[newShard] ? slots?.resized(to: id.shard.rawValue + 1) : slots, values[newShard])
         node.otherShards = nodes.filter { !members.contains($0) }
+        node.firstElectionDelay = Nanoseconds(node.dialRetryMax.rawValue * 6 / 5)
         node.scriptClock = { SystemClock.instant() }
         node.raft.electionTimeoutMin = .milliseconds(timeout.lowerBound)
         node.raft.electionTimeoutMax = .milliseconds(timeout.upperBound)

@@ -36,6 +36,8 @@ struct SnapshotCommands: LocalCommandFamily {
         if context.topology.isSharded && context.id.shard != .first {
             return replyError("ERR only a node of shard 0 can start a snapshot, which then covers all shards; see KV.SHARDS")
         }
+        // Its snapshot would displace the backups that the shard needs.
+        if node.replica.shardFault != nil { return replyError(node.replica.refusal) }
         guard var request = snapshots.requestForAllNodes else {
             return replyError(ErrorText.unknownShardMembers)
         }

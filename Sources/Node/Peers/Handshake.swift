@@ -15,8 +15,12 @@ final class Handshake {
     private let membership: Membership
     private let keepalives: Keepalives
     private let snapshots: SnapshotCoordinator
+    private let forgottenShards: ForgottenShardDetector
 
-    init(_ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, _ keepalives: Keepalives) {
+    init(
+        _ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, _ keepalives: Keepalives,
+        _ forgottenShards: ForgottenShardDetector
+    ) {
         self.context = context
         disk = replication.disk
         transport = replication.transport
@@ -25,6 +29,7 @@ final class Handshake {
         rejoin = replication.rejoin
         membership = replication.membership
         self.keepalives = keepalives
+        self.forgottenShards = forgottenShards
         self.snapshots = snapshots.coordinator
     }
 
@@ -86,6 +91,7 @@ final class Handshake {
     }
 
     private func take(_ hello: PeerHello, on link: PeerLink) {
+        forgottenShards.note(hello)
         if hello.clusterID == context.options.clusterID, hello.receiver == context.id, !hasOtherIdentity(hello),
             membership.wasRemoved(hello.sender)
         {
@@ -130,6 +136,7 @@ final class Handshake {
         let id: NodeID = context.id
         if let reason = hello.mismatch(with: context.options) { return reason }
         if hello.shard != nil && hello.sender.shard != id.shard && !context.topology.hasLinks {
+            if let fault = replica.shardFaultText { return fault }
             return "the cluster is not sharded yet; 'kvctl shard add 1' adds the nodes with ids from 10001"
         }
         if hasOtherIdentity(hello) {

@@ -10,7 +10,7 @@ struct PeerComponents {
         health: HealthExchange, shutdown: Shutdown
     ) {
         keepalives = Keepalives(context, replication, clients, files, view)
-        handshake = Handshake(context, replication, snapshots, keepalives)
+        handshake = Handshake(context, replication, snapshots, keepalives, sharding.directory.rollbacks.forgottenShards)
         router = PeerRouter(
             context, replication, clients, snapshots, files, sharding, keepalives: keepalives, handshake: handshake, raft: raft,
             memory: memory, health: health, shutdown: shutdown)

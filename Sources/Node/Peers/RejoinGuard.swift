@@ -51,7 +51,7 @@ final class RejoinGuard {
     private func withholdVote() {
         // A random first term keeps the log of a node that started alone from being mistaken for that of a cluster that it is added to.
         replica.skipTerms(context.random.next() & 0xFFFF)
-        if transport.peers.isEmpty { return }
+        if transport.peers.isEmpty { return awaitOtherShards() }
         replica.assumeForgottenPromise()
         // By then every running peer has dialled and sent its hello.
         let end: Instant = context.now.instant + context.options.dialRetryMax + context.options.raft.electionTimeoutMax
@@ -62,6 +62,15 @@ final class RejoinGuard {
                 "the data directory is empty: this node will resync if the cluster has data; a new cluster starts only when all \(transport.peers.count + 1) nodes have connected"
             )
         }
+    }
+
+    /// Empty unsharded nodes may be shard 0 of a cluster that has grown, and find that out only when another shard dials them
+    /// (`ForgottenShardDetector`). Each member that connects starts the wait again.
+    private func awaitOtherShards() {
+        let wait: Nanoseconds = context.options.firstElectionDelay
+        let timeout: Nanoseconds = context.options.raft.electionTimeoutMin
+        guard replica.isBlank, !context.topology.hasLinks, wait > timeout else { return }
+        replica.restartElectionTimer(at: context.now.instant + Nanoseconds(wait.rawValue - timeout.rawValue))
     }
 
     /// Call if there is no log. That is normal for a restored state, which has no sessions of nodes. If it has some, the node's
@@ -154,6 +163,7 @@ final class RejoinGuard {
     func noteHandshakeCompleted(_ peer: Peer) {
         peer.hasCompletedHandshake = true
         if transport.peers.allSatisfy(\.hasCompletedHandshake) { replica.endWithholding() }
+        awaitOtherShards()
     }
 
     // MARK: data loss

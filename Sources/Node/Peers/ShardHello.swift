@@ -14,6 +14,8 @@ struct ShardHello: Equatable, Sendable {
         static let leads: Flags = Flags(rawValue: 2)
         /// The link is a channel of snapshots, if the other side offers that too.
         static let offersChannel: Flags = Flags(rawValue: 4)
+        /// The sender leads a shard of the cluster that has known the receiver's shard, and now hears no leader of it.
+        static let missesReceiver: Flags = Flags(rawValue: 8)
     }
 
     private static let tag: UInt8 = 0xA5

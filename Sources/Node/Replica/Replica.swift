@@ -32,6 +32,8 @@ final class Replica: NodeComponent {
     private(set) var resync: Resync?
     /// The state machine's `RepairState.fault`. `RollbackDetector` sets it.
     var shardFault: RepairState.Fault?
+    /// A shard of the cluster that the state lacks. `ForgottenShardDetector` sets it, together with `shardFault`.
+    var forgottenShard: ShardID?
     /// Nil while a leader is known.
     private(set) var leaderlessSince: Instant?
     /// Counts the proposal rounds in which a leader was known.
@@ -60,6 +62,7 @@ final class Replica: NodeComponent {
     var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
     var leadsWithNewCommits: Bool { raft.role == .leader && inPlace(&raft) { $0.hasNewCommits } }
     var isRolledBack: Bool { shardFault == .rolledBack }
+    var shardFaultText: String? { forgottenShard.map(ForgottenShardDetector.text) ?? shardFault?.text(for: context.id.shard) }
     var isDiverged: Bool { resync?.divergence != nil }
     /// Whether reads must wait, because a script is suspended or the state machine is being replaced.
     var holdsBackReads: Bool { machine.isSuspended || resync != nil }
@@ -80,7 +83,7 @@ final class Replica: NodeComponent {
 
     /// The error for a refused command.
     var refusal: String {
-        if let shardFault { return ErrorText.shardOutOfService(shardFault.text(for: context.id.shard)) }
+        if let shardFaultText { return ErrorText.shardOutOfService(shardFaultText) }
         if isDiverged {
             return ErrorText.diverged
         }
@@ -288,6 +291,7 @@ final class Replica: NodeComponent {
     func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.noteDataLoss(vote: vote, now: context.now) }
     func assumeForgottenPromise() { raft.assumeForgottenPromise(now: context.now) }
     func endWithholding() { raft.endWithholding() }
+    func restartElectionTimer(at start: Instant) { raft.restartElectionTimer(at: start) }
 
     func withhold(votesUntil: Instant, acknowledgementsUntil: Instant) {
         raft.withhold(votesUntil: votesUntil, acknowledgementsUntil: acknowledgementsUntil)

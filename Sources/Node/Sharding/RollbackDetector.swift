@@ -14,6 +14,7 @@ final class RollbackDetector {
     private let replica: Replica
     private let proposer: Proposer
     private let links: ShardLinks
+    let forgottenShards: ForgottenShardDetector
     /// By shard: the highest index that a leader of it has reported to this node.
     private var indexes: [ShardID: (identity: UInt64, index: LogIndex)] = [:]
     /// By the shard that sent them: the reports that this node has not checked as a leader, merged.
@@ -25,6 +26,7 @@ final class RollbackDetector {
         replica = replication.replica
         proposer = replication.proposer
         links = replication.shardLinks
+        forgottenShards = ForgottenShardDetector(context, replication)
     }
 
     // MARK: as a witness
@@ -68,6 +70,7 @@ final class RollbackDetector {
     func receive(_ payload: ByteView, from node: RemoteNode?) -> Bool {
         guard let (history, fault) = ShardHistory.decode(frame: payload) else { return false }
         node?.fault = fault
+        if let node { forgottenShards.note(history, from: node) }
         unchecked[history.witness] = unchecked[history.witness].map { merged($0, history) } ?? history
         return true
     }
@@ -104,7 +107,9 @@ final class RollbackDetector {
     /// Call after applying.
     func followState() {
         if hasReportsToCheck && isInDoubt { context.isTurnWanted = true }
-        guard let state = replica.shardState, state.repair.fault != replica.shardFault else { return }
+        guard let state = replica.shardState, state.repair.fault != replica.shardFault, replica.forgottenShard == nil else {
+            return
+        }
         replica.shardFault = state.repair.fault
         guard let fault = state.repair.fault else { return }
         context.log(.error, "\(fault.text(for: context.id.shard)). Shard \(state.repair.witness) has revealed that")

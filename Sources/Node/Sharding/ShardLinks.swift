@@ -32,7 +32,7 @@ final class RemoteNode {
     /// Its last status on that link was rejected.
     fileprivate(set) var isIgnored: Bool = false
     /// From its hello on that link.
-    fileprivate var hello: ShardHello?
+    fileprivate(set) var hello: ShardHello?
     /// Whether that link is a channel of snapshots.
     fileprivate(set) var hasChannel: Bool = false
     fileprivate(set) var attachment: Attachment?
@@ -219,9 +219,16 @@ final class ShardLinks: NodeComponent {
         hello.shard = ShardHello(context, replica)
         link.offersChannel = nodes.count < ShardLinks.nodesWithChannelsMax
         if link.offersChannel { hello.shard?.flags.insert(.offersChannel) }
+        if misses(node.shard) { hello.shard?.flags.insert(.missesReceiver) }
         hello.encodeFrame(into: link.output.buffer)
         context.statistics.peerFramesOut += 1
         transport.listForOutput(link)
+    }
+
+    /// Only a leader says so, because a single node may be left over from an earlier cluster.
+    private func misses(_ shard: ShardID) -> Bool {
+        guard let state = replica.shardState, state.record.status == .member, replica.shardFault == nil else { return false }
+        return replica.canServe && state.members(of: shard) != nil && self[shard].leader == nil
     }
 
     /// Opens a link. Returns the node, or nil if the hello is rejected or the link is not needed.

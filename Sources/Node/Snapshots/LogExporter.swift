@@ -58,6 +58,7 @@ final class LogExporter: NodeComponent {
         guard let number = parseInteger(argument), number >= 0 else {
             return clients.replyError(connection, "ERR value is not an integer or out of range")
         }
+        if replica.shardFault != nil { return clients.replyError(connection, replica.refusal) }
         let first = LogIndex(UInt64(number))
         if first == replica.raft.commitIndex.next { advanceIdleShard() }
         if first <= replica.raft.log.baseIndex || first > replica.raft.commitIndex { return reply([], to: connection) }

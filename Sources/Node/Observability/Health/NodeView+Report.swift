@@ -78,13 +78,13 @@ extension NodeView {
 
     private func addShards(to report: inout NodeReport) {
         let machine: StateMachine = replica.machine
-        guard let links = shardLinks, machine.shard?.record.status ?? (options.isNewShard ? .candidate : .member) == .member
-        else { return }
-        report.shardCount = context.topology.slots.shardCount
-        if let fault = replica.shardFault {
+        if machine.shard?.record.status ?? (options.isNewShard ? .candidate : .member) != .member { return }
+        if let fault = replica.shardFaultText {
             report.lostShards = [ownShard.rawValue]
-            report.lossReason = fault.text(for: ownShard)
+            report.lossReason = fault
         }
+        guard let links = shardLinks else { return }
+        report.shardCount = context.topology.slots.shardCount
         for session in endpoints.sessions where session.shard.rawValue < report.shardCount {
             let shard: Int = session.shard.rawValue
             let known: ShardLinks.Shard = links.shards[shard]
