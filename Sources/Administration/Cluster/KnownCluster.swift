@@ -24,6 +24,8 @@ extension ClusterFile {
             guard let status = try? NodeStatus(of: address), var now = try? ClusterFile(of: status, given: givenAddresses),
                 now.clusterID == clusterID
             else { continue }
+            // A cluster never becomes unsharded again, so that node has lost its data.
+            if settledShards.count > 1 && now.shardCount == nil && ClusterFile.isUnsharded(address) { continue }
             now.nodes += nodes.filter { known in
                 now.shards.contains(shard(ofNode: known.id)) && !now.nodes.contains { $0.id == known.id }
             }
@@ -31,6 +33,12 @@ extension ClusterFile {
             return now
         }
         return self
+    }
+
+    /// False if the node doesn't say.
+    static func isUnsharded(_ address: Address) -> Bool {
+        let section = try? Connection(to: address).ask(["INFO", "sharding"], deadline: monotonicNow() + .milliseconds(2000))
+        return section?.isError == false && section?.text?.isEmpty == true
     }
 
     /// Discovers the cluster through a node that has responded.

@@ -98,6 +98,22 @@ final class BackupDirectory {
         return []
     }
 
+    /// Call before backing up an unsharded node. A cluster never becomes unsharded again, and a shard 0 that has lost its data needs
+    /// these backups where they are.
+    static func requireOneShard(in backups: String, of clusterID: ClusterID, node: Int) throws(Failure) {
+        guard let count = try ScheduledSnapshot.all(in: backups, of: clusterID).first?.shardCount, count > 1 else { return }
+        throw Failure(
+            "node \(node) is not sharded, but the last snapshot in '\(backups)' has \(count) shards. If shard 0 has lost its data, "
+                + "stop its nodes and run 'kvctl shard replace 0'. If this is a new cluster, use a new backup directory")
+    }
+
+    /// The newest directory of `setAside` that has a snapshot of the cluster.
+    static func lastSetAside(in backups: String, of clusterID: ClusterID) throws(Failure) -> String? {
+        try directoryEntries(backups).filter { $0.hasPrefix(".replaced-") }.sorted().map { "\(backups)/\($0)" }.last {
+            (try? ScheduledSnapshot.all(in: $0, of: clusterID))?.isEmpty == false
+        }
+    }
+
     /// Moves snapshots and archives, in order, into a backup directory of their own, where retention leaves them alone. Returns
     /// that directory.
     static func setAside(_ paths: [String], in backups: String) throws(Failure) -> String {

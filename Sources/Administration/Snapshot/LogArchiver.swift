@@ -85,6 +85,8 @@ private final class ArchiveLoop {
     private static let reportDelay: Nanoseconds = .milliseconds(3_000)
     /// How long a leader's log may be shorter than the archive. A deposed leader steps down much sooner.
     private static let shortLogGrace: Nanoseconds = .milliseconds(30_000)
+    /// A single shard that has lost entries learns that from the others within this time, and then refuses to serve its log.
+    private static let rollbackGrace: Nanoseconds = .milliseconds(5_000)
     private static let newLogEnd: LogIndex = LogIndex(10_000)
 
     private let source: LogSource
@@ -96,6 +98,7 @@ private final class ArchiveLoop {
     /// Whether the archive's last entry was compared with the cluster's since the last failure.
     private var isCompared: Bool = false
     private var shortSince: Instant?
+    private var differentSince: Instant?
     private var failingSince: Instant?
     private var hasReported: Bool = false
     /// The number of shards, as the leader last reported it.
@@ -138,6 +141,7 @@ private final class ArchiveLoop {
         } catch {
             let since: Instant = failingSince ?? monotonicNow()
             (failingSince, isCompared, shortSince) = (since, false, nil)
+            differentSince = nil
             shared.status.withLock { $0.problem = error.message }
             if !hasReported && (error == LogSource.unsupported || monotonicNow() - since >= Self.reportDelay) {
                 warn("can't archive the log, snapshots continue: \(error.message)")
@@ -151,8 +155,10 @@ private final class ArchiveLoop {
     private func step() throws(Failure) -> Bool {
         guard let writer else {
             // A cluster that can't serve its log gets no archive directory.
-            let identity: UInt64 = try source.position().identity
+            let position: LogSource.Page = try source.position()
+            let identity: UInt64 = position.identity
             if identity == 0 && source.shard != .first { throw LogSource.unsupported }
+            if identity == 0 { try BackupDirectory.requireOneShard(in: backups, of: clusterID, node: position.node) }
             writer = try ArchiveWriter(.init(clusterID: clusterID, shard: source.shard, identity: identity), in: backups)
             shared.status.withLock { $0.identity = identity }
             if let next = writer?.next { inform("archiving the log in '\(writer?.path ?? "")', resuming at entry \(next)") }
@@ -228,7 +234,11 @@ private final class ArchiveLoop {
     }
 
     private func replaceArchive(_ writer: ArchiveWriter) throws(Failure) -> Bool {
+        let since: Instant = differentSince ?? monotonicNow()
+        differentSince = since
+        if writer.name.identity != 0 && monotonicNow() - since < Self.rollbackGrace { return false }
         let path: String = try writer.setAside()
+        differentSince = nil
         shortSince = nil
         warn(
             "the cluster's log does not continue the archive: the cluster was set up again with the same ID, or lost committed "

@@ -97,6 +97,9 @@ struct SnapshotSchedule {
             let unfinished = BackupName(timestamp: UTC.name(milliseconds: timestamp))
             let target = try SnapshotTarget(backups.path(of: unfinished))
             var server = try initiator()
+            if ClusterFile.isUnsharded(server.node.client) {
+                try BackupDirectory.requireOneShard(in: backups.path, of: backups.clusterID, node: server.node.id)
+            }
             let (id, _) = try SnapshotTake.take(&server, request, of: cluster, isQuiet: true, stop: stop)
             var collector = try SnapshotCollector(cluster, id, isQuiet: true, stop: stop)
             let collected = try collector.collect(into: target, allowsAbsent: false)
