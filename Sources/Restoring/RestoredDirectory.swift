@@ -14,7 +14,10 @@ package struct RestoredDirectory {
     package let stateFile: FileName?
     /// Bytes of the state file produced so far.
     package var byteCount: Int { stream?.byteCount ?? 0 }
+    /// Valid once the state file is complete.
+    package var account: KeyAccount { KeyAccount(read: storedKeys, written: stream?.keyCount ?? 0) }
 
+    private let storedKeys: Int
     private var stream: StateFileStream?
 
     /// Starts the directory of one node. The state must not change before the last slice. Several directories may be written at
@@ -35,6 +38,7 @@ package struct RestoredDirectory {
     package init(_ machine: StateMachine, identity: NodeIdentity, voters: [NodeID], fileID: UInt64) {
         check(voters.contains(identity.nodeID), "the node's id is within the cluster's size")
         self.identity = identity
+        storedKeys = machine.storedKeyCount
         guard machine.appliedIndex > .zero else {
             stateFile = nil
             return

@@ -7,6 +7,9 @@ import Storage
 package struct StateFileStream {
     /// Bytes of the file produced so far.
     package private(set) var byteCount = 0
+    /// The keys that were encoded, without system keys. Valid once the file is complete.
+    package var keyCount: Int { record.keysDone - systemKeys }
+    private let systemKeys: Int
     private let record: StateView
     private var writer: StateFileWriter
     private var isFinished = false
@@ -19,6 +22,7 @@ package struct StateFileStream {
             "a state file's header has the state's index and term")
         guard let record = machine.openView() else { return nil }
         self.record = record
+        systemKeys = machine.storedSystemKeyCount
         writer = StateFileWriter(name: name, header: header)
     }
 

@@ -33,10 +33,20 @@ package struct TransactionCompletion {
 
     /// Executes this state's shares of the committed transactions, and removes the keys that another shard owns. Afterwards the
     /// state can be read, but not restored.
-    package func complete(_ machine: StateMachine) {
-        defer {
-            if let own = machine.shard?.record.slots { machine.removeKeys(notOwnedIn: slots.map { own.merging($0) } ?? own) }
-        }
+    package func complete(_ machine: StateMachine) { _ = completeAndCount(machine) }
+
+    /// Also returns the keys that the state had, and those that its move counts as another shard's.
+    package func completeAndCount(_ machine: StateMachine) -> KeyAccount {
+        executeShares(in: machine)
+        var account: KeyAccount = KeyAccount(read: machine.storedKeyCount)
+        guard let shard = machine.shard else { return account }
+        let owners: SlotMap = slots.map { shard.record.slots.merging($0) } ?? shard.record.slots
+        if !owners.owns(shard.moves.move.slots, shard.record.shard) { account.leaveOut(machine.hiddenKeyCount, as: .otherShard) }
+        machine.removeKeys(notOwnedIn: owners)
+        return account
+    }
+
+    private func executeShares(in machine: StateMachine) {
         guard let summary = TransactionSummary(machine), summary.shares.contains(where: \.isLocked) else { return }
         let sent: [TransactionSummary.Sent] = commits.ordered { $0.key < $1.key }.flatMap(\.value)
         let payload: [UInt8] = machine.payloadCompletingTransactions(sent)

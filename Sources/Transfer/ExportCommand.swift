@@ -59,6 +59,7 @@ struct ExportRun {
     let version: UInt16
     var bar: ProgressBar
     private var keys = 0
+    private var account: KeyAccount = KeyAccount()
     private var libraries = 0
     private var databases: [Int] = []
     /// Hashes whose field TTLs were dropped, because the exported RDB version can't store them.
@@ -70,6 +71,8 @@ struct ExportRun {
 
     /// The target reply size per batch. The next batch grows below it and shrinks above it.
     private static let batchBytes = 1 << 20
+    /// If DBSIZE and SCAN repeat their numbers so often, no writer causes the difference.
+    private static let recountsMax: Int32 = 10
 
     init(connection: Connection, file: NewFile, writer: RDBFileWriter, version: UInt16, bar: ProgressBar) {
         self.connection = connection
@@ -118,26 +121,45 @@ struct ExportRun {
             }
             return false
         }
-        guard case .integer(let total) = try ask(["DBSIZE"]) else { throw Failure("DBSIZE: not a number") }
-        if total == 0 { return true }
-        databases.append(database)
-        let before = keys
-        var cursor = "0"
-        repeat {
-            let reply = try ask(["SCAN", cursor, "COUNT", "\(ExportCommand.scanCount)"])
-            guard let parts = reply.elements, parts.count == 2, let next = parts[0].text, let names = parts[1].elements else {
-                throw Failure("SCAN: not a cursor and keys")
-            }
-            cursor = next
+        let total: Int = try keyCount()
+        var (scan, listed): (KeyScan, Int) = (KeyScan(database: database), 0)
+        while !scan.isDone {
+            let names: [[UInt8]] = try nextPage(of: &scan)
             var first = 0
             while first < names.count {
                 let last = min(first + batch, names.count)
                 try export(names[first..<last], database)
                 first = last
-                bar.show(keys - before, of: Int(total), keys: keys)
+                bar.show(listed + last, of: max(total, listed + last), keys: keys)
             }
-        } while cursor != "0"
+            listed += names.count
+        }
+        account.read += listed
+        if max(total, listed) > 0 { databases.append(database) }
+        if listed < total { try countUnlistedKeys(in: database, total: total, listed: listed) }
         return true
+    }
+
+    private func keyCount() throws(Failure) -> Int {
+        guard case .integer(let count) = try ask(["DBSIZE"]) else { throw Failure("DBSIZE: not a number") }
+        return Int(min(count, 1 << 50))
+    }
+
+    private func nextPage(of scan: inout KeyScan) throws(Failure) -> [[UInt8]] {
+        try scan.take(page: try ask(["SCAN", scan.cursor, "COUNT", "\(ExportCommand.scanCount)"]))
+    }
+
+    /// Finds out why SCAN has listed fewer keys than DBSIZE counted. If nothing explains it, they stay unaccounted for.
+    private mutating func countUnlistedKeys(in database: Int, total: Int, listed: Int) throws(Failure) {
+        account.read += total - listed
+        for attempt in 0..<ExportRun.recountsMax {
+            if try keyCount() != total { return account.leaveOut(total - listed, as: .deleted) }
+            // The pauses differ, so that a client that sets and deletes a key in a loop can't keep in step.
+            poll(nil, 0, attempt)
+            var (scan, count): (KeyScan, Int) = (KeyScan(database: database), 0)
+            while !scan.isDone { count += try nextPage(of: &scan).count }
+            if count != listed { return account.leaveOut(total - listed, as: .deleted) }
+        }
     }
 
     /// Whether no keys lie in a database that SELECT has refused, or in a later one. A cluster port refuses databases that exist.
@@ -148,11 +170,10 @@ struct ExportRun {
     }
 
     /// Writes one batch of keys.
-    private mutating func export(_ names: ArraySlice<Reply>, _ database: Int) throws(Failure) {
+    private mutating func export(_ names: ArraySlice<[UInt8]>, _ database: Int) throws(Failure) {
         try connection.stop?.check()
         let requests = CommandWriter(commands)
         for name in names {
-            guard case .bulk(let name) = name else { throw Failure("SCAN: a key is not a string") }
             requests.command([Array("DUMP".utf8), name])
             requests.command([Array("PEXPIRETIME".utf8), name])
         }
@@ -162,11 +183,11 @@ struct ExportRun {
         for name in names {
             let value = try connection.reply(deadline: deadline)
             let expiry = try connection.reply(deadline: deadline)
-            guard case .bulk(let name) = name else { continue }
             if let error = [value, expiry].first(where: { $0.isError }) {
                 throw Failure("can't read key '\(String(decoding: name, as: UTF8.self))': \(error.text ?? "error")")
             }
             // The key was deleted or expired after SCAN returned it.
+            if expiry == .integer(-2) || value == .null { account.leaveOut(as: .deleted) }
             guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { continue }
             bytes += payload.count
             try append(name, payload, deadline: time < 0 ? nil : time, database)
@@ -221,18 +242,24 @@ struct ExportRun {
     /// Reads the file back, and publishes it only if it contains what was exported.
     mutating func finish() throws(Failure) {
         let (file, written) = (file, written)
+        var account: KeyAccount = account
+        defer { self.account = account }
         try writer.finish { (view) throws(Failure) in try file.write(view) }
         try file.finish { (view) throws(Failure) in
-            do throws(RDBFileError) {
-                if try ExportDigest(reading: view) == written { return }
-            } catch { throw Failure("'\(file.path)' failed verification: \(error.text)") }
-            throw Failure("'\(file.path)' failed verification: its keys differ from the exported ones")
+            let found: ExportDigest
+            do throws(RDBFileError) { found = try ExportDigest(reading: view) } catch {
+                throw Failure("'\(file.path)' failed verification: \(error.text)")
+            }
+            if found != written { throw Failure("'\(file.path)' failed verification: its keys differ from the exported ones") }
+            account.written = found.keys
+            try account.requireBalance(
+                "The server counts keys that SCAN and DUMP don't return, so '\(file.path)' was not written")
         }
     }
 
     func text(_ seconds: Double) -> String {
         "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
-            + "RDB version \(version)) in \(fixed(seconds, 1)) s\n"
+            + "RDB version \(version)) in \(fixed(seconds, 1)) s\n\(account.text)\n"
             + (libraries == 0 ? "" : "the file includes \(counted(libraries, "function library", "function libraries"))\n")
             + (withoutFieldTTLs == 0
                 ? ""
@@ -246,7 +273,7 @@ struct ExportRun {
             ("libraries", "\(libraries)"),
             ("withoutFieldDeadlines", "\(withoutFieldTTLs)"),
             ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(file.bytesWritten)"),
-            ("seconds", fixed(seconds, 3)),
+            ("seconds", fixed(seconds, 3)), account.field,
         ]) + "\n"
     }
 }

@@ -31,6 +31,7 @@ package enum ImportCommand {
         report = run.report
         report.seconds = Double((monotonicNow() - started).rawValue) / 1e9
         Console.output(request.isJSON ? report.json : report.text)
+        try report.account.requireBalance("Check that the file did not change, and import it again with --replace")
         return report.exitCode(skipsUnsupported: skipsUnsupported)
     }
 
@@ -72,12 +73,17 @@ package enum ImportCommand {
             case .moduleData(let name): report.skip("data of module \(name)")
             case .slotImport: report.skip("the rest of slots that were being moved", label: "unfinished slot migrations")
             case .key(let key):
-                if let chosen, chosen != key.database { continue }
+                report.selection.read += 1
+                if let chosen, chosen != key.database {
+                    report.selection.leaveOut(as: .otherDatabase)
+                    continue
+                }
                 report.keys += 1
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
                 if let name = unsupported(key) {
                     report.skip(name)
                     report.hasUnsupportedKeys = true
+                    report.selection.leaveOut(as: .unsupported)
                 }
                 if key.attributes.hadMemberExpiries { report.skip("deadlines of members of sets", label: "TTLs of set members") }
                 if key.attributes.hasModuleData {

@@ -64,6 +64,8 @@ struct ImportReport {
     /// The number of keys in the selected databases.
     var keys = 0
     var databases: [Int] = []
+    /// By the first pass: the keys of the whole file, and those that are not to be sent.
+    var selection: KeyAccount = KeyAccount()
     var imported = 0
     /// Keys that already existed.
     var kept = 0
@@ -81,6 +83,16 @@ struct ImportReport {
     var hasUnsupportedKeys: Bool = false
     var libraries = ImportedLibraries()
     var seconds = 0.0
+
+    var account: KeyAccount {
+        var account: KeyAccount = selection
+        account.written = imported
+        account.leaveOut(kept, as: .existing)
+        account.leaveOut(expired, as: .expired)
+        account.leaveOut(empty, as: .empty)
+        account.leaveOut(refused, as: .refused)
+        return account
+    }
 
     /// Counts an unsupported item.
     mutating func skip(_ name: String, label: String? = nil) {
@@ -122,7 +134,7 @@ struct ImportReport {
                 } ?? "null"
             ),
             ("libraries", libraries.json), ("unsupported", JSON.object(unsupported.map { ($0.name, "\($0.count)") })),
-            ("seconds", fixed(seconds, 3)),
+            ("seconds", fixed(seconds, 3)), account.field,
         ]) + "\n"
     }
 
@@ -146,6 +158,7 @@ struct ImportReport {
         }
         lines += libraries.lines
         for part in unsupported { lines.append("  skipped \(part.count) as unsupported: \(part.label)") }
+        lines.append(account.text)
         return lines.joined(separator: "\n") + "\n"
     }
 }

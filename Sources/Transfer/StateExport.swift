@@ -5,11 +5,16 @@ import Database
 /// Writes a state that is in memory to an RDB file.
 package struct StateExport {
     package let version: UInt16
-    package let keys: Int
+    package let account: KeyAccount
+    package var keys: Int { account.written }
     package let libraries: Int
 
     /// Publishes the file only after reading it back and decoding every value.
-    package init(_ machine: StateMachine, to file: NewFile, keepsFieldTTLs: Bool, tool: String, showsProgress: Bool)
+    ///
+    /// - Parameter account: the keys that were read, and those that were removed from the state.
+    package init(
+        _ machine: StateMachine, account: KeyAccount, to file: NewFile, keepsFieldTTLs: Bool, tool: String, showsProgress: Bool
+    )
         throws(Failure)
     {
         let fields: [(name: String, value: String)] = [
@@ -29,12 +34,14 @@ package struct StateExport {
             bar.show(view.keysDone, of: view.keysTotal, keys: min(keys, view.keysDone))
         }
         var found = ExportDigest()
+        var account: KeyAccount = account
         try file.finish { (content) throws(Failure) in
             do throws(RDBFileError) { found = try ExportDigest(reading: content) } catch {
                 throw Failure("'\(file.path)' failed verification: \(error.text)")
             }
-            if found.keys != keys { throw Failure("'\(file.path)' failed verification: it has \(found.keys) of \(keys) keys") }
+            account.written = found.keys
+            try account.requireBalance("'\(file.path)' was not written")
         }
-        (version, self.keys, libraries) = (format.version, keys, found.libraries)
+        (version, self.account, libraries) = (format.version, account, found.libraries)
     }
 }

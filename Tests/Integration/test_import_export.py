@@ -160,6 +160,7 @@ def test_supported_keys_are_imported_and_the_rest_is_reported_without_escape_seq
         "  skipped 1 as unsupported: function libraries in the Redis 7.0 release candidate format",
         "  skipped 1 as unsupported: arrays",
         "  skipped 1 as unsupported: keys of database 17 (a cluster has 0 to 15)",
+        "keys: 7 read, 3 written, left out: 1 empty, 2 unsupported, 1 refused by the target",
     ]
     write(old_library, [0, "c", "3"])
     kvctl(*words, code=1)

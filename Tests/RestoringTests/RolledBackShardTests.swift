@@ -67,7 +67,7 @@ import Testing
         let healthy: Node = try #require(cluster.machines[0].node)
         let description: ShardDescription? = ShardDescription.encode(healthy.machine, about: lost).withView(ShardDescription.init)
         let plan: ReplacementPlan = try ReplacementPlan(replacing: lost, healthy: [try #require(description)], source: nil)
-        let machine: StateMachine = plan.build(identity: 777, term: Term(1 << 30), commands: .standard) { _ in [] }
+        let machine: StateMachine = plan.build(identity: 777, term: Term(1 << 30), commands: .standard) { _ in [] }.machine
         let members: ShardMembers = ShardMembers(
             shard: lost, identity: 777, index: .zero, members: [ShardMembers.Member(id: lost.node(1), address: "")])
         healthy.components.replication.proposer.propose(words: ShardRequest.replace(plan.orders(for: members)[0].order).words)

@@ -40,7 +40,8 @@ import Testing
 
     /// Installs the new state, and returns the orders that are still to be given.
     private func install(_ plan: ReplacementPlan, identity: UInt64 = 777) throws -> [(shard: ShardID, order: ReplacementOrder)] {
-        let machine: StateMachine = plan.build(identity: identity, term: Term(1_000), commands: .standard) { _ in [] }
+        let (machine, account) = plan.build(identity: identity, term: Term(1_000), commands: .standard) { _ in [] }
+        expectEqual(account.unaccounted, 0)
         cluster[plan.shard.rawValue].driver.replaceMachine(with: try machine.readBack().machine)
         for shard in cluster.shards { shard.incarnations[plan.shard.sender] = machine.shard?.record.generation }
         let member: ShardMembers.Member = ShardMembers.Member(id: plan.shard.node(1), address: "")
@@ -60,14 +61,7 @@ import Testing
 
     private func step(_ shard: Int) { cluster[shard].tell(.moveStep, cluster[shard].state.moves.move.id, 1_000, 1 << 20) }
 
-    private func moveSlotOfC(from source: Int, to target: Int) {
-        ask(.move(slotOfC, to: ShardID(target), rate: 0, pauseLimit: 1_000), in: source)
-        for _ in 0..<4 {
-            step(source)
-            cluster.settle()
-        }
-        cluster.slots = cluster[target].state.record.slots
-    }
+    private func moveSlotOfC(from source: Int, to target: Int) { move(slotOfC, from: source, to: target) }
 
     @Test(arguments: [0, 1, 2]) func onlyTheLostShardGoesBackToItsBackup(lost: Int) throws {
         cluster.call("mset b 1 c 1 a 1")
@@ -139,6 +133,65 @@ import Testing
         let plan: ReplacementPlan = try plan(2, from: sources[1])
         expectEqual(plan.restoredSlots, SlotMap(shardCount: 3).slots(of: ShardID(2)))
         #expect(plan.slots.owns(slotOfC, ShardID(2)))
+    }
+
+    private func pin(_ pattern: String, to tag: String) {
+        ask(.place(PlacementRules([PlacementRule(pattern: Array(pattern.utf8), tag: Array(tag.utf8))]), removing: []), in: 0)
+        for _ in 0..<3 {
+            cluster.settle()
+            for shard in cluster.shards { shard.tell(.ruleStep, shard.execution.ruleChange.id, 1_000) }
+        }
+        #expect(cluster.shards.allSatisfy { $0.execution.rules != PlacementRules() })
+    }
+
+    private func move(_ slots: SlotSet, from source: Int, to target: Int) {
+        ask(.move(slots, to: ShardID(target), rate: 0, pauseLimit: 1_000), in: source)
+        for _ in 0..<4 {
+            step(source)
+            cluster.settle()
+        }
+        cluster.slots = cluster[target].state.record.slots
+    }
+
+    @Test func keysThatWerePinnedSinceTheBackupFollowTheCurrentRules() throws {
+        cluster.call("mset b 1 {c}job 1 c 1")
+        let spread: StateMachine = try backup(of: 0)
+        for other in [1, 2] { move(SlotMap(shardCount: 3).slots(of: ShardID(other)), from: other, to: 0) }
+        let whole: StateMachine = try backup(of: 0)
+        pin("{c}*", to: "b")
+        for other in [1, 2] { move(SlotMap(shardCount: 3).slots(of: ShardID(other)), from: 0, to: other) }
+        #expect(try plan(0, from: spread).mayLackPlacedKeys)
+        let plan: ReplacementPlan = try plan(0, from: whole)
+        #expect(!plan.mayLackPlacedKeys)
+        let (machine, account) = plan.build(identity: 777, term: Term(1_000), commands: .standard) { _ in [] }
+        #expect(machine.entry(of: ByteView("{c}job"), 0) != nil)
+        var expected = KeyAccount(read: 3, written: 2)
+        expected.leaveOut(as: .otherShard)
+        expectEqual(account, expected)
+    }
+
+    @Test func ruleForNewKeysRaisesNoDoubt() throws {
+        let source: StateMachine = try backup(of: 0)
+        pin("new*", to: "b")
+        moveSlotOfC(from: 1, to: 2)
+        #expect(try !plan(0, from: source).mayLackPlacedKeys)
+    }
+
+    @Test(arguments: [1, 2], 0..<6) func keysOfABackupDuringAMoveAreAccountedFor(lost: Int, rounds: Int) throws {
+        cluster.call("mset c 1 {c}2 1 {c}3 1 a 1")
+        ask(.move(slotOfC, to: ShardID(2), rate: 0, pauseLimit: 1_000), in: 1)
+        var copies: [StateMachine] = []
+        for round in 0..<12 {
+            cluster[1].tell(.moveStep, cluster[1].state.moves.move.id, round < 2 ? 1 : 1_000, 1 << 20)
+            while cluster.deliver(from: 1, to: 2) {}
+            if round == rounds { copies = try [lost, lost, 3 - lost].map(backup) }
+            while cluster.deliver(from: 2, to: 1) {}
+        }
+        cluster.settle()
+        try replace(try plan(lost, from: copies[0]))
+        var completion = TransactionCompletion()
+        for copy in copies[1...] { completion.add(copy) }
+        expectEqual(completion.completeAndCount(copies[1]).unaccounted, copies[1].storedKeyCount)
     }
 
     /// A target that has everything keeps it, unless the source shows that the move was aborted.

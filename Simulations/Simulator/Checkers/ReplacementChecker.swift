@@ -67,7 +67,9 @@ final class ReplacementChecker: Component {
             throw Violation(.restoration, error.reason)
         }
         let identity: UInt64 = random.next() | 1
-        states[lost.rawValue] = try copy(plan.build(identity: identity, term: Term(1 << 30), commands: .standard) { _ in [] })
+        let built = plan.build(identity: identity, term: Term(1 << 30), commands: .standard) { _ in [] }
+        if built.account.unaccounted != 0 { throw Violation(.restoration, "shard \(lost) can't account for its source's keys") }
+        states[lost.rawValue] = try copy(built.machine)
         let members: ShardMembers = ShardMembers(
             shard: lost, identity: identity, index: .zero, members: [ShardMembers.Member(id: lost.node(1), address: "")])
         for (shard, order) in plan.orders(for: members) {

@@ -4,6 +4,7 @@ import Client
 import Database
 import Node
 import Restoring
+import Transfer
 
 /// The final report of `kvctl recover`: the states that it built, and the log entries that it left out.
 struct RecoveryReportText {
@@ -70,6 +71,7 @@ struct RecoveryReportText {
     let oldCluster: ClusterID
     let cluster: ClusterFile
     let path: String
+    let account: KeyAccount
 
     private var keys: Int { shards.reduce(0) { $0 + $1.keys } }
     private var bytes: Int { shards.reduce(0) { $0 + $1.bytes } }
@@ -84,6 +86,7 @@ struct RecoveryReportText {
                 text += "shard \(number): " + shard.text.split(separator: "\n").joined(separator: "\n  ") + "\n"
             }
         }
+        text += account.text + "\n"
         text +=
             "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
         return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
@@ -92,7 +95,7 @@ struct RecoveryReportText {
     var json: String {
         let common: [(String, String)] = [
             ("directory", JSON.string(path)), ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
-            ("oldCluster", JSON.string("\(oldCluster)")),
+            ("oldCluster", JSON.string("\(oldCluster)")), account.field,
         ]
         if shards.count == 1 { return JSON.object(common + shards[0].fields) + "\n" }
         let list: [String] = shards.enumerated().map { JSON.object([("shard", "\($0)")] + $1.fields) }

@@ -4,6 +4,7 @@ import Client
 import Database
 import Node
 import Restoring
+import Transfer
 
 /// `kvctl snapshot restore --until TIME DIR`: builds a new cluster from a scheduled snapshot and the log archive after it.
 struct ArchiveRestore {
@@ -76,11 +77,12 @@ struct ArchiveRestore {
         let bytes: Int = try target.writeShard(
             result.machine, of: cluster, clusterID: clusterID, stateBytes: result.machine.usedMemory, isQuiet: isJSON)
         try target.finish(cluster)
-        Console.output(ArchiveRestore(backup: backup, isJSON: isJSON).report(result, cluster, target.path, bytes: bytes))
+        Console.output(ArchiveRestore(backup: backup, isJSON: isJSON).report(result, cluster, target, bytes: bytes))
         return 0
     }
 
-    private func report(_ result: ClusterBackup.State, _ cluster: ClusterFile, _ path: String, bytes: Int) -> String {
+    private func report(_ result: ClusterBackup.State, _ cluster: ClusterFile, _ target: RestoreTarget, bytes: Int) -> String {
+        let path: String = target.path
         let machine: StateMachine = result.machine
         let keys: Int = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }
         let applied = Int(machine.appliedIndex.rawValue - result.header.index.rawValue)
@@ -93,7 +95,7 @@ struct ArchiveRestore {
                 ("index", "\(machine.appliedIndex)"), ("term", "\(machine.appliedTerm)"),
                 ("time", "\(machine.time.milliseconds)"), ("keys", "\(keys)"), ("entriesApplied", "\(applied)"),
                 ("bytes", "\(bytes)"), ("leftOut", JSON.object([("first", JSON.list(leftOut))])),
-                ("skipped", result.fork.map(SkippedEntries.json) ?? "null"),
+                ("skipped", result.fork.map(SkippedEntries.json) ?? "null"), target.account.field,
             ]) + "\n"
         }
         var text: String = "restored cluster \(backup.clusterID) through entry \(machine.appliedIndex) "
@@ -106,6 +108,7 @@ struct ArchiveRestore {
             text += "list them all:  kvctl log inspect --full --from-index \(machine.appliedIndex.next) "
             text += "\(shellWord(backup.archives.first?.path ?? backup.path))\n"
         }
+        text += target.account.text + "\n"
         text += "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), "
         return text + "\(byteSize(Int64(bytes)))\nstart it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
     }

@@ -4,6 +4,7 @@ import Client
 import Database
 import DistributedSnapshot
 import Restoring
+import Transfer
 
 /// The output of a successful `kvctl snapshot restore`.
 struct RestoreReport {
@@ -42,6 +43,7 @@ struct RestoreReport {
     let shards: [Shard]
     let cluster: ClusterFile
     let path: String
+    let account: KeyAccount
 
     private var missing: [NodeID] { shards.flatMap(\.missing) }
     private var keys: Int { shards.reduce(0) { $0 + $1.keys } }
@@ -72,7 +74,7 @@ struct RestoreReport {
         var text: String = "restored snapshot \(snapshot.manifest.id) of cluster \(snapshot.clusterID): "
         text += shards.count == 1 ? shards[0].text : shardsText
         if !missing.isEmpty { text += "missing: \(missing.map { "node \($0)" }.joined(separator: ", "))\n" }
-        text += "\(guaranteeText)\n"
+        text += "\(guaranteeText)\n\(account.text)\n"
         text +=
             "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
         return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
@@ -92,6 +94,7 @@ struct RestoreReport {
         }
         fields += [
             ("reach", JSON.string("\(guarantee)")), ("missing", JSON.list(missing.map { "\($0)" })), ("bytes", "\(bytes)"),
+            account.field,
         ]
         return JSON.object(fields) + "\n"
     }

@@ -6,13 +6,18 @@ import Node
 import Posix
 import Restoring
 import Storage
+import Transfer
 
 /// The data directory of a cluster being restored.
 ///
 /// The write order ensures that an interrupted restore can't be started: all state files first, then the node identities, then
 /// `cluster.json`. If the restore fails, everything written is deleted.
 final class RestoreTarget {
+    typealias WrittenFile = (bytes: Int, account: KeyAccount)
+
     let path: String
+    /// Of the shards written so far, each counted once.
+    private(set) var account: KeyAccount = KeyAccount()
     private let descriptor: Int32
     private let isNew: Bool
     private var directories: [String] = []
@@ -77,7 +82,9 @@ final class RestoreTarget {
             let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.randomNumber())
             let directory = RestoredDirectory(
                 machine, identity: identity, nodeCount: nodes.count, fileID: try ClusterUp.randomNumber())
-            written += try write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
+            let file: WrittenFile = try write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
+            written += file.bytes
+            if node.id == nodes[0].id { account.add(file.account) }
         }
         return written
     }
@@ -85,20 +92,20 @@ final class RestoreTarget {
     /// Writes one node's state file.
     ///
     /// - Parameter progress: receives the bytes written so far.
-    /// - Returns: the size of the file.
-    private func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure) -> Int
+    private func write(_ contents: RestoredDirectory, _ node: ClusterFile.Node, _ progress: (Int) -> Void) throws(Failure)
+        -> WrittenFile
     {
         let place = ClusterDirectory(path).directory(of: node)
         if mkdir(place, Directories.privateMode) != 0 { throw .system("can't create the directory '\(place)'") }
         directories.append(place)
         identities.append((node, contents.identity))
-        guard let name = contents.stateFile else { return 0 }
+        guard let name = contents.stateFile else { return (0, contents.account) }
         let file = try NewFile("\(place)/\(name)", replaces: false)
         files.append(file.path)
         return try RestoreTarget.write(contents, to: file, progress)
     }
 
-    static func write(_ contents: RestoredDirectory, to file: NewFile, _ progress: (Int) -> Void) throws(Failure) -> Int {
+    static func write(_ contents: RestoredDirectory, to file: NewFile, _ progress: (Int) -> Void) throws(Failure) -> WrittenFile {
         var contents = contents
         while true {
             let actions = contents.next()
@@ -109,8 +116,9 @@ final class RestoreTarget {
                     check(offset == file.bytesWritten, "a state file is written sequentially")
                     try file.write(block.buffer.view)
                 case .publish:
+                    try contents.account.requireBalance("The state file for node \(contents.identity.nodeID) was not written")
                     try file.finish()
-                    return file.bytesWritten
+                    return (file.bytesWritten, contents.account)
                 case .create, .write, .rename, .remove, .read, .discard: unreachable("a state file is extended and published")
                 }
             }

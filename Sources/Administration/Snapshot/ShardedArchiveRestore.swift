@@ -4,6 +4,7 @@ import Client
 import Database
 import Node
 import Restoring
+import Transfer
 
 /// `kvctl snapshot restore --until` for a sharded cluster: restores every shard to one causal time, and checks that they fit together.
 struct ShardedArchiveRestore {
@@ -23,6 +24,7 @@ struct ShardedArchiveRestore {
     private let backup: ClusterBackup
     private let time: WallTime
     private var shards: [Shard] = []
+    private var account: KeyAccount = KeyAccount()
 
     static func run(_ backup: ClusterBackup, _ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
         var restore = ShardedArchiveRestore(
@@ -91,6 +93,7 @@ struct ShardedArchiveRestore {
         }
         guard let cluster else { unreachable("a cluster has at least one shard") }
         try target.finish(cluster)
+        account = target.account
         return cluster
     }
 
@@ -129,6 +132,7 @@ struct ShardedArchiveRestore {
                     "  kvctl log inspect --full --shard \(number) --from-index \(shard.index.next) \(shellWord(backup.path))\n"
             }
         }
+        text += account.text + "\n"
         text += "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), "
         return text + "\(byteSize(Int64(bytes)))\nstart it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
     }
@@ -144,7 +148,7 @@ struct ShardedArchiveRestore {
         return JSON.object([
             ("directory", JSON.string(path)), ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
             ("oldCluster", JSON.string("\(backup.clusterID)")), ("time", "\(time.milliseconds)"), ("shards", JSON.list(list)),
-            ("keys", "\(keys)"), ("bytes", "\(bytes)"), ("leftOut", JSON.object([("first", JSON.list(first))])),
+            ("keys", "\(keys)"), ("bytes", "\(bytes)"), ("leftOut", JSON.object([("first", JSON.list(first))])), account.field,
         ]) + "\n"
     }
 }

@@ -15,6 +15,7 @@ enum SnapshotExport {
         let snapshot: SnapshotID
         let index: LogIndex
         let missing: [NodeID]
+        var account: KeyAccount = KeyAccount()
     }
 
     private static let file: Argument<String> = Argument("file", help: "Path of the RDB file to write.")
@@ -42,7 +43,8 @@ enum SnapshotExport {
             source = try state(in: try SnapshotDirectory(values[Tool.snapshotDirectory]), values)
         }
         let export = try StateExport(
-            source.machine, to: output, keepsFieldTTLs: !values[dropFieldTTLs], tool: "kvctl \(Version.coracle)",
+            source.machine, account: source.account, to: output, keepsFieldTTLs: !values[dropFieldTTLs],
+            tool: "kvctl \(Version.coracle)",
             showsProgress: !isJSON)
         let dropped: Bool = values[dropFieldTTLs] && source.machine.hasFieldExpiries
         if isJSON {
@@ -50,7 +52,7 @@ enum SnapshotExport {
                 ("snapshot", JSON.string("\(source.snapshot)")), ("index", "\(source.index)"),
                 ("file", JSON.string(output.path)), ("version", "\(export.version)"), ("keys", "\(export.keys)"),
                 ("libraries", "\(export.libraries)"), ("bytes", "\(output.bytesWritten)"), ("droppedFieldTTLs", "\(dropped)"),
-                ("missing", JSON.list(source.missing.map { "\($0)" })),
+                ("missing", JSON.list(source.missing.map { "\($0)" })), export.account.field,
             ]
             Console.output(JSON.object(fields) + "\n")
             return 0
@@ -58,6 +60,7 @@ enum SnapshotExport {
         var text: String = "exported \(counted(export.keys, "key")) and "
         text += "\(counted(export.libraries, "function library", "function libraries")) to '\(output.path)' "
         text += "(\(byteSize(Int64(output.bytesWritten))), RDB version \(export.version))\n"
+        text += export.account.text + "\n"
         if dropped { text += "the TTLs of hash fields were dropped\n" }
         if export.version != RDBFormat.versionWritten {
             text +=
@@ -81,21 +84,22 @@ enum SnapshotExport {
             try leaveOutOpenWork(because: failure.message, values)
         }
         return Source(
-            machine: restoration.machine, snapshot: snapshot.manifest.id, index: restoration.index, missing: restoration.missing)
+            machine: restoration.machine, snapshot: snapshot.manifest.id, index: restoration.index, missing: restoration.missing,
+            account: reader.account)
     }
 
     /// This needs no other shard, so it also works while shard 0 is down and no snapshot can be taken.
     private static func newestState(in backup: ClusterBackup, _ values: Values) throws(Failure) -> Source {
         let shard: ShardID = try shard(values, of: backup.shards.count)
         let state: ClusterBackup.State = try backup.newestState(of: shard, identity: nil, isQuiet: values[Tool.json])
-        let source: Source = Source(
+        var source: Source = Source(
             machine: state.machine, snapshot: state.snapshot.id, index: state.machine.appliedIndex, missing: [])
         var completion: TransactionCompletion = TransactionCompletion()
         completion.add(state.machine)
         if let home = completion.missingHomes(of: state.machine).first {
             try leaveOutOpenWork(because: "the archive ends during a transaction or a move that shard \(home) decides", values)
         }
-        completion.complete(state.machine)
+        source.account = completion.completeAndCount(state.machine)
         return source
     }
 

@@ -12,6 +12,8 @@ struct SnapshotReader {
     private var completion: TransactionCompletion = TransactionCompletion()
     /// The newest owners that the shards read so far know.
     private var owners: SlotMap?
+    /// Of the last state that was read. Nothing is written yet.
+    private(set) var account: KeyAccount = KeyAccount()
 
     init(_ snapshot: SnapshotDirectory, isQuiet: Bool) { (self.snapshot, self.isQuiet) = (snapshot, isQuiet) }
 
@@ -28,7 +30,7 @@ struct SnapshotReader {
             add(machine)
             homes = completion.missingHomes(of: machine)
             if homes.isEmpty {
-                completion.complete(machine)
+                account = completion.completeAndCount(machine)
                 return value
             }
         }
@@ -41,7 +43,7 @@ struct SnapshotReader {
             }
         }
         let (machine, value): (StateMachine?, Value) = try restore()
-        if let machine { completion.complete(machine) }
+        if let machine { account = completion.completeAndCount(machine) }
         return value
     }
 

@@ -38,7 +38,8 @@ enum SnapshotRestore {
         guard let cluster else { unreachable("a snapshot has at least one shard") }
         do throws(RestorationError) { try across.require() } catch { throw Failure("can't restore '\(snapshot.path)': \(error)") }
         try target.finish(cluster)
-        let report: RestoreReport = RestoreReport(snapshot: snapshot, shards: shards, cluster: cluster, path: values[Tool.data])
+        let report: RestoreReport = RestoreReport(
+            snapshot: snapshot, shards: shards, cluster: cluster, path: values[Tool.data], account: target.account)
         Console.output(isQuiet ? report.json : report.text)
         return 0
     }

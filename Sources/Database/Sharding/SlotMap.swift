@@ -58,6 +58,12 @@ package struct SlotMap: Equatable, Sendable {
         return SlotSet(own.ranges + slots.ranges) == own
     }
 
+    /// Whether one shard can have owned all slots at some time between an earlier map and this one.
+    func mayHaveHadOneOwner(since earlier: SlotMap) -> Bool {
+        let unmoved: [Int] = (runs + earlier.runs).map(\.first).filter { run(at: $0).epoch == earlier.run(at: $0).epoch }
+        return Set(unmoved.map { owner(ofSlot: $0) }).count <= 1
+    }
+
     /// Whether a node of this cluster may have the id.
     package func admits(_ node: NodeID) -> Bool {
         node.shard.rawValue < shardCount && node != node.shard.node(0) && node != node.shard.sender

@@ -32,7 +32,15 @@ struct RDBLoad {
         link.forgetPosition()
         try removeOldData()
         link.mayHaveKeys = true
+        // A single master's load begins with FLUSHALL.
+        let before: Int = link.shard.slots == nil ? 0 : try clusterKeyCount()
         try load(keys: report.keys)
+        let account: KeyAccount = KeyAccount(read: report.selection.read, written: try clusterKeyCount() - before)
+        if account.unaccounted != 0 {
+            // This fails with a better reason if the import was taken over or ended.
+            _ = try clusterKeyCount()
+            try account.requireBalance("Check that nothing else writes to the cluster, and that it doesn't evict keys")
+        }
         var position: SourcePosition = sync.position
         position.database = max(0, report.facts.first { $0.name == "repl-stream-db" }.flatMap { Int($0.value) } ?? 0)
         link.follow(from: position)
@@ -40,8 +48,19 @@ struct RDBLoad {
         try live.target.drain()
         let seconds: Double = Double((monotonicNow() - started).rawValue) / 1e9
         live.progress.note(
-            "\(link.address): loaded \(counted(report.keys, "key")) in \(fixed(seconds, 1)) s", event: "loaded",
-            [("keys", "\(report.keys)"), ("seconds", fixed(seconds, 3))])
+            "\(link.address): loaded \(counted(report.keys, "key")) in \(fixed(seconds, 1)) s (\(account.text))", event: "loaded",
+            [("keys", "\(report.keys)"), ("seconds", fixed(seconds, 3)), account.field])
+    }
+
+    /// Sends the batch first. No key expires during an import, and no stream is applied during a load.
+    private func clusterKeyCount() throws(Failure) -> Int {
+        try live.send()
+        var total: Int = 0
+        for reply in try live.target.keyCounts() {
+            guard case .integer(let count) = reply else { throw Failure("can't count the cluster's keys: \(reply.text ?? "")") }
+            total &+= Int(count)
+        }
+        return total
     }
 
     private func writer(for key: ByteView, in database: Int) -> CommandWriter {
@@ -147,7 +166,7 @@ struct RDBLoad {
 /// A SCAN of one database.
 struct KeyScan {
     let database: Int
-    private var cursor: String = "0"
+    private(set) var cursor: String = "0"
     private(set) var isDone: Bool = false
 
     init(database: Int) { self.database = database }
@@ -159,10 +178,17 @@ struct KeyScan {
 
     /// Takes their replies, and returns the page's keys.
     mutating func take(_ replies: [Reply]) throws(Failure) -> [[UInt8]] {
-        guard !replies[0].isError, let page = replies[1].elements, page.count == 2, let next = page[0].text,
-            let keys = page[1].elements
-        else { throw Failure("can't scan database \(database): \(replies.first(where: \.isError)?.text ?? "unexpected reply")") }
+        try take(page: replies[0].isError ? replies[0] : replies[1])
+    }
+
+    /// Takes the reply to SCAN alone.
+    mutating func take(page reply: Reply) throws(Failure) -> [[UInt8]] {
+        guard let page = reply.elements, page.count == 2, let next = page[0].text, let elements = page[1].elements else {
+            throw Failure("can't scan database \(database): \((reply.isError ? reply.text : nil) ?? "unexpected reply")")
+        }
+        let keys: [[UInt8]] = elements.compactMap { if case .bulk(let key) = $0 { key } else { nil } }
+        if keys.count < elements.count { throw Failure("can't scan database \(database): a key is not a string") }
         (cursor, isDone) = (next, next == "0")
-        return keys.compactMap { if case .bulk(let key) = $0 { key } else { nil } }
+        return keys
     }
 }

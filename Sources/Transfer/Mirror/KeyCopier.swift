@@ -30,6 +30,10 @@ final class KeyCopier {
     private(set) var batchKeys: Int = 16
     /// Whether the target may have been sent writes that it has not answered.
     private(set) var isWriting: Bool = false
+    /// What became of the names that `copy` was given, by the replies. A key that the target already had counts as written.
+    var account: KeyAccount = KeyAccount()
+    /// How many of those keys were equal and have a TTL.
+    var equalExpiringKeys: Int = 0
 
     init(source: MirrorSide, target: MirrorSide, unusedKey: String, progress: MirrorProgress) throws(MirrorError) {
         (self.source, self.target, self.progress) = (source, target, progress)
@@ -145,9 +149,11 @@ final class KeyCopier {
             }
             if !DumpedKey.areEqual(key, present, horizon: horizon, comparesFieldTTLs: hasFieldTTLs) {
                 differing.append(name)
-            } else if !hasFieldTTLs && key?.payload.first == RDBType.hashExpiries.byte {
-                warnOfFieldTTLs()
+                continue
             }
+            if !hasFieldTTLs && key?.payload.first == RDBType.hashExpiries.byte { warnOfFieldTTLs() }
+            if key?.expiryTime != nil && present != nil { equalExpiringKeys += 1 }
+            if key != nil && present != nil { account.written += 1 } else { account.leaveOut(as: .deleted) }
         }
         return differing
     }
@@ -173,7 +179,10 @@ final class KeyCopier {
         let value: Reply = try link.result(of: "DUMP of \(describe(name))")
         let expiry: Reply = try link.result(of: "\(readsTTLs(of: side) ? "PTTL" : "PEXPIRETIME") of \(describe(name))")
         let start: Int64 = readsTTLs(of: side) ? try link.timeReply() : 0
-        guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { return nil }
+        if value == .null || expiry == .integer(-2) { return nil }
+        guard case .bulk(let payload) = value, case .integer(let time) = expiry else {
+            throw .fatal("\(link.name) sent an unexpected reply for the value or the expiry time of \(describe(name))")
+        }
         return DumpedKey(payload: payload, expiryTime: time < 0 ? nil : min(time, .max - start) + start)
     }
 
@@ -227,7 +236,9 @@ final class KeyCopier {
             }
             if reply == .integer(1) { progress.deleted += 1 }
         }
-        if !isDeletion { progress.copied += 1 }
+        if isDeletion { return account.leaveOut(as: .deleted) }
+        progress.copied += 1
+        account.written += 1
     }
 }
 

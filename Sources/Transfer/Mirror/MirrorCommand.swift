@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import Glibc
 import RESP
 
@@ -63,7 +64,7 @@ package struct MirrorCommand {
                 let session: MirrorSession = direction == .export ? try connectExport() : try connectImport()
                 hasConnected = true
                 defer { leavesWrites = direction == .import && session.copier.isWriting }
-                return report(try follow(session), session)
+                return try report(follow(session), session)
             } catch {
                 switch error {
                 case .fatal(let failure): throw failure == .stopped ? stopped : failure
@@ -113,7 +114,7 @@ package struct MirrorCommand {
     }
 
     private func copier(from source: MirrorSide, to target: MirrorSide) throws(MirrorError) -> KeyCopier {
-        if !hasConnected, try source.sizes().isEmpty { try MirrorTarget.requireNoKeys(target) }
+        if !hasConnected, try source.probedSizes().isEmpty { try MirrorTarget.requireNoKeys(target) }
         try MirrorTarget.checkWrites(target, unusedKey: claim.name)
         return try KeyCopier(source: source, target: target, unusedKey: claim.name, progress: progress)
     }
@@ -129,9 +130,15 @@ package struct MirrorCommand {
         return try session.cutOver(checksCounter: options.checksCounter)
     }
 
-    private func report(_ outcome: MirrorSession.Outcome, _ session: MirrorSession) -> Int32 {
+    private func report(_ outcome: MirrorSession.Outcome, _ session: MirrorSession) throws(MirrorError) -> Int32 {
         let again: String =
             "run the \(direction.rawValue) again with --replace \(direction == .export ? "--finish" : "--cut-over")"
+        do throws(Failure) {
+            let advice: String =
+                "\(sourceName) counts more keys than were copied. Check that no client writes, that its count is up to date, and that "
+                + "its SCAN and DUMP return every key. Then \(again)"
+            if outcome.differences == 0 { try session.account.requireBalance(advice) }
+        } catch { throw .fatal(error) }
         var text: String
         if let first = outcome.first {
             text =
@@ -147,7 +154,7 @@ package struct MirrorCommand {
         } else {
             text = "finished: Redis has every write; the keys were not compared"
         }
-        progress.finished(text, differences: outcome.differences, compared: options.compares)
+        progress.finished(text, session.account, differences: outcome.differences, compared: options.compares)
         return outcome.differences == 0 ? 0 : 1
     }
 }

@@ -114,6 +114,12 @@ final class MirrorLink {
         return try reply()
     }
 
+    /// The scan's database must be selected.
+    func nextPage(of scan: inout KeyScan) throws(MirrorError) -> [[UInt8]] {
+        let page: Reply = try ask("SCAN", scan.cursor, "COUNT", "1000")
+        do throws(Failure) { return try scan.take(page: page) } catch { throw .fatal("\(name): \(error.message)") }
+    }
+
     func info(_ section: String) throws(MirrorError) -> ServerInfo { ServerInfo(try ask("INFO", section).text ?? "") }
 
     /// The server's clock as Unix time in milliseconds.

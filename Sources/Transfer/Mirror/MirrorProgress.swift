@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import Glibc
 
 /// Counts what a mirror does, and prints its state: as a progress line on a terminal, otherwise line by line.
@@ -74,9 +75,15 @@ final class MirrorProgress {
         Console.error("warning: \(text)\n")
     }
 
-    func finished(_ text: String, differences: Int, compared: Bool) {
+    func finished(_ text: String, _ account: KeyAccount, differences: Int, compared: Bool) {
         state = .finished
-        print(text, [("differences", "\(differences)"), ("compared", "\(compared)"), ("droppedFieldTTLs", "\(dropsFieldTTLs)")])
+        if !isJSON { print(account.text) }
+        print(
+            text,
+            [
+                ("differences", "\(differences)"), ("compared", "\(compared)"), ("droppedFieldTTLs", "\(dropsFieldTTLs)"),
+                account.field,
+            ])
     }
 
     // MARK: output

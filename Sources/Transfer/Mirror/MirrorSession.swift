@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 
 /// Keeps the target up to date for as long as one set of connections lasts.
 ///
@@ -39,6 +40,9 @@ final class MirrorSession {
     private var nextPass: Instant = .never
     /// Set once the lag was zero for `finish`. From then on, every write counts as a difference.
     private var outcome: Outcome?
+    /// Of the last pass over all keys.
+    private(set) var account: KeyAccount = KeyAccount()
+    private var equalExpiringKeys: Int = 0
 
     init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress) {
         (self.feed, self.copier, self.progress) = (feed, copier, progress)
@@ -88,8 +92,10 @@ final class MirrorSession {
         feed.changes.needsResync = false
         nextPass = .never
         scanStartedAt = monotonicNow()
-        let source: DatabaseSizes = try copier.source.sizes(selected: copier.database)
-        let target: DatabaseSizes = try copier.target.sizes(selected: copier.database)
+        account = KeyAccount()
+        equalExpiringKeys = 0
+        let source: DatabaseSizes = try copier.source.probedSizes(selected: copier.database)
+        let target: DatabaseSizes = try copier.target.probedSizes(selected: copier.database)
         if let extra = target.keys.filter({ $0 >= ImportCommand.databases }).min() {
             throw .fatal("\(copier.target.name) has keys in database \(extra), which Coracle lacks; delete them first")
         }
@@ -103,7 +109,7 @@ final class MirrorSession {
 
     private func continueResync(until deadline: Instant) throws(MirrorError) {
         repeat {
-            guard let (names, targetHasKeys) = try scan?.next(copier), let scan else {
+            guard let (names, targetHasKeys, isOfSource) = try scan?.next(copier), let scan else {
                 scan = nil
                 if !feed.isTracking && outcome == nil {
                     nextPass = monotonicNow() + MirrorSession.passPause
@@ -111,7 +117,13 @@ final class MirrorSession {
                 }
                 return
             }
+            copier.account = KeyAccount(read: names.count)
+            copier.equalExpiringKeys = 0
             try copy(names, skipsEqual: targetHasKeys || outcome != nil, areChanges: false)
+            if isOfSource {
+                account.add(copier.account)
+                equalExpiringKeys += copier.equalExpiringKeys
+            }
             progress.scanned = (scan.done, scan.total)
         } while monotonicNow() < deadline
     }
@@ -198,6 +210,29 @@ final class MirrorSession {
             noteDifference("a database was flushed or swapped, or slots have moved", isChange: true)
         }
         progress.keys = try copier.source.sizes(selected: copier.database).keyCount
+        if outcome?.differences == 0 { try closeAccount(isCurrent: compares) }
         return outcome ?? Outcome()
+    }
+
+    /// The source's own count is the only sign of keys that its SCAN or DUMP omits, because the comparison would omit them too.
+    ///
+    /// - Parameter isCurrent: false if clients have written since the last pass. Then the two sides' counts make the account.
+    private func closeAccount(isCurrent: Bool) throws(MirrorError) {
+        if !isCurrent {
+            let present: Int = try copier.target.sizes(selected: copier.database).keyCount
+            // The target may remove expired keys later than the source.
+            account = KeyAccount(read: min(present, progress.keys), written: min(present, progress.keys))
+        }
+        // The source counts these after the pass, so they were not deleted.
+        let lacking: Int = progress.keys - account.written
+        if lacking <= 0 {
+            progress.keys = account.written
+            return
+        }
+        var expired: Int = try copier.source.expiringKeyCount()
+        // That count may be stale in a sharded Coracle. With Redis, only the keys that were not copied can have expired.
+        if !copier.source.isCoracle { expired = account.read == 0 ? 0 : max(0, expired - equalExpiringKeys) }
+        account = KeyAccount(read: progress.keys, written: account.written)
+        account.leaveOut(min(lacking, expired), as: .expired)
     }
 }

@@ -20,6 +20,8 @@ final class MirrorSide {
         case redisCluster(RedisSlots)
     }
 
+    private static let probedDatabasesMax: Int = 256
+
     let kind: Kind
     /// For a Redis Cluster, in the order of `RedisSlots.masters`.
     let links: [MirrorLink]
@@ -70,6 +72,45 @@ final class MirrorSide {
         }
         try select(selected)
         return sizes
+    }
+
+    /// Like `sizes`, but it believes only SCAN that a database is empty. Some servers, such as Kvrocks, count their keys only on
+    /// request. A database that only SCAN reveals gets the size of its first page.
+    func probedSizes(selected: Int = 0) throws(MirrorError) -> DatabaseSizes {
+        var sizes: DatabaseSizes = try sizes(selected: selected)
+        if isCoracle { return sizes }
+        // A server that accepts any number has one database, which must not be copied under each number.
+        var hasDatabases: Bool = false
+        if kind == .redis, try trySelect(0) { hasDatabases = try !trySelect(Int(Int32.max)) }
+        for database in 0..<(hasDatabases ? MirrorSide.probedDatabasesMax : 1) where sizes[database] == nil {
+            if hasDatabases, try !trySelect(database) { break }
+            for link in links {
+                var (scan, count): (KeyScan, Int) = (KeyScan(database: database), 0)
+                while count == 0 && !scan.isDone { count = try link.nextPage(of: &scan).count }
+                if count > 0 { sizes[database, default: 0] += count }
+            }
+        }
+        if kind == .redis { _ = try trySelect(selected) }
+        return sizes
+    }
+
+    /// False if the server will never allow it.
+    private func trySelect(_ database: Int) throws(MirrorError) -> Bool {
+        let reply: Reply = try first.attempt("SELECT", "\(database)")
+        if !reply.isError { return true }
+        let refusal: MirrorError = first.refusal(of: "SELECT \(database)", reply)
+        guard case .fatal = refusal else { throw refusal }
+        return false
+    }
+
+    /// The keys with a TTL. A server counts them until it removes them, which a paused Redis doesn't.
+    func expiringKeyCount() throws(MirrorError) -> Int {
+        var count: Int = 0
+        for link in links {
+            let info: ServerInfo = try link.info("keyspace")
+            for database in info.databases { count += info.number("expires", in: "db\(database.number)") }
+        }
+        return count
     }
 
     /// Throws if the links may no longer lead to all keys.

@@ -5,7 +5,7 @@ import RESP
 /// Checks that the target of a mirror may be written to.
 enum MirrorTarget {
     static func checkRedis(_ side: MirrorSide, mustBeEmpty: Bool, _ progress: MirrorProgress) throws(MirrorError) {
-        var (keys, libraries): (Int, Int) = (0, 0)
+        var libraries: Int = 0
         for link in side.links {
             let info: ServerInfo = try RedisEnd.describe(link)
             if info["role"] != "master" {
@@ -16,10 +16,10 @@ enum MirrorTarget {
                 throw .fatal("\(link.name) has version \(printable(version)), but the export needs 7.0 or newer")
             }
             warnOfEviction(link, info, progress)
-            keys += info.keyCount
             if mustBeEmpty { libraries = max(libraries, try link.ask("FUNCTION", "LIST").elements?.count ?? 0) }
         }
-        if !mustBeEmpty || keys == 0 && libraries == 0 { return }
+        let keys: Int = mustBeEmpty ? try side.probedSizes().keyCount : 0
+        if keys == 0 && libraries == 0 { return }
         throw .fatal(
             "\(side.name) is not empty: it has \(counted(keys, "key")) and "
                 + "\(counted(libraries, "function library", "function libraries")). "
@@ -43,7 +43,7 @@ enum MirrorTarget {
 
     /// An empty source is more likely a wrong address than a wish to empty the target.
     static func requireNoKeys(_ target: MirrorSide) throws(MirrorError) {
-        let keys: Int = try target.sizes().keyCount
+        let keys: Int = try target.probedSizes().keyCount
         if keys == 0 { return }
         let (source, verb, option): (String, String, String) =
             target.isCoracle ? ("Redis", "import", "--follow") : ("the Coracle cluster", "export", "--server")

@@ -1,5 +1,3 @@
-import RESP
-
 /// One pass over all keys of both sides, in steps. It yields the source's keys, and the keys that only the target has.
 ///
 /// SCAN may miss keys that are created or deleted meanwhile, but the `ChangeFeed` reports those.
@@ -12,10 +10,9 @@ struct ResyncScan {
         let targetHasKeys: Bool
     }
 
-    private static let scanCount: String = "1000"
-
     private var parts: [Part] = []
-    private var cursor: String = "0"
+    /// That of the first part, once it has begun.
+    private var scan: KeyScan?
     /// The number of names to scan on both sides, and the number scanned so far.
     let total: Int
     private(set) var done: Int = 0
@@ -33,17 +30,14 @@ struct ResyncScan {
     }
 
     /// Selects a database and returns its next names to copy; nil at the end.
-    mutating func next(_ copier: KeyCopier) throws(MirrorError) -> (names: [[UInt8]], targetHasKeys: Bool)? {
+    mutating func next(_ copier: KeyCopier) throws(MirrorError) -> (names: [[UInt8]], targetHasKeys: Bool, isOfSource: Bool)? {
         guard let part = parts.first else { return nil }
         try copier.select(part.database)
-        guard let reply = try part.link.ask("SCAN", cursor, "COUNT", ResyncScan.scanCount).elements, reply.count == 2,
-            let next = reply[0].text, let keys = reply[1].elements
-        else { throw .fatal("\(part.link.name) did not answer SCAN with a cursor and keys") }
-        var names: [[UInt8]] = []
-        for case .bulk(let name) in keys { names.append(name) }
-        cursor = next
+        var current: KeyScan = scan ?? KeyScan(database: part.database)
+        let names: [[UInt8]] = try part.link.nextPage(of: &current)
         done += names.count
-        if cursor == "0" { parts.removeFirst() }
-        return (part.scansTarget ? try copier.missing(names) : names, part.targetHasKeys)
+        scan = current.isDone ? nil : current
+        if current.isDone { parts.removeFirst() }
+        return (part.scansTarget ? try copier.missing(names) : names, part.targetHasKeys, !part.scansTarget)
     }
 }

@@ -6,6 +6,7 @@ import Database
 import Glibc
 import Posix
 import Storage
+import Transfer
 
 /// `kvctl shard replace N`: rebuilds a lost shard while the others serve (docs/guides/replacing-a-shard.md).
 ///
@@ -30,7 +31,7 @@ struct ReplaceCommand {
     private static let alsoLost: Option<Shards> = Option(
         "also-lost", placeholder: "shards", help: "Don't wait for these shards, which you will replace or remove next.")
     private static let allowPartial: Flag = Flag(
-        "allow-partial", help: "Continue even if the source lacks slots that the shard has now. They start empty.")
+        "allow-partial", help: "Continue even if the source may lack keys of the shard. Missing slots start empty.")
     private static let dryRun: Flag = Flag("dry-run", help: "Report what would be restored and lost, and change nothing.")
     private static let number: Argument<Int> = Argument(
         "shard", help: "The lost shard's number, counted from 0.", problem: Tool.between(0, ShardID.countMax - 1))
@@ -165,18 +166,23 @@ struct ReplaceCommand {
         if plan.slots.shardCount != service.cluster.settledShards.count {
             throw Failure("a shard is being added or removed; finish that first, or run the command again")
         }
+        if let doubt = source?.doubt(plan) {
+            if !values[Self.allowPartial] && !values[Self.dryRun] { throw Failure("\(doubt), or continue with --allow-partial") }
+            Console.error("warning: \(doubt)\n")
+        }
         let reached = source.map { (origin: $0.origin, index: $0.machine.appliedIndex, time: $0.machine.time) }
         let listings: [ShardListing] = try ShardListing.all(in: try service.ask(lost.healthy[0], ["KV.SHARDS"]))
         let identity: UInt64 = try ClusterUp.randomNumber() | 1
         // No shard has held as many elections as there have been seconds.
         let term: Term = Term(UInt64(clamping: SystemClock.wall().milliseconds / 1000))
-        let machine: StateMachine = plan.build(identity: identity, term: term, commands: .standard) { other in
+        let (machine, account): (StateMachine, KeyAccount) = plan.build(identity: identity, term: term, commands: .standard) {
+            other in
             listings.filter { $0.shard == other }.flatMap(\.members).sorted { $0.id < $1.id }.map {
                 ShardMembers.Member(id: NodeID(UInt32($0.id)), address: $0.peer)
             }
         }
-        let keys: Int = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }
-        let report: ReplacementReport = ReplacementReport(plan: plan, source: reached, keys: keys)
+        try account.requireBalance("Nothing was replaced; use another source, or restore the whole cluster")
+        let report: ReplacementReport = ReplacementReport(plan: plan, source: reached, account: account)
         if source != nil && !report.emptySlots.isEmpty && !values[Self.allowPartial] && !values[Self.dryRun] {
             throw Failure(
                 "the source lacks \(counted(report.emptySlots.count, "slot")) that moved to shard \(shard) later "

@@ -40,7 +40,7 @@ struct ReplacementFiles {
             guard let name = contents.stateFile else { unreachable("a replacement has applied an entry") }
             written += try RestoreTarget.write(contents, to: try NewFile("\(place)/\(name)", replaces: false)) {
                 bar.show(bytes: written + $0, of: max(machine.usedMemory * nodes.count, written + $0))
-            }
+            }.bytes
             for (name, bytes) in [(MemberList.fileName, MemberList(nodes).encode()), (NodeIdentity.fileName, identity.encode())] {
                 let file: NewFile = try NewFile("\(place)/\(name)", replaces: false)
                 try file.write(bytes)

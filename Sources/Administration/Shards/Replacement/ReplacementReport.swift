@@ -1,6 +1,7 @@
 import Base
 import Client
 import Database
+import Transfer
 
 /// What a replacement restores, and what may be lost.
 struct ReplacementReport {
@@ -9,7 +10,9 @@ struct ReplacementReport {
     let plan: ReplacementPlan
     /// The source's origin and last entry; nil for an empty shard.
     let source: (origin: String, index: LogIndex, time: WallTime)?
-    let keys: Int
+    let account: KeyAccount
+
+    private var keys: Int { account.written }
 
     /// The shard's slots that start empty.
     var emptySlots: SlotSet { plan.slots.slots(of: plan.shard).subtracting(plan.restoredSlots) }
@@ -18,6 +21,7 @@ struct ReplacementReport {
         var text: String = "shard \(plan.shard) starts empty\n"
         if let source {
             text = "shard \(plan.shard) gets \(counted(keys, "key")) from \(source.origin), through entry \(source.index)\n"
+            text += account.text + "\n"
             text += "may be lost: its writes after \(CommandText.text(source.time)), and its part of transactions since then\n"
         }
         if !emptySlots.isEmpty { text += "lost: all keys of \(counted(emptySlots.count, "slot")) (\(emptySlots.summary))\n" }
@@ -28,7 +32,7 @@ struct ReplacementReport {
         [
             ("shard", "\(plan.shard)"), ("source", source.map { JSON.string($0.origin) } ?? "null"),
             ("index", source.map { "\($0.index)" } ?? "null"), ("time", source.map { "\($0.time.milliseconds)" } ?? "null"),
-            ("keys", "\(keys)"), ("emptySlots", JSON.string("\(emptySlots)")),
+            ("keys", "\(keys)"), account.field, ("emptySlots", JSON.string("\(emptySlots)")),
             ("transactions", ReplacementReport.json(plan.unfinished)),
         ]
     }

@@ -10,6 +10,8 @@ struct ReplacementSource {
     let machine: StateMachine
     /// Where it came from, for the report.
     let origin: String
+    /// Where the schedule has moved the backups from before a data loss.
+    private var earlierBackups: String?
 
     /// - Parameter paths: data directories of the shard's nodes, or one snapshot, or the directory of `snapshot schedule`.
     init(_ paths: [String], of shard: ShardID, in clusterID: ClusterID, isQuiet: Bool) throws(Failure) {
@@ -36,7 +38,22 @@ struct ReplacementSource {
             let entries: Int = Int(state.machine.appliedIndex.rawValue - state.header.index.rawValue)
             machine = state.machine
             origin = "'\(state.snapshot.path)' and \(counted(entries, "archived entry", "archived entries"))"
+            earlierBackups = try BackupDirectory.lastSetAside(in: paths[0], of: clusterID)
         }
+    }
+
+    /// Why the source may lack keys although it has their slots, and what to do. Call it before the plan changes the state.
+    func doubt(_ plan: ReplacementPlan) -> String? {
+        if plan.mayLackPlacedKeys {
+            return "the placement rules have changed since the source was stored, and may have given shard \(plan.shard) keys "
+                + "that other shards had then. Use a newer source, or restore the whole cluster"
+        }
+        if machine.shard?.record.identity == plan.storedMembers(of: plan.shard)?.identity { return nil }
+        let suspicion: String = "may be from after shard \(plan.shard) lost its data"
+        if machine.shard == nil, let earlierBackups {
+            return "the newest backup is not sharded, and \(suspicion). Use the earlier ones in '\(earlierBackups)'"
+        }
+        return machine.storedKeyCount > 0 ? nil : "the source has no keys, and \(suspicion). Use an earlier source"
     }
 
     private static func recover(_ paths: [String], of shard: ShardID, in clusterID: ClusterID, isQuiet: Bool) throws(Failure)

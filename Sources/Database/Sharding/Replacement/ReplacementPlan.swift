@@ -10,12 +10,16 @@ package struct ReplacementPlan {
     package private(set) var slots: SlotMap
     /// The shard's slots whose keys the source has.
     package private(set) var restoredSlots: SlotSet = SlotSet()
+    /// Whether a change of the rules may have given the shard keys that other shards had at the time of the source.
+    package private(set) var mayLackPlacedKeys: Bool = false
     /// Ordered by home and id.
     package private(set) var unfinished: [UnfinishedTransaction] = []
 
     /// In order of their numbers.
     private let healthy: [ShardDescription]
     private let source: StateMachine?
+    /// The slots of which the source has all keys, by its own rules.
+    private let sourceSlots: SlotSet
     /// It has the newest settings.
     private let sponsor: ShardDescription
     private let generation: UInt64
@@ -29,6 +33,7 @@ package struct ReplacementPlan {
         self.shard = shard
         self.healthy = healthy.ordered { $0.record.shard < $1.record.shard }
         self.source = source
+        sourceSlots = Self.completeSlots(of: shard, in: source)
         guard let first = self.healthy.first else { throw Refusal(reason: "no other shard is left; restore the whole cluster") }
         let newest: ShardDescription? = healthy.max { $0.record.settingsVersion < $1.record.settingsVersion }
         // Shard 0 orders the copy with the later changes.
@@ -47,6 +52,11 @@ package struct ReplacementPlan {
         let owned: SlotSet = slots.slots(of: shard)
         restoredSlots = SlotSet(
             sourceSlots.ranges.flatMap { had in owned.ranges.filter(had.overlaps).map { $0.clamped(to: had) } })
+        if let source, let earlier = source.shard?.record.slots, earlier.ownerOfAllKeys(source.execution.rules) != shard {
+            // Existing keys change their slots only while one shard owns all.
+            mayLackPlacedKeys =
+                !owned.isEmpty && source.execution.rules != sponsor.rules && slots.mayHaveHadOneOwner(since: earlier)
+        }
         let all: [UnfinishedTransaction] =
             healthy.flatMap(\.unfinished) + (source.map { UnfinishedTransaction.all(in: $0, with: nil) } ?? [])
         // Both sides may report a transaction. The report with more keys comes first.
@@ -78,8 +88,7 @@ package struct ReplacementPlan {
         }
     }
 
-    /// The slots of which the source has all keys.
-    private var sourceSlots: SlotSet {
+    private static func completeSlots(of shard: ShardID, in source: StateMachine?) -> SlotSet {
         guard let source else { return SlotSet() }
         guard let state = source.shard else { return .all }
         let promised: SlotSet = state.moves.move.isPromised ? state.moves.move.slots : SlotSet()
@@ -118,7 +127,8 @@ package struct ReplacementPlan {
 
     // MARK: the new state
 
-    /// Returns the new shard's state, which is the source's own object if there is one. Call it once.
+    /// Returns the new shard's state, which is the source's own object if there is one, and the account of its keys.
+    /// Call it once.
     ///
     /// - Parameters:
     ///   - identity: a random number other than 0.
@@ -126,13 +136,17 @@ package struct ReplacementPlan {
     ///   - members: the current members of a healthy shard.
     package func build(
         identity: UInt64, term: Term, commands: CommandTable, members: (ShardID) -> [ShardMembers.Member]
-    ) -> StateMachine {
+    ) -> (machine: StateMachine, account: KeyAccount) {
         let machine: StateMachine = source ?? StateMachine(seed: sponsor.seed, table: commands, version: .first)
         let execution: Execution = machine.execution
         execution.origin.beginEntry(machine.appliedIndex, format: CommandBatch.version, time: machine.time)
         machine.raiseVersion(to: UInt64(healthy.reduce(ClusterVersion.newest) { min($0, $1.version) }.rawValue))
         if execution.isImporting && !sponsor.isImporting { execution.endImport(execution.importState, isCancelled: false) }
-        if let old = machine.shard { detach(old, of: machine) }
+        var account: KeyAccount = KeyAccount(read: machine.storedKeyCount)
+        let move: SlotMove = machine.shard?.moves.move ?? SlotMove.none
+        let hasCopies: Bool = !move.isPromised && machine.hiddenKeyCount > 0
+        if let old = machine.shard { countEffects(on: machine, in: &account) { detach(old, of: machine) } }
+        countForeignKeys(of: machine, copied: hasCopies ? move.slots : SlotSet(), in: &account)
         machine.sessions.removeAll { _ in true }
         let oldRules: PlacementRules = execution.rules
         execution.setShardRecord(record(identity: identity, lastUserID: machine.shard?.record.lastUserID ?? machine.changes))
@@ -150,8 +164,11 @@ package struct ReplacementPlan {
         execution.set(.awaited, true, for: healthy.map(\.record.shard))
         let lagging: [ShardRecord] = healthy.map(\.record).filter { $0.settingsVersion < sponsor.record.settingsVersion }
         execution.set(.lagging, true, for: shard == .first ? lagging.map(\.shard) : [])
-        applyEmptyEntry(to: machine, term: max(term, Term(machine.appliedTerm.rawValue + 1)))
-        return machine
+        countEffects(on: machine, in: &account) {
+            applyEmptyEntry(to: machine, term: max(term, Term(machine.appliedTerm.rawValue + 1)))
+        }
+        account.written = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }
+        return (machine, account)
     }
 
     /// Ends all that the old state had under way with other shards.
@@ -188,17 +205,42 @@ package struct ReplacementPlan {
         return record
     }
 
-    /// A slot may have moved since the source was stored, and a key that was deleted since may have another slot by now.
+    /// Whether the source has a key's value follows from its own rules, and whether the key stays from the current ones.
     private func removeForeignKeys(from machine: StateMachine, oldRules: PlacementRules) {
         let execution: Execution = machine.execution
+        let owned: SlotSet = slots.slots(of: shard)
         for database in 0..<Execution.databases {
             var foreign: [[UInt8]] = []
             machine.forEachEntry(database) { entry in
-                if restoredSlots.contains(entry.key, oldRules) && restoredSlots.contains(entry.key, execution.rules) { return }
+                if sourceSlots.contains(entry.key, oldRules) && owned.contains(entry.key, execution.rules) { return }
                 foreign.append(entry.key.array)
             }
             for key in foreign { key.withView { execution.replaceHidden($0, in: database, with: nil) } }
         }
+    }
+
+    /// Counts the keys that the shard need not have, by the route that a healthy shard gives them.
+    ///
+    /// - Parameter copied: the slots of which a move had left only some keys in the source.
+    private func countForeignKeys(of machine: StateMachine, copied: SlotSet, in account: inout KeyAccount) {
+        let rules: PlacementRules = sponsor.rules
+        for database in 0..<Execution.databases {
+            machine.forEachEntry(database) { entry in
+                if slots.owner(of: entry.key, rules) != shard {
+                    account.leaveOut(as: .otherShard)
+                } else if copied.contains(entry.key, machine.execution.rules) {
+                    account.leaveOut(as: .unfinishedMove)
+                }
+            }
+        }
+    }
+
+    /// An entry expires keys, and executes the commands that had waited for a lock.
+    private func countEffects(on machine: StateMachine, in account: inout KeyAccount, of entries: () -> Void) {
+        let before: Int = machine.storedKeyCount
+        entries()
+        account.read += max(0, machine.storedKeyCount - before)
+        account.leaveOut(max(0, before - machine.storedKeyCount), as: .deleted)
     }
 
     private func applyEmptyEntry(to machine: StateMachine, term: Term) {
