@@ -5,7 +5,7 @@ import Node
 /// In a run with a fixed memory limit: clients that try to exceed it, and the check that no node does.
 ///
 /// Short commands create large values, so the log stays small. Pipelines of reads and writes return those values, through any node
-/// and across shards. All large keys begin in one shard.
+/// and across shards. All large keys begin in one shard. The same clients fill and drain a `JobQueue`.
 final class BallastWorkload: Component {
     private static let keyCount: Int = 400
     /// These keys are written first and read most.
@@ -17,6 +17,8 @@ final class BallastWorkload: Component {
     /// The most data that a node has had below version 4.
     private var bytesWithoutBudget: Int = 0
     private lazy var tag: String = options.isSharded ? world.tag(in: ShardID(Int(options.seed % 2))) : ""
+
+    private lazy var queue: JobQueue = JobQueue(world, tag: tag)
 
     func addClients() {
         for index in 0..<(options.memoryLimit == nil ? 0 : 6) { world.addClient(.ballast, waitsForever: index % 2 == 0) }
@@ -38,6 +40,9 @@ final class BallastWorkload: Component {
         }
         func fill(_ name: String) { send(["SETRANGE", name, "\(Self.valueBytes - 1)", "x"]) }
         guard phase == .safety else { return send(["STRLEN", hotKey()]) }
+        if queue.isGuaranteed && client.random.chance(1, in: 2) {
+            return queue.sendBatch(client, freeing: (0..<4).map { _ in key(below: Self.keyCount) }, to: buffer)
+        }
         fill(hotKey())
         let kind: Int = client.random.index(below: 12)
         for _ in 0..<client.random.choice(of: [1, 4, 40]) {
