@@ -131,7 +131,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "other replies have taken ...", "other large commands have taken ...", executed: .no,
                 cause:
-                    "Other commands return or bring much data at the same moment. A write has waited 15 s for other replies to be sent.",
+                    "Other commands return or bring much data at the same moment. A write has waited in vain for other replies to be sent.",
                 advice: "Retry after a short pause.")
         case .lostReply:
             Facts(

@@ -7,8 +7,11 @@ import RESP
 /// While a slot is frozen, its commands keep coming back. They are then sent one at a time with short pauses, and at once when the
 /// slot map changes. The same goes for commands that wait for other replies to be sent.
 final class Resender: NodeComponent {
-    /// Longer than a client that has stopped reading may hold memory.
-    private static let memoryTimeout: Nanoseconds = .milliseconds(15_000)
+    /// Outlasts many rounds of consumers, which are served in no particular order.
+    private static let memoryTimeout: Nanoseconds = .milliseconds(60_000)
+    /// An application may read its other connections only once this one is answered. So the wait ends before those are closed as
+    /// stalled, which would drop their replies.
+    private static let backlogTimeout: Nanoseconds = .milliseconds(4_000)
 
     private let context: NodeContext
     private let replica: Replica
@@ -18,6 +21,8 @@ final class Resender: NodeComponent {
     private let watches: ShardWatches
     private let router: Router
     private let arguments: Arguments = Arguments()
+    /// When `ClientTable.isBacklogged` was first and last seen without interruption.
+    private var backlog: (first: Instant, last: Instant)?
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ watches: ShardWatches,
@@ -36,6 +41,7 @@ final class Resender: NodeComponent {
 
     func beforeProposing() {
         if bounced.connections.isEmpty { return }
+        followBacklog()
         for (id, attempts) in exchange(&bounced.connections, with: []) {
             attempts.isListed = false
             guard let connection = clients.open(id.rawValue) else {
@@ -56,6 +62,12 @@ final class Resender: NodeComponent {
     var leak: String? { bounced.connections.isEmpty ? nil : "bounced commands" }
 
     // MARK: pacing
+
+    private func followBacklog() {
+        let now: Instant = context.now.instant
+        let first: Instant? = backlog.flatMap { now - $0.last < Resender.backlogTimeout ? $0.first : nil }
+        backlog = clients.isBacklogged ? (first ?? now, now) : nil
+    }
 
     private func due(_ attempts: Attempts, of connection: ClientConnection) -> Instant {
         if connection.requests.currentShard != nil || connection.requests.wait != nil { return .never }
@@ -91,7 +103,8 @@ final class Resender: NodeComponent {
     private func timeoutError(_ attempts: Attempts, of connection: ClientConnection) -> String? {
         let waited: Nanoseconds = context.now.instant - attempts.since
         if connection.requests.firstUnrouted?.awaitsMemory == true || !context.topology.isSharded {
-            return waited >= Resender.memoryTimeout ? ErrorText.otherReplies(limit: replica.budget.workBytes) : nil
+            let isStuck: Bool = backlog.map { $0.last - $0.first >= Resender.backlogTimeout } ?? false
+            return isStuck || waited >= Resender.memoryTimeout ? ErrorText.otherReplies(limit: replica.budget.workBytes) : nil
         }
         let milliseconds: Int = replica.crossShard.timeoutMilliseconds
         return waited >= .milliseconds(UInt64(milliseconds)) ? ErrorText.slotMoveTimeout(milliseconds: milliseconds) : nil

@@ -42,6 +42,20 @@ import Testing
         expectEqual(cluster.ask("LLEN a", origin), ":0\r\n")
     }
 
+    @Test func theWaitEndsBeforeClientsWithUnreadRepliesAreClosed() throws {
+        let cluster = try filled(shards: 1)
+        let origin = cluster.machines[0]
+        let clients = (0..<24).map { _ in cluster.connect(origin) }
+        cluster.deaf = Set(clients.map(\.rawValue))
+        for client in clients { cluster.send("LPOP a 2\r\n", client, origin) }
+        cluster.run(milliseconds: 5_000)
+        for client in clients { cluster.hear(client, origin) }
+        let replies = clients.map { cluster.take($0, origin) }
+        let refused = replies.count { $0.hasPrefix("-OOM other replies") }
+        #expect(refused > 0 && replies.count { $0.utf8.count > 200_000 } == 24 - refused)
+        expectEqual(cluster.ask("LLEN a", origin), ":\(2 * refused)\r\n")
+    }
+
     @Test(arguments: [1, 2]) func blockedClientsWaitForEachOther(shards: Int) throws {
         let cluster = try filled(shards: shards)
         let origin = cluster.machines[0]
