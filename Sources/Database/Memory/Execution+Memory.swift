@@ -180,8 +180,14 @@ extension Execution {
         admitsWholeReplies && script(hash).map { ScriptCallFinder.mayAddData($0, table) } == true
     }
 
-    /// Scripts that begin by removing data may add data up to the limit for draining.
-    private var scriptMayOverdraw: Bool { scripting.memory.drainRemaining + Execution.overdraftBytes > 0 }
+    /// Scripts that begin by removing data may add data until they are a twentieth of the node's limit above its ceiling.
+    private var scriptMayOverdraw: Bool {
+        let excessAtStart: Int = budget.nodeLimitBytes / 10 - scripting.memory.drainRemaining
+        // System keys may have taken that part of the reserve already.
+        let usedReserve: Int = budget.nodeUsedBytes - budget.nodeLimitBytes / 5 * 4
+        return max(excessAtStart, usedReserve)
+            < max(Execution.overdraftBytes, budget.nodeLimitBytes / 20 - Execution.overdraftBytes)
+    }
 
     /// What the running script may still add, however far the node budget was exceeded when it started.
     private var scriptGrowthRemaining: Int {

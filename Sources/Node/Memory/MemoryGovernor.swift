@@ -58,7 +58,11 @@ struct MemoryGovernor {
             isNearLimit(current.maxmemoryRemaining, wanted.maxmemoryRemaining)
             && isNearLimit(current.nodeRemaining, wanted.nodeRemaining)
             && isNearLimit(current.workBytes, wanted.workBytes)
-        return isCurrentClose ? nil : wanted
+        // Removed elements are not credited, so scripts that move them in a full store would use up their overdraft for good.
+        let isOvercharged: Bool =
+            machine.clusterVersion >= .wholeReplies && current.nodeRemaining <= 0
+            && wanted.nodeRemaining - current.nodeRemaining > max(512 << 10, wanted.nodeLimitBytes / 128)
+        return isCurrentClose && !isOvercharged ? nil : wanted
     }
 
     /// Appends the keys to evict, if the keys are over `maxmemory` or close to what the nodes can hold.

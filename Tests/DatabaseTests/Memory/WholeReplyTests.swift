@@ -98,7 +98,7 @@ import Testing
     @Test func aScriptThatMovesJobsIsNotStoppedInAFullStore() {
         let script = ["eval", "return redis.call('rpush', 'active', redis.call('rpop', 'q'))", "0"]
         driver.execution.budget.nodeLimitBytes = 100 << 20
-        driver.execution.budget.nodeCeiling = driver.execution.budget.charged - 5 << 20
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged - 3 << 20
         expectEqual(driver.run(script), ":1")
         driver.execution.budget.nodeCeiling -= 10 << 20
         #expect(driver.run(script).hasPrefix("-OOM"))
