@@ -61,6 +61,7 @@ final class BallastWorkload: Component {
     /// account forgets still counts.
     func usedBytes(of node: Node, on machine: Machine) -> Int {
         var bytes: Int = node.machine.usedMemory + (node.machine.feeds?.byteCount ?? 0) + node.raft.log.cachedBytes
+        bytes -= queue.bytesCountedTwice(in: node.machine)
         for link in machine.connections {
             if case .server(_, _, let id) = link.ends[1] { bytes += node.output(of: id)?.count ?? 0 }
         }
@@ -88,6 +89,7 @@ final class BallastWorkload: Component {
         if grewWithoutBudget { return }
         throw Violation(
             .memory,
-            "node \(machine.id) holds \(used) bytes, over its limit of \(limit); its state has \(node.machine.usedMemory)")
+            "node \(machine.id) holds \(used) bytes, over its limit of \(limit); its state has \(node.machine.usedMemory), "
+                + "of which \(data) are data")
     }
 }

@@ -46,6 +46,12 @@ final class JobQueue {
         }
     }
 
+    /// A view counts the whole list, although it shares the pages of the jobs that are still there. This is a bound for those.
+    func bytesCountedTwice(in state: StateMachine) -> Int {
+        let bytes: Int = Array(key.utf8).withView { state.execution.keyspaces[0].find($0)?.memoryBytes } ?? 0
+        return min(bytes, state.bytesHeldForViews - state.bytesChargedForViews)
+    }
+
     /// - Parameter others: keys that a producer deletes to make room.
     func sendBatch(_ client: Client, freeing others: [String], to buffer: ByteBuffer) {
         let keys: [String] = [key, "ballast:last" + tag] + others
