@@ -77,7 +77,10 @@ final class MemoryManager: NodeComponent {
             nodesInPool += linked.count { $0.health?.memory.pool == sample.pool }
             nodesInPool += sharding?.links.sum { $0.memoryPool == sample.pool ? 1 : 0 } ?? 0
         }
-        gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data, nodesInPool: nodesInPool)
+        // A view counts a changed collection in full, although the two share most pages. The resident size bounds that error.
+        let excess: Int = sample.residentBytes == 0 ? 0 : buffers + machine.usedMemory - sample.residentBytes
+        let countedTwice: Int = max(0, min(excess, machine.bytesHeldForViews - machine.bytesChargedForViews))
+        gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data - countedTwice, nodesInPool: nodesInPool)
         let own: MemoryReport = gauge.report
         accountLimit.measured(own, data: data)
         heldBytes = machine.usedMemory - data
