@@ -93,10 +93,10 @@ extension Node {
     /// Clients that were closed because the outcome of their commands was not known here.
     package var clientsClosedForUnknownOutcome: UInt64 { context.statistics.clientsClosedForUnknownOutcome }
 
-    /// Recorded unless nil: when each batch of reads was opened, and the applied index at which it was served.
-    package var readsServed: [(since: Instant, from: LogIndex)]? {
-        _read { yield components.commands.readServer.served }
-        _modify { yield &components.commands.readServer.served }
+    /// Recorded unless nil: the steps on the read path.
+    package var readEvents: ReadEventLog? {
+        get { context.readEvents }
+        set { context.readEvents = newValue }
     }
 
     // MARK: files and snapshots

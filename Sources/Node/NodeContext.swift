@@ -29,8 +29,9 @@ final class NodeContext {
     var isTurnWanted: Bool = false
     var lifecycle: Lifecycle = Lifecycle()
     var peerRejections: PeerRejections = PeerRejections()
-    /// Recorded for the simulator's checkers while it is not nil.
+    /// Recorded for the simulator's checkers while they are not nil.
     var channelEvents: [ChannelEvent]?
+    var readEvents: ReadEventLog?
 
     init(options: NodeOptions, incarnation: Incarnation, now: Now, random: RandomGenerator) {
         self.options = options

@@ -11,6 +11,7 @@ final class RaftChecker: GroupComponent {
     /// In a sharded run, for `CausalCutChecker`: the committed entries up to the first that was not seen, or up to a size limit.
     private(set) var firstEntries: [Entry] = []
     private var firstBytes: Int = 0
+    private var logTime: LogTimeChecker = LogTimeChecker()
 
     override init(_ world: World, shard: ShardID) {
         if let startingPoint = world.startingPoint?.groups[shard.rawValue] {
@@ -41,19 +42,23 @@ final class RaftChecker: GroupComponent {
         try require { () throws(InvariantViolation) in
             try committed.commits(
                 machine.id, in: raft.term, after: machine.seen.commitIndex, through: raft.commitIndex, log: raft)
-            // Entries that were applied at startup or came in a state file are not in memory.
-            let first = max(machine.seen.commitIndex.next, raft.firstCachedIndex)
-            if first > raft.commitIndex { return }
-            for entry in raft.entries(from: first, through: raft.commitIndex) ?? [] {
-                try contents.commits(machine.id, entry)
-                guard options.isSharded, entry.index.rawValue == firstEntries.count + 1, firstBytes < 8 << 20 else { continue }
-                // A copy, because a shared payload belongs to its node's pool.
-                let payload: [UInt8] = entry.payload.withView { $0.array }
-                firstEntries.append(Entry(term: entry.term, index: entry.index, kind: entry.kind, payload: payload))
-                firstBytes += payload.count
-            }
+        }
+        // Entries that were applied at startup or came in a state file are not in memory.
+        let first = max(machine.seen.commitIndex.next, raft.firstCachedIndex)
+        if first > raft.commitIndex { return }
+        for entry in raft.entries(from: first, through: raft.commitIndex) ?? [] {
+            try require { () throws(InvariantViolation) in try contents.commits(machine.id, entry) }
+            if options.planted == nil { try logTime.checkCommitted(entry) }
+            guard options.isSharded, entry.index.rawValue == firstEntries.count + 1, firstBytes < 8 << 20 else { continue }
+            // A copy, because a shared payload belongs to its node's pool.
+            let payload: [UInt8] = entry.payload.withView { $0.array }
+            firstEntries.append(Entry(term: entry.term, index: entry.index, kind: entry.kind, payload: payload))
+            firstBytes += payload.count
         }
     }
+
+    /// Call when a node has applied entries.
+    func checkLogTime(_ node: Node) throws(Violation) { try logTime.checkApplied(node.machine, on: node.id) }
 
     /// Checks an entry that a node has given to a client as committed.
     func checkServedEntry(of node: NodeID, _ entry: Entry) throws(Violation) {

@@ -86,6 +86,7 @@ final class TurnObserver: Component {
             machine.seen.appliedIndex = node.machine.appliedIndex
             try checkers[machine].state.observeState(machine, node)
             if options.planted == nil { try checkers[machine].divergence.compareDerivedState(machine, node) }
+            if options.planted == nil { try checkers[machine].raft.checkLogTime(node) }
             checkers[machine].members.noteApplied(raft)
             try workloads.expiry.observeTime(machine, node)
             if workloads.keys.initial.isUndecided { try workloads.keys.startClientsIfDecided(node) }

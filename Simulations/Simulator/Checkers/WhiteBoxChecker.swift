@@ -25,6 +25,7 @@ struct WhiteBoxState {
     var leadsSince = Instant.never
     var hasSentToPeers = false
     var budgets = BudgetState()
+    var readRules: ReadRuleChecker?
     /// Whether the node is resyncing after data loss (so it may not vote), and has stored that on its disk.
     var isResyncing = false
 
@@ -75,7 +76,7 @@ final class WhiteBoxChecker: GroupComponent {
         let peers: [PeerStatus] = raft.peers
         if raft.role == .leader { try checkLeader(machine, raft, peers) }
         if raft.role == .leader, options.readModeClientCount > 0 { try checkLeases(machine, raft) }
-        try checkReads(machine, node)
+        try machine.whiteBox.readRules?.checkTurn(node, raft)
         try budgets.checkBudgets(machine, node, raft, peers: peers)
         if options.changesMembers { try checkMembers(machine, raft) }
     }
@@ -192,17 +193,6 @@ final class WhiteBoxChecker: GroupComponent {
         }
     }
 
-    private func checkReads(_ machine: Machine, _ node: Node) throws(Violation) {
-        while let read = node.readsServed?.popLast() {
-            guard let known = machine.whiteBox.commits.last(where: { $0.at <= read.since }), read.from < known.index else {
-                continue
-            }
-            throw Violation(
-                .readIndex,
-                "node \(machine.id) serves reads at index \(read.from), but \(known.index) was committed when they arrived")
-        }
-    }
-
     /// A node with the highest commit index must have the committed membership.
     private func checkMembers(_ machine: Machine, _ raft: Raft) throws(Violation) {
         guard raft.commitIndex == membershipTracker.membership.index,
@@ -227,6 +217,7 @@ final class WhiteBoxChecker: GroupComponent {
         machine.whiteBox = WhiteBoxState(
             hardState: HardState(term: raft.term, vote: raft.vote), campaigns: machine.whiteBox.campaigns)
         machine.whiteBox.budgets.logBytesAtStart = contents.writtenBytes
+        machine.whiteBox.readRules = ReadRuleChecker(world, machine, node)
         if machine.hasLostData || machine.isDiskDamaged { return }
         if raft.term < written.term || raft.term == written.term && written.vote != nil && raft.vote != written.vote {
             throw Violation(

@@ -65,7 +65,6 @@ final class NodeDriver: Component {
             machine.node = node
             workloads.composed.observe(node, on: machine, at: now.instant)
             checkers.inspector.started(machine, node, at: now)
-            if options.planted == nil { node.readsServed = [] }
         } catch {
             machine.effects.removeAll()
             try noteRefusedStart(machine, error)

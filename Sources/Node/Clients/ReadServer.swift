@@ -53,8 +53,6 @@ final class ReadServer: NodeComponent {
     private let arguments: Arguments = Arguments()
     /// The current command of a transaction.
     private let innerArguments: Arguments = Arguments()
-    /// Recorded for the simulator unless nil: when each batch was opened, and the applied index at which it was served.
-    var served: [(since: Instant, from: LogIndex)]?
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ snapshots: SnapshotComponents,
@@ -83,7 +81,7 @@ final class ReadServer: NodeComponent {
         let machine: StateMachine = replica.machine
         if batch.consistency != .local {
             proposer.noteContact(batch.since)
-            served?.append((batch.since, machine.appliedIndex))
+            context.readEvents?.note(serving: batch, from: replica)
         }
         while batch.served < batch.reads.count && !machine.isSuspended {
             guard let connection = clients[batch.reads[batch.served].connection] else {

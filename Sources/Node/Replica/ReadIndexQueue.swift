@@ -153,6 +153,7 @@ final class ReadIndexQueue: NodeComponent {
         if let bound = localReaders.lazy.map(\.bound).min() {
             if isStateUsable, let (index, wall) = freshness.grant(within: bound, at: now) {
                 localLane.grantLocally(index: index, wall: wall)
+                context.readEvents?.note(.grantedLocally(index: index, bound: bound))
                 context.statistics.localReadBatches += 1
             } else {
                 localLane.deferRequest(.linearizable)

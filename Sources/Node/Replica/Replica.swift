@@ -225,7 +225,10 @@ final class Replica: NodeComponent {
         if activeDeadline <= context.now.instant { raft.tick(now: context.now, random: context.random.next()) }
     }
 
-    func receive(_ message: Message) { raft.receive(message, now: context.now, random: context.random.next()) }
+    func receive(_ message: Message) {
+        context.readEvents?.note(received: message)
+        raft.receive(message, now: context.now, random: context.random.next())
+    }
 
     /// Treats other evidence that the leader is alive as a heartbeat that commits nothing.
     func receiveHeartbeat(from leader: NodeID) {
@@ -238,6 +241,7 @@ final class Replica: NodeComponent {
 
     func drain(into effects: inout RaftEffects) {
         raft.drain(into: &effects)
+        context.readEvents?.note(drained: effects)
         if effects.statusChanged && effects.becameLeader { leadsSince = context.now.instant }
     }
 
@@ -249,7 +253,10 @@ final class Replica: NodeComponent {
         if isBacklogFull && raft.role == .leader { return .overloaded }
         return raft.propose(byteCount: byteCount, now: context.now, build)
     }
-    func requestRead(id: UInt64, acceptsLease: Bool) { raft.requestRead(id: id, acceptsLease: acceptsLease, now: context.now) }
+    func requestRead(id: UInt64, acceptsLease: Bool) {
+        context.readEvents?.note(.requested(id: id, acceptsLease: acceptsLease))
+        raft.requestRead(id: id, acceptsLease: acceptsLease, now: context.now)
+    }
     func setLeaseMilliseconds(_ milliseconds: Int) { raft.setLeaseDuration(.milliseconds(UInt64(milliseconds))) }
     func settleLeases() { raft.settleLeases(now: context.now) }
     func persisted(_ sequence: UInt64) { raft.persisted(sequence, now: context.now) }

@@ -1,0 +1,57 @@
+import Base
+import Consensus
+
+/// A step on the read path. A node records these only for the simulator, which checks the rules for reads with them.
+package enum ReadEvent {
+    /// A batch of reads that are not local, and the state from which it is served.
+    package struct Service {
+        /// When the batch was opened.
+        package let since: Instant
+        /// The leader's wall clock when it granted the index.
+        package let wall: WallTime
+        package let readsKeys: Bool
+        package let appliedIndex: LogIndex
+        package let logTime: WallTime
+        package let nextExpiryTime: WallTime?
+    }
+
+    case received(Message)
+    case sent(Message)
+    case requested(id: UInt64, acceptsLease: Bool)
+    case granted(RaftEffects.ReadGrant)
+    case failed(id: UInt64)
+    /// Local reads with this staleness bound will be served at `index` or later.
+    case grantedLocally(index: LogIndex, bound: Nanoseconds)
+    case served(Service)
+}
+
+/// The events that the simulator has not taken yet.
+package final class ReadEventLog {
+    package var events: [ReadEvent] = []
+
+    package init() {}
+
+    @inline(never) func note(_ event: ReadEvent) { events.append(event) }
+
+    @inline(never) func note(received message: Message) { events.append(.received(withoutEntries(message))) }
+
+    @inline(never) func note(drained effects: RaftEffects) {
+        for message in effects.messages { events.append(.sent(withoutEntries(message))) }
+        for grant in effects.readable { events.append(.granted(grant)) }
+        for id in effects.failedReads { events.append(.failed(id: id)) }
+    }
+
+    @inline(never) func note(serving batch: ReadQueue.Batch, from replica: Replica) {
+        let service: ReadEvent.Service = ReadEvent.Service(
+            since: batch.since, wall: batch.wall, readsKeys: !batch.reads.isEmpty, appliedIndex: replica.machine.appliedIndex,
+            logTime: replica.machine.time, nextExpiryTime: replica.machine.nextExpiryTime)
+        events.append(.served(service))
+    }
+
+    /// A retained payload could not return to its pool.
+    private func withoutEntries(_ message: Message) -> Message {
+        guard case .append(var append) = message.body else { return message }
+        append.entries = []
+        return Message(from: message.from, to: message.to, term: message.term, body: .append(append))
+    }
+}
