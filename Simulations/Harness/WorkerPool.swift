@@ -80,8 +80,8 @@ package enum WorkerProcess {
         var arguments: [UnsafeMutablePointer<CChar>?] = CommandLine.arguments.map { strdup($0) } + [nil]
         // The backtracer would add minutes to a failed assertion.
         let settings: [String] = ["SWIFT_BACKTRACE=enable=no"]
-        // These select and record the mutants of Simulations/Scripts/mutation-test.
-        let inherited: [String] = ["CORACLE_MUTANT", "CORACLE_MUTANT_REACH"].compactMap { name in
+        // For mutation-test and coverage in Simulations/Scripts.
+        let inherited: [String] = ["CORACLE_MUTANT", "CORACLE_MUTANT_REACH", "LLVM_PROFILE_FILE"].compactMap { name in
             getenv(name).map { name + "=" + String(cString: $0) }
         }
         var environment: [UnsafeMutablePointer<CChar>?] = ([variable] + settings + inherited).map { strdup($0) } + [nil]
