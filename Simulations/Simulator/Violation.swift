@@ -80,6 +80,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case settings
         /// Clients notice neither a failover, nor the outage of a shard that they don't use.
         case availability
+        /// Each step of an operator's task has its documented result.
+        case procedure
         /// A node follows the driver contract.
         case driverContract
     }

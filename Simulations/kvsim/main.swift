@@ -51,6 +51,7 @@ struct Request {
     var historyForm: HistoryForm
     /// The number of seeds after which a catalogue search gives up.
     var seedsMax: UInt64
+    var procedure: String?
 
     private var planted: PlantedFault? { fault?.switched }
 
@@ -68,6 +69,7 @@ struct Request {
         if isQuiet { text += " --quiet-cluster" }
         if hasFullLoad { text += " --full-load" }
         if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
+        if let procedure { text += " --procedure \(procedure)" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -80,6 +82,7 @@ struct Request {
         if isQuiet { options = .quiet(seed: seed, nodes: cut?.parts.count ?? nodes ?? 3, duration: options.duration) }
         if isSharded { options = .sharded(seed: seed, shardCount: shards, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
+        options.onlyProcedure = procedure
         if hasFullLoad { options.pacesLoad = false }
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
@@ -280,6 +283,9 @@ func main() -> Int32 {
     let from = Option<String>(
         "from", placeholder: "directory",
         help: "Start from a snapshot written by 'kvctl snapshot take' instead of from empty disks.")
+    let procedure: Option<String> = Option<String>("procedure", placeholder: "name", help: "Run only this operator procedure.") {
+        RunOptions.procedureNames.contains($0) ? nil : "one of " + RunOptions.procedureNames.joined(separator: ", ")
+    }
     let jobs = Option("jobs", default: 1, help: "Number of worker processes.") {
         (1...256).contains($0) ? nil : "a number from 1 to 256"
     }
@@ -313,7 +319,7 @@ func main() -> Int32 {
         version: Version.line(program: "kvsim"),
         declares: [
             seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, fullLoad, sharded, shards,
-            from, jobs, trace, catalogue, within, shrink, without, history, historyForm, json,
+            from, procedure, jobs, trace, catalogue, within, shrink, without, history, historyForm, json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
@@ -334,7 +340,8 @@ func main() -> Int32 {
             isJSON: values[json],
             jobs: values[jobs],
             without: values[ifGiven: without]?.split(separator: ",").compactMap { Omission.named(String($0))?.name } ?? [],
-            historyPath: values[ifGiven: history], historyForm: values[historyForm], seedsMax: values[within]
+            historyPath: values[ifGiven: history], historyForm: values[historyForm], seedsMax: values[within],
+            procedure: values[ifGiven: procedure]
         )
         return start(request, trace: values[trace], isCatalogue: values[catalogue], shrinks: values[shrink])
     }

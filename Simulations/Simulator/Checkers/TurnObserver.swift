@@ -28,7 +28,7 @@ final class TurnObserver: Component {
 
     func observe(_ machine: Machine) throws(Violation) {
         if options.isSharded { try workloads.sharded.observe(machine) }
-        guard let node = machine.node else { return }
+        guard let node = machine.node, !machine.hasOtherHistory else { return }
         #if Mutants
             if options.planted == .scriptClock { MutantSwitch.nodeClock = machine.clock.now(at: time).wall }
         #endif

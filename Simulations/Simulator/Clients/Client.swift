@@ -124,6 +124,8 @@ final class Client {
     /// A scenario's unsent commands, and the replies not shown yet.
     var script: [[[UInt8]]] = []
     var unshownReplies: [Reply] = []
+    /// Unless nil, it collects the input without parsing it.
+    var download: [UInt8]?
     var listener: ClientListener = .ordinary
     /// Whether it disconnects while the batch that it is sending is in progress.
     var leavesEarly: Bool = false

@@ -161,6 +161,10 @@ final class ClientDriver: Component, ClientEndpoint {
     // MARK: replies
 
     func receive(_ bytes: [UInt8], _ client: Client) throws(Violation) {
+        if client.download != nil {
+            client.download?.append(contentsOf: bytes)
+            return
+        }
         world.trace.add(UInt64(client.index))
         bytes.withView {
             world.trace.add($0)

@@ -65,7 +65,7 @@ package struct Omission: Sendable {
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),
         setting("readModes", \.readModeClientCount, 0),
         setting("archive", \.wantsArchive, false), setting("ballast", \.memoryLimit, nil),
-        setting("inspector", \.inspects, false),
+        setting("inspector", \.inspects, false), setting("procedure", \.endsWithProcedure, false),
         setting("otherClients", \.clientCount, 1),
     ]
 

@@ -143,6 +143,10 @@ final class Machine {
     var refusal: StorageError?
     /// It was asked to shut down cleanly.
     var isStopping = false
+    /// The ACL file with which its node runs `--reset-users`.
+    var resetUsersFile: String?
+    /// Its whole shard was rolled back or replaced, so what the checkers know of its Raft group no longer holds.
+    var hasOtherHistory: Bool = false
 
     init(index: Int, identity: NodeIdentity, disk: SimulatedDisk, clock: SimulatedClock, random: RandomGenerator) {
         self.index = index

@@ -74,6 +74,12 @@ final class MachineFactory: Component {
         if options.seed % 8 == 1 { result.parameters.append(("tracking-table-max-keys", "\(2 + machine.index)")) }
         result.access.secret = [UInt8(machine.index)]
         if world.hasUsersFile { try? result.access.begin(withUsers: [], path: "users.acl", commands: .standard) }
+        if let file = machine.resetUsersFile {
+            try? result.access.begin(withUsers: Array(file.utf8), path: "users.acl", commands: .standard)
+            let problem: String? = result.access.requestReset()
+            check(problem == nil, "the file for a reset is valid")
+        }
+        if options.belongsToProcedure { result.server.listeners.http = ClientAddress(text: "machine\(machine.id):7200") }
         if options.isSharded {
             let founders: Int = options.shardCount - (options.addsShard ? 1 : 0)
             result.isNewShard = machine.shard.rawValue == founders

@@ -71,7 +71,7 @@ final class NodeDriver: Component {
             return
         }
         note("node \(machine.id) starts")
-        if options.planted == nil { try checkers[machine].whiteBox.checkStart(machine) }
+        if options.planted == nil && !machine.hasOtherHistory { try checkers[machine].whiteBox.checkStart(machine) }
         triggers.noticeStart(machine)
         try executeEffects(machine)
         guard machine.isUp else { return }
@@ -522,6 +522,8 @@ final class NodeDriver: Component {
     /// Whether the node has a valid reason to close the connection: an element popped for the client was put back, a subscriber
     /// missed messages or its node is out of service, or the client's user was deleted.
     private func hasReasonToClose(_ link: Link, _ machine: Machine) -> Bool {
+        // A download ends with a close, and so does a command whose shard is replaced.
+        if options.belongsToProcedure { return true }
         if link.hasSentHTTP || link.awaitsPushes || workloads.composed.mayCloseSubscriber(link, on: machine) { return true }
         return link.use == .waits && (workloads.composed.blocking.mayBeClosed(link) || workloads.composed.mayCloseForUser(link))
     }

@@ -161,6 +161,11 @@ package struct RunOptions: Sendable {
 
     /// Whether a `ClusterScenario` controls the run, which then has no clients or phases of its own.
     var isScripted = false
+    /// Whether a `Procedure` follows the run, and whether this is the cluster of one.
+    var endsWithProcedure: Bool = false
+    var belongsToProcedure: Bool = false
+    /// The name of a procedure that takes the place of the run.
+    package var onlyProcedure: String?
 
     /// A deliberate bug that a checker must find.
     package var planted: PlantedFault?
@@ -241,6 +246,7 @@ package struct RunOptions: Sendable {
             drawStreams(&random)
             mixesReleases = random.chance(1, in: 4)
         }
+        endsWithProcedure = planted == nil && allowsStress && seed % 7 < 3
         inspects = planted == nil && allowsStress && seed % 5 != 0
         if planted == nil, allowsStress { drawStress(keepsDuration: duration != nil) }
         if planted == nil, allowsStress { drawCorruption(&random) }

@@ -97,7 +97,10 @@ package final class Simulation {
         var violation: Violation?
         let (options, began) = (world.options, world.time)
         do throws(Violation) {
-            try runPhases()
+            if options.onlyProcedure == nil { try runPhases() }
+            if options.onlyProcedure != nil || options.endsWithProcedure && world.startingPoint == nil {
+                try Procedure.run(after: world)
+            }
         } catch {
             violation = error
             world.note("violation: \(error)")

@@ -28,7 +28,7 @@ extension StartingPoint {
         }
     }
 
-    private static func directory(
+    static func directory(
         of identity: NodeIdentity, with machine: StateMachine, nodes: Int, random: inout RandomGenerator
     ) -> [FileName: [UInt8]] {
         var directory = RestoredDirectory(machine, identity: identity, nodeCount: nodes, fileID: random.next())
