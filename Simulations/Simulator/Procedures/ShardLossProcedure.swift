@@ -103,6 +103,7 @@ final class ShardLossProcedure: Procedure {
         }
         let identity: UInt64 = random.next() | 1
         let state: StateMachine = plan.build(identity: identity, term: Term(1 << 30), commands: .standard, members: members)
+            .machine
         for (shard, order) in plan.orders(
             for: ShardMembers(shard: lost, identity: identity, index: .zero, members: members(of: lost)))
         {
