@@ -64,6 +64,6 @@ extension CommandWork {
     /// The size of a key's value, in instructions; 0 if the key doesn't exist.
     private func size(_ key: ByteView, _ execution: Execution) -> Int {
         guard let entry = execution.keyspace.find(key) else { return 0 }
-        return entry.isString ? entry.stringCount / 32 : entry.elementCount * 16
+        return entry.isString ? entry.stringCount / 32 : execution.storedElementCount(of: entry) * 16
     }
 }

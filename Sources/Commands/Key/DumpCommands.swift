@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // DUMP and RESTORE: values in Redis's serialization format.
 enum DumpCommands {
@@ -33,7 +34,7 @@ enum DumpCommands {
 
     private static func dump(_ execution: Execution) {
         guard let entry = execution.lookupRead(execution.arguments[1]) else { return execution.reply.null() }
-        if !entry.isString && entry.collection.memoryBytes > RDBFormat.stringBytesMax {
+        if !entry.isString && size(of: entry, execution) > RDBFormat.stringBytesMax {
             return execution.reply.error("ERR the value is larger than the 512 MiB that one reply can hold")
         }
         if !execution.allowsTemporaryMemory(entry.estimatedBytes) { return }
@@ -43,6 +44,13 @@ enum DumpCommands {
         DumpPayload.appendFooter(
             to: payload, version: hasExpiries ? RDBFormat.versionWithFieldExpiries : RDBFormat.versionWritten)
         execution.reply.bulk(payload.view)
+    }
+
+    /// The memory of a stream, of field TTLs and of a compact encoding includes spare capacity, which differs between replicas.
+    private static func size(of entry: StoredKey, _ execution: Execution) -> Int {
+        let value: CollectionValue = entry.collection
+        let hasSpareCapacity: Bool = entry.holds(.stream) || entry.hasFieldExpiries || value.isBarePage
+        return hasSpareCapacity && execution.clusterVersion >= .historyIndependence ? value.estimatedBytes : value.memoryBytes
     }
 
     /// The options of RESTORE.

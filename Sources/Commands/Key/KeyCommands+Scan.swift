@@ -49,7 +49,10 @@ extension KeyCommands {
         let writer = ReplyWriter(keys, version: reply.version, discards: reply.discards)
         var count = 0
         let start: UInt64 = execution.scanPosition(ofCursor: cursor)
-        let next = execution.keyspace.scanPage(from: start, count: options.count, isAligned: execution.alignsScans) { entry in
+        let mayEndEarly: Bool = execution.isRead || execution.clusterVersion < .historyIndependence
+        let next: UInt64 = execution.keyspace.scanPage(
+            from: start, count: options.count, isAligned: execution.alignsScans, mayEndEarly: mayEndEarly
+        ) { entry in
             if !execution.isListed(entry) { return }
             if let type = options.type, !type.equalsIgnoringCase(entry.type.name) { return }
             if let pattern = options.pattern, !globMatch(pattern, entry.key) { return }

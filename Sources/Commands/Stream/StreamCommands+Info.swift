@@ -41,7 +41,7 @@ extension StreamCommands {
         let options = arguments.count - 3
         if options == 0 {
             reply.map(10)
-            replyCommonFields(value, reply)
+            replyCommonFields(value, execution)
             reply.bulk("groups")
             reply.integer(value.groups.count)
             reply.bulk("first-entry")
@@ -61,7 +61,7 @@ extension StreamCommands {
         }
         let limit = count == 0 ? Int.max : Int(count)
         reply.map(9)
-        replyCommonFields(value, reply)
+        replyCommonFields(value, execution)
         reply.bulk("entries")
         replyEntries(value, count: limit, reply)
         reply.bulk("groups")
@@ -125,15 +125,18 @@ extension StreamCommands {
     }
 
     /// Replies with the seven fields that both forms of XINFO STREAM share. Redis reports the nodes of its radix tree; here that
-    /// number is the tree's pages plus one for the stream.
-    private static func replyCommonFields(_ value: StreamValue, _ reply: ReplyWriter) {
+    /// number is the pages of entries plus one for the stream.
+    private static func replyCommonFields(_ value: StreamValue, _ execution: Execution) {
+        let reply: ReplyWriter = execution.reply
+        // A replica that has loaded a state file has other inner pages.
+        let innerPages: Int = execution.clusterVersion >= .historyIndependence ? 0 : value.entries.innerPageCount
         let position = value.position
         reply.bulk("length")
         reply.integer(value.count)
         reply.bulk("radix-tree-keys")
         reply.integer(value.entries.nodeCount)
         reply.bulk("radix-tree-nodes")
-        reply.integer(value.entries.nodeCount + value.entries.innerPageCount + 1)
+        reply.integer(value.entries.nodeCount + innerPages + 1)
         reply.bulk("last-generated-id")
         reply.streamID(position.lastID)
         reply.bulk("max-deleted-entry-id")

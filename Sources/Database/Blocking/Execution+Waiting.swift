@@ -271,7 +271,7 @@ extension Execution {
     }
 
     /// Schedules a retry of the stream's blocked readers, after a consumer group was destroyed.
-    package func noteGroupDestroyed(_ key: ByteView) { if isObserved { waiters.changed(key, database) } }
+    package func noteGroupDestroyed(_ key: ByteView) { if isObserved { waiters.changed(key, database, at: clusterVersion) } }
 }
 
 extension StateMachine {

@@ -35,6 +35,7 @@ final class KeyWaitList {
     }
 
     fileprivate var isEmpty: Bool { queues.isEmpty }
+    fileprivate var firstSequence: UInt64 { queues.values.reduce(.max) { min($0, $1.sequences.first ?? .max) } }
 
     /// The sequence numbers of all queued waiters, ascending.
     fileprivate var sequences: [UInt64] { queues.values.flatMap(\.sequences).ordered() }
@@ -231,8 +232,10 @@ package final class WaiterIndex {
     // MARK: changed keys
 
     /// Notes that a key has changed. Its waiters are retried at the end of the item.
-    func changed(_ key: ByteView, _ database: Int) {
-        guard let found = lines[hash(key, database)] else { return }
+    func changed(_ key: ByteView, _ database: Int, at version: ClusterVersion) {
+        guard var found = lines[hash(key, database)] else { return }
+        // They are stored in the order of their creation, which a state file does not keep.
+        if found.count > 1 && version >= .historyIndependence { found = found.ordered { $0.firstSequence < $1.firstSequence } }
         for line in found where line.database == database && line.key.withView({ $0.equals(key) }) { markReady(line) }
     }
 

@@ -66,7 +66,7 @@ extension Execution {
 
     @inline(never)
     private func observeChange(_ key: ByteView, _ database: Int) {
-        if changeTracker.observers.contains(.waiters) { waiters.changed(key, database) }
+        if changeTracker.observers.contains(.waiters) { waiters.changed(key, database, at: clusterVersion) }
         if changeTracker.observers.contains(.watches) { breakWatches(key, database) }
         if changeTracker.observers.contains(.caches) { deliveries.changed(key) }
         if changeTracker.observers.contains(.moves) { shard?.moves.noteChange(key, in: database, self) }

@@ -11,11 +11,12 @@ extension Keyspace {
 
     /// Calls `body` with entries from position `cursor` on, in order of hash and key, until about `count` were seen.
     ///
+    /// - Parameter mayEndEarly: as in Redis, also end after 10 * `count` buckets (here subtables) of a sparse table. That depends
+    ///   on the layout, so the cursor must not become replicated state.
     /// - Returns: the next cursor, or 0 at the end.
-    package func scan(from cursor: UInt64, count: Int, _ body: (StoredKey) -> Void) -> UInt64 {
+    package func scan(from cursor: UInt64, count: Int, mayEndEarly: Bool = true, _ body: (StoredKey) -> Void) -> UInt64 {
         var seen: Int = 0
-        // As in Redis, a call also ends after visiting 10 * `count` buckets (here subtables) of a sparse table.
-        return scan(from: cursor, subtablesMax: count.multipliedReportingOverflow(by: 10).overflow ? .max : count * 10) { entry in
+        return scan(from: cursor, subtablesMax: mayEndEarly && count <= .max / 10 ? count * 10 : .max) { entry in
             body(entry)
             seen += 1
             return seen < count
@@ -39,8 +40,10 @@ extension Keyspace {
     }
 
     /// One page of SCAN. If `isAligned`, it extends to the next multiple of `ScanCursor.positionStep`.
-    package func scanPage(from start: UInt64, count: Int, isAligned: Bool, _ body: (StoredKey) -> Void) -> UInt64 {
-        var next: UInt64 = scan(from: start, count: count, body)
+    package func scanPage(from start: UInt64, count: Int, isAligned: Bool, mayEndEarly: Bool, _ body: (StoredKey) -> Void)
+        -> UInt64
+    {
+        var next: UInt64 = scan(from: start, count: count, mayEndEarly: mayEndEarly, body)
         if !isAligned { return next }
         let end: UInt64 = (next + ScanCursor.positionStep - 1) / ScanCursor.positionStep * ScanCursor.positionStep
         while next != 0 && next < end {

@@ -126,7 +126,7 @@ extension Keyspace {
 
     /// Sets a collection, replacing any value. The keyspace retains it.
     func setCollection(_ key: ByteView, _ value: CollectionValue, expiryTime: ExpiryChange, stamp: ChangeStamp) {
-        check(value.count > 0 || value.staysEmpty, "an empty collection is not in the keyspace")
+        check(value.count > 0 || value.staysEmpty || value.storedElementCount > 0, "an empty collection is not in the keyspace")
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
@@ -203,7 +203,8 @@ extension Keyspace {
     }
 
     /// Writes into a string that arrives in slices, and extends it with zeros as needed. If the key is absent or can't change in
-    /// place, it gets `capacity`, which stays untouched until it is written. The key must not hold an integer or a collection.
+    /// place, it gets `expiryTime` and `capacity`, which stays untouched until it is written. The key must not hold an integer or a
+    /// collection.
     func write(
         _ bytes: ByteView, at offset: Int, into key: ByteView, capacity: Int, isRaw: Bool, expiryTime: Int64?, stamp: ChangeStamp
     ) {

@@ -23,6 +23,9 @@ extension SetContent {
 }
 
 extension CollectionValue {
+    /// Includes expired hash fields. `count` leaves out those that had expired at this replica's last lookup of the key.
+    var storedElementCount: Int { (self as? HashValue)?.storedCount ?? count }
+
     /// The estimated size of a copy. Visits all elements.
     package var estimatedBytes: Int {
         var bytes: Int = 0
@@ -45,6 +48,14 @@ extension CollectionValue {
         default: unreachable("every type of collection has an estimated size")
         }
         return bytes
+    }
+}
+
+extension Execution {
+    /// The number of elements of a collection that the running command has not looked up.
+    package func storedElementCount(of entry: StoredKey) -> Int {
+        entry.hasFieldExpiries && clusterVersion >= .historyIndependence
+            ? entry.collection.storedElementCount : entry.elementCount
     }
 }
 

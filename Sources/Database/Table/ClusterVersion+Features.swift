@@ -115,7 +115,10 @@ extension ClusterVersion {
     // MARK: Version 7
 
     @inlinable package static var logPositionTransactionIDs: Self { seventh }
+    /// The edits of a moving string count the same changes whether or not a replica has to reallocate it.
     @inlinable package static var stableKeyVersions: Self { seventh }
+    /// XINFO STREAM, DUMP, SCAN, the charges of scripts and the order of blocked clients don't depend on a replica's history.
+    @inlinable package static var historyIndependence: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.

@@ -56,7 +56,7 @@ final class DeferredWork {
         for name in exchange(&skipped, with: []).ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             name.withView {
                 execution.removeSystemKey(.skippedKey, $0)
-                execution.waiters.changed($0.dropFirst(1), Int($0[0]))
+                execution.waiters.changed($0.dropFirst(1), Int($0[0]), at: execution.clusterVersion)
             }
         }
     }

@@ -216,8 +216,10 @@ final class Gathering {
         forEachSlot(of: home) { slot, key, keyspace in
             guard let entry = keyspace.find(key), !entry.isString else { return }
             var count: Int = 0
-            if case .collection(let old)? = saved[slot]?.content { count = old.count }
-            if entry.elementCount > count { isFound = true }
+            if case .collection(let old)? = saved[slot]?.content {
+                count = execution.clusterVersion >= .historyIndependence ? old.storedElementCount : old.count
+            }
+            if execution.storedElementCount(of: entry) > count { isFound = true }
         }
         return isFound
     }
