@@ -10,6 +10,7 @@ final class Coordinator {
     private let mail: TransactionMail
     private let participant: Participant
     let store: TransactionStore
+    private var ids: TransactionIDs = TransactionIDs()
 
     init(_ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant) {
         shard = record.shard
@@ -24,6 +25,8 @@ final class Coordinator {
     /// Executes `InternalCommand.transactionRequested`. Returns nil if the reply comes later.
     func begin(_ arguments: Arguments, _ execution: Execution) -> TransactionReply? {
         let item: StateMachine.Item = execution.item
+        // A refused request uses an id too, so that no id depends on the outcome of an earlier one.
+        let position: UInt64? = ids.next(in: execution.origin.entryIndex)
         guard let request = TransactionRequest(arguments, execution.table) else { return .refused(Coordinator.unreadable) }
         if let error = refusal(of: request, execution) { return .refused(Coordinator.error(error, for: request)) }
         execution.select(item.database)
@@ -39,10 +42,13 @@ final class Coordinator {
             execution.statistics.memoryRefusals += 1
             return .refused(Coordinator.error(error, for: request))
         }
+        let id: UInt64? = execution.clusterVersion >= .logPositionTransactionIDs ? position : execution.changes + 1
+        // The origin sends the request again, and it gets into a later entry.
+        guard let id, store[id] == nil else { return .moved }
         let encoded: [UInt8] = OpenTransaction.encode(item, arguments, once: once?.digest ?? Digest())
         let opened: Result<OpenTransaction?, TransactionPlan.Refusal> = encoded.withView { value in
             Result { () throws(TransactionPlan.Refusal) in
-                try OpenTransaction(id: execution.changes + 1, request: value, execution.table, execution.rules)
+                try OpenTransaction(id: id, request: value, execution.table, execution.rules)
             }
         }
         if case .failure(let refusal) = opened { return .refused(Coordinator.error(refusal.text, for: request)) }

@@ -30,8 +30,8 @@ package final class CrossShardTransactions {
     }
 
     /// Whether a transaction or a share is left that began by this value of `Execution.changes`.
-    func hasAny(begunBy changes: UInt64) -> Bool {
-        participant.hasShares(addedBy: changes) || coordinator.store.all.first?.id ?? .max <= changes
+    func hasAny(begunBy changes: UInt64, _ execution: Execution) -> Bool {
+        participant.hasShares(addedBy: changes) || coordinator.store.hasAny(begunBy: changes, execution)
     }
 
     /// False if no item can have to wait.

@@ -240,7 +240,9 @@ struct TransactionSystemTable: SystemTable {
     private var payloads: [(id: UInt64, field: UInt8)] = []
 
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
-        guard key.count == 9, let shard = state.shard, let id = state.sequence(key.slice(0, 8)) else { return false }
+        guard key.count == 9, let shard = state.shard else { return false }
+        let id: UInt64 = key.integer(at: 0, as: UInt64.self).bigEndian
+        guard id <= state.changes || TransactionIDs.isLogPosition(id) else { return false }
         switch key[8] {
         case OpenTransaction.requestField:
             transactions[id] = try? OpenTransaction(id: id, request: value, state.table, state.rules)

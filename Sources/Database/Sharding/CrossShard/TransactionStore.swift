@@ -32,6 +32,16 @@ final class TransactionStore {
     /// Whether a transaction will store a KV.ONCE reply that belongs to one of the slots.
     func hasID(in slots: SlotSet) -> Bool { transactions.values.contains { $0.once?.slot.map(slots.contains) == true } }
 
+    /// Whether a transaction is left that began by this value of `Execution.changes`. A request's system key is written only once.
+    func hasAny(begunBy changes: UInt64, _ execution: Execution) -> Bool {
+        transactions.keys.contains { id in
+            let request: StoredKey? = OpenTransaction.key(id, OpenTransaction.requestField).withView {
+                execution.systemEntry(.transaction, $0)
+            }
+            return request?.version ?? .max <= changes
+        }
+    }
+
     func add(_ transaction: OpenTransaction, _ execution: Execution) {
         set(transaction.id, OpenTransaction.requestField, transaction.encoded.view, execution)
         index(transaction, execution)

@@ -154,7 +154,9 @@ struct RuleChanger {
         if store.change.phase == .finished { return }
         if !store.change.failure.isEmpty { return refuse(store.change.failure) }
         // Their plans and locks were made by the current rules.
-        if store.change.phase == .draining && !execution.shardState.transactions.hasAny(begunBy: store.change.heldSince) {
+        if store.change.phase == .draining
+            && !execution.shardState.transactions.hasAny(begunBy: store.change.heldSince, execution)
+        {
             vote(.holding)
         }
     }
