@@ -4,8 +4,8 @@ import Consensus
 import Database
 import Node
 
-/// Corrupts a replica by inserting a key without a log entry. The key is in a database that no client uses, so only digests can
-/// reveal it. A run ends only when all states are equal again (`isSettled`).
+/// Corrupts a replica by inserting a key without a log entry. The key is in a database that no client uses, so only counters and
+/// digests can reveal it. A run ends only when all states are equal again (`isSettled`).
 final class DivergenceChecker: GroupComponent {
     /// The machines that have had a corrupted state. A state file can spread it before the first digest check.
     private var affected: [NodeID] = []
@@ -46,6 +46,10 @@ final class DivergenceChecker: GroupComponent {
     /// was corrupted.
     func checkAlarms(_ machine: Machine, _ node: Node) throws(Violation) {
         if affected.isEmpty {
+            // The abort would hide the wrong copy from all other checkers.
+            if let failure = node.machine.shard?.moves.move.failure, failure.hasSuffix(SlotMove.wrongCopyEnding) {
+                throw Violation(.placement, "a move has failed, but no replica was corrupted: \(failure)")
+            }
             guard node.hasSeenDigestsDiffer || node.isDiverged else { return }
             throw Violation(.stateDigest, "node \(machine.id) reports different digests, but no replica was corrupted")
         }

@@ -96,7 +96,8 @@ package enum InternalCommand: UInt8, Sendable {
     case shardRequest = 200
     /// A message about slots or shards (`ShardMessage`).
     case shardMessage = 201
-    /// Continues a move. Arguments: its id, and the numbers of a `MoveBudget`. Its third exists since cluster version 6.
+    /// Continues a move. Arguments: its id, and the numbers of a `MoveBudget`. Its third exists since cluster version 6, and its
+    /// fourth since version 7.
     case moveStep = 202
     /// The sender has all bounced commands of a connection back. Argument: its id.
     case clientResumed = 203
@@ -181,10 +182,13 @@ extension StateMachine {
             execution.breakWatch(of: client(numbers[0]))
         case .unwatched where numbers.count == 1: execution.stopWatching(client(numbers[0]))
         case .clientResumed where numbers.count == 1: execution.indexes.bounces.resume(client(numbers[0]), execution)
-        case .moveStep where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .largeKeyMoves:
+        case .moveStep
+        where numbers.count == 3 || numbers.count == 4 && clusterVersion >= .largeKeyMoves
+            || numbers.count == 5 && clusterVersion >= .verifiedLargeKeyMoves:
             var budget: MoveBudget = MoveBudget()
             (budget.visits, budget.bytes) = (Int(min(max(numbers[1], 1), 1 << 20)), Int(min(numbers[2], 16 << 20)))
-            budget.wholeBytesMax = numbers.count == 4 ? Int(min(numbers[3], 16 << 20)) : nil
+            budget.wholeBytesMax = numbers.count >= 4 ? Int(min(numbers[3], 16 << 20)) : nil
+            budget.checkBytes = numbers.count == 5 ? Int(min(numbers[4], 16 << 20)) : nil
             shard?.moves.step(of: numbers[0], budget, execution)
         case .ruleStep where numbers.count == 2:
             RuleChanger(execution).step(of: numbers[0], visits: Int(min(numbers[1], 1 << 20)))

@@ -76,6 +76,9 @@ struct MovePacer {
         return budget
     }
 
+    /// For `MoveBudget.checkBytes`. Only digests travel, so the rate limit does not apply.
+    var checkBytes: Int { 4 * max(limit.bytes, 64) }
+
     /// When the check for a change of the rules may take its next step.
     var nextCheck: Instant { lastStep + MovePacer.intervalMin }
 

@@ -34,6 +34,9 @@ final class SlotMover: NodeComponent {
             var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
             if let wholeBytes = budget.wholeBytesMax, commonVersion(with: move.peer) ?? .shards >= .largeKeyMoves {
                 numbers.append(UInt64(wholeBytes))
+                if commonVersion(with: move.peer) ?? .shards >= .verifiedLargeKeyMoves {
+                    numbers.append(UInt64(pacer.checkBytes))
+                }
             }
             proposer.propose(.moveStep, numbers)
         }

@@ -8,6 +8,8 @@ package struct MoveBudget: Sendable {
     package var bytes: Int = 256 << 10
     /// A larger value travels in fragments. Nil unless both shards have cluster version 6.
     package var wholeBytesMax: Int? = 256 << 10
+    /// How much of the large keys it may verify, besides what it sends. Nil unless both shards have cluster version 7.
+    package var checkBytes: Int?
 
     package init() {}
 }
@@ -29,7 +31,7 @@ final class MoveChunk {
     private var largeKeys: [KeyName] = []
     /// What was encoded of keys before they turned out to be large.
     private var discardedBytes: Int = 0
-    private var budget: MoveBudget
+    private(set) var budget: MoveBudget
     private let seed: UInt64
 
     init(_ budget: MoveBudget, seed: UInt64) { (self.budget, self.seed) = (budget, seed) }
@@ -71,7 +73,7 @@ final class MoveChunk {
         isFull = true
     }
 
-    private static func shown(_ key: ByteView) -> String {
+    static func shown(_ key: ByteView) -> String {
         String(decoding: key.slice(0, min(key.count, 100)).array.map { (32..<127).contains($0) ? $0 : 63 }, as: UTF8.self)
     }
 

@@ -50,7 +50,9 @@ final class MoveSource {
         if isVoid { return }
         let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
         large.sendEdits(execution)
-        fill(chunk, execution)
+        // The keys of the first walk are verified after it, which covers the edits until then. Later passes wait for each check.
+        if isWalking || !large.hasUnverified { fill(chunk, execution) }
+        if !isWalking { large.verify(into: chunk.edits, budget, execution) }
         execution.endCommand()
         if let failure = chunk.failure { return abort(failure, execution) }
         if let excess = execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) {
@@ -62,7 +64,7 @@ final class MoveSource {
         if !chunk.edits.isEmpty { store.send(.edits, payload: withExtendedLifetime(chunk) { chunk.edits.view.array }, execution) }
         store.move.keyCount += chunk.keyCount
         store.move.byteCount += UInt64(chunk.byteCount)
-        if !large.hasUnfinished {
+        if !large.hasWork {
             if store.move.phase == .copying && store.move.cursor == .end
                 && MovingIDs(execution: execution).nextPage(of: store.move) == nil
             {
@@ -75,6 +77,8 @@ final class MoveSource {
         }
         store.save(execution)
     }
+
+    private var isWalking: Bool { store.move.phase == .copying && store.move.cursor != .end }
 
     /// The walk waits at a large key until all of it is sent.
     private func fill(_ chunk: MoveChunk, _ execution: Execution) {
@@ -151,7 +155,7 @@ final class MoveSource {
                 : "check that all shards are available, or allow a longer pause for large keys that keep changing"
             abort("writes to the slots were paused for \(store.move.pauseLimit) ms, which is the limit; \(advice)", execution)
         }
-        guard store.move.phase == .frozen, changed.isEmpty, !large.hasUnfinished,
+        guard store.move.phase == .frozen, changed.isEmpty, !large.hasWork,
             !execution.shardState.transactions.participant.hasLocks(in: store.move.slots, takenBy: store.move.time, execution),
             !execution.shardState.transactions.coordinator.store.hasID(in: store.move.slots)
         else { return }
@@ -161,6 +165,7 @@ final class MoveSource {
             store.save(execution)
         }
         if execution.shardState.outboxes[.first].acknowledged + 1 < store.move.relayedEnd { return }
+        large.verifyOutdated(execution)
         store.move.phase = .sealed
         store.send(.seal, execution)
         store.save(execution)

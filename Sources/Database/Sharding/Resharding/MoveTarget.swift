@@ -91,6 +91,10 @@ final class MoveTarget {
         } catch {
             switch error {
             case .malformed: fail("shard \(execution.shardState.record.shard) can't read the keys", execution)
+            case .differs(let key):
+                fail(
+                    "shard \(execution.shardState.record.shard)'s copy of the key '\(key)' \(SlotMove.wrongCopyEnding)", execution
+                )
             case .outOfMemory(let needed):
                 fail(outOfMemory: "a value needs \(MemoryBudget.text(needed)), which it does not have", execution)
             }

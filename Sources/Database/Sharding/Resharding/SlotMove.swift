@@ -69,6 +69,10 @@ package struct SlotMove: Equatable, Sendable {
     package static let none: SlotMove = SlotMove()
     package static let pauseLimits: ClosedRange<UInt64> = 1...3_600_000
 
+    /// The end of `failure` if a large key has failed its `CopyCheck`.
+    package static let wrongCopyEnding: String =
+        "differs from the original, which stays in its shard; try again, and report a bug"
+
     /// Whether the source can still abort it.
     package var isOutgoing: Bool { phase == .copying || phase == .catchingUp || isFrozen }
     /// Whether the source waits until shard 0 has acknowledged its messages.

@@ -77,7 +77,7 @@ package final class SlotMoves {
         switch store.move.phase {
         case .copying, .catchingUp: true
         case .cleaning: !changed.isEmpty || !sender.isEmpty || !receiver.isEmpty(execution) || hasHiddenKeys(execution)
-        case .frozen: !changed.isEmpty || sender.hasUnfinished
+        case .frozen: !changed.isEmpty || sender.hasWork
         default: false
         }
     }

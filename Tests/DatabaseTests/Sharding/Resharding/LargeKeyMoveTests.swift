@@ -58,8 +58,8 @@ import Testing
         }
     }
 
-    private var source: Replicas = Replicas(1, version: 6)
-    private var target: Replicas = Replicas(0, version: 6)
+    private var source: Replicas = Replicas(1, version: 7)
+    private var target: Replicas = Replicas(0, version: 7)
     private var move: SlotMove { source.first.state.moves.move }
 
     private static func item(_ kind: CommandBatch.ItemKind, _ words: [[UInt8]], database: Int = 0) -> [UInt8] {
@@ -74,7 +74,10 @@ import Testing
     }
 
     private func step(visits: Int = 2048, bytes: Int = 1 << 10, whole: Int = 1 << 10) -> [UInt8] {
-        let numbers: [[UInt8]] = [Int(move.id), visits, bytes, whole].map { Wire().u64(UInt64($0)).bytes }
+        let verifies: Bool = [source, target].allSatisfy { $0.first.machine.clusterVersion >= .verifiedLargeKeyMoves }
+        let numbers: [[UInt8]] = ([Int(move.id), visits, bytes, whole] + (verifies ? [4 * bytes] : [])).map {
+            Wire().u64(UInt64($0)).bytes
+        }
         return Self.item(.internalCommand, [[InternalCommand.moveStep.rawValue]] + numbers)
     }
 
@@ -172,7 +175,7 @@ import Testing
         target.pass(milliseconds: random.pick([0, 700]))
         begin()
         var saving: (view: StateView, digest: Digest)?
-        for _ in 0..<600 where move.phase == .copying || move.phase == .catchingUp {
+        for _ in 0..<900 where move.phase == .copying || move.phase == .catchingUp {
             var items: [[UInt8]] = (0..<random.index(below: 5)).map { _ in command(random.pick(Self.edits), &random) }
             if others && random.chance(1, in: 2) { items.append(other()) }
             let next: [UInt8] = step(visits: 1 + random.index(below: 12), bytes: random.pick([0, 100, 900]), whole: 60)
@@ -204,6 +207,105 @@ import Testing
 
     @Test(.long, arguments: 5...60 as ClosedRange<UInt64>) func moreRandomChangesArrive(seed: UInt64) throws {
         try moveWhileWriting(seed: seed, others: seed % 2 == 0)
+    }
+
+    @Test(arguments: [(6, 6), (6, 7), (7, 6)] as [(UInt64, UInt64)])
+    mutating func shardsOfVersion6TakePart(from: UInt64, to: UInt64) throws {
+        (source, target) = (Replicas(1, version: from), Replicas(0, version: to))
+        var random = RandomGenerator(seed: 1)
+        for _ in 0..<20 { source.apply(Self.filling.map { command($0, &random) }) }
+        begin()
+        for _ in 0..<20 { source.apply([step(bytes: 200, whole: 60)] + Self.filling.map { command($0, &random) }) }
+        try finish()
+    }
+
+    /// In version 6 the replicas diverge.
+    @Test(arguments: [6, 7] as [UInt64], [(false, false), (false, true), (true, false), (true, true)])
+    mutating func editAndChangeOfTTLCountAlikeWhereverTheStringIsReallocated(version: UInt64, how: (view: Bool, persist: Bool))
+        throws
+    {
+        target = Replicas(0, version: version)
+        source.run("setrange k 300000 x", how.persist ? "expire k 100" : "persist k")
+        source.apply([Self.item(.command, LogDriver.words("setrange ballast 900000 x"), database: 1)])
+        begin()
+        source.apply([step(bytes: 400_000)])
+        target.receive(from: source)
+        let view: StateView? = how.view ? target.first.machine.openView() : nil
+        if !how.view { try target.reload() }
+        source.run("setrange k 301000 y", how.persist ? "persist k" : "expire k 100")
+        target.receive(from: source)
+        view?.cancel()
+        expectEqual(target.all[0].machine.digest() == target.all[1].machine.digest(), version == 7)
+        if version == 7 { try finish() }
+    }
+
+    // MARK: verifying
+
+    /// Fills the key `k` and copies it. The key `z` is larger, and is copied and verified after it.
+    private func copyKey(_ template: String) {
+        for number in 1...600 { source.run(template.replacing("#", with: "\(number)")) }
+        source.run("xgroup create k g 0", "xreadgroup group g c streams k >")
+        source.apply([Self.item(.command, LogDriver.words("setrange z 60000 x"), database: 1)])
+        begin()
+        while journal("k")?.cursor.stage != .done { source.apply([step()]) }
+        target.receive(from: source)
+    }
+
+    private func journal(_ key: StaticString) -> EditJournal? {
+        source.first.state.moves.sender.journal(of: ByteView(key), in: 0)
+    }
+
+    /// Changes the hidden copy, as a wrong edit would.
+    private func damage(_ command: String) {
+        target.receive(from: source)
+        for replica in target.all { #expect(!replica.run(command, connection: 0).hasPrefix("-")) }
+    }
+
+    private func expectAbort(at place: SourceLocation = #_sourceLocation) throws {
+        let keys: [String: Digest] = source.keys
+        while source.first.machine.wantsMoveStep { source.apply([step()]) }
+        try cleanUp()
+        expectEqual(move.failure, "shard 0's copy of the key 'k' " + SlotMove.wrongCopyEnding, sourceLocation: place)
+        #expect(source.keys == keys && target.keys.isEmpty, sourceLocation: place)
+    }
+
+    @Test(arguments: [
+        ("append k value#", "setrange k 4000 !"), ("append k value#", "append k !"), ("append k value#", "del k"),
+        ("hset k f# v", "hset k f300 w"), ("hsetex k ex 900 fields 1 f# v", "hexpire k 901 fields 1 f300"),
+        ("hsetex k ex 900 fields 1 f# v", "hdel k f9"), ("sadd k m#", "srem k m300"), ("zadd k # m#", "zincrby k 1 m300"),
+        ("rpush k a-long-element-#", "lset k -1 x"), ("xadd k # f v", "xdel k 300"), ("xadd k # f v", "xack k g 600"),
+    ])
+    func wrongCopyAbortsTheMove(filling: String, change: String) throws {
+        copyKey(filling)
+        damage(change)
+        try expectAbort()
+    }
+
+    @Test func keyThatChangesAfterItsCheckIsVerifiedAgainAtTheSeal() throws {
+        copyKey("hset k f# v")
+        while journal("k")?.check?.isDone != true { source.apply([step()]) }
+        source.run("hset k f1 new")
+        try source.reload()
+        damage("hset k f1 v")
+        try expectAbort()
+    }
+
+    @Test func checkIsBoundedAndFollowsAListThatShifts() throws {
+        copyKey("rpush k a-long-element-#")
+        while journal("k")?.check?.cursor.stage == .start { source.apply([step(visits: 5)]) }
+        expectEqual(journal("k")?.check?.cursor.position, 20)
+        source.run("lpop k 7", "lpush k a b", "rpush k c")
+        expectEqual(journal("k")?.check?.cursor.position, 15)
+        #expect(!move.isFrozen)
+        try source.reload()
+        try finish()
+    }
+
+    @Test(arguments: [5_000, 20_000, 70_000]) func fieldsThatExpireInTheTargetFirstRaiseNoAlarm(lead: Int) throws {
+        copyKey("hsetex k px #00 fields 1 f# v")
+        target.pass(milliseconds: lead)
+        for _ in 0..<80 { source.apply([step(visits: 20)]) }
+        try finish()
     }
 
     // MARK: bounds

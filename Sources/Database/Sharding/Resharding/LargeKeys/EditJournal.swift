@@ -3,7 +3,7 @@ import RESP
 import Structures
 
 /// Follows one large key in the source of a move. The value reports each change, and the journal keeps those that concern the part
-/// that has been sent. It holds no edits between log entries, so only its cursor is replicated state.
+/// that has been sent. It holds no edits between log entries, so only its cursor and check are replicated state.
 final class EditJournal: ValueJournal {
     /// The journals whose keys have changed since edits were last sent.
     final class Batch {
@@ -16,6 +16,8 @@ final class EditJournal: ValueJournal {
 
     let name: KeyName
     var cursor: ValueCursor
+    /// Nil until the first copy is complete, and for a key that is not verified.
+    var check: CopyCheck?
     /// Unless `cursor.isAttached`: the version that the key has if all its changes were reported.
     var version: UInt64
     /// It has missed a change, or its move is over.
@@ -90,6 +92,8 @@ final class EditJournal: ValueJournal {
 
     // MARK: lists
 
+    private var nextCheckedIndex: Int? { check.flatMap { $0.isDone ? nil : Int(clamping: $0.cursor.position) } }
+
     /// Whether the target has the element at this index. If that is the next one, its slices begin again.
     private func hasSent(_ index: Int) -> Bool {
         noteChange()
@@ -101,6 +105,7 @@ final class EditJournal: ValueJournal {
     func inserted(_ element: PackedElement, at index: Int) {
         if !hasSent(index) { return }
         if !isDone { cursor.position &+= 1 }
+        if let next = nextCheckedIndex, index < next { check?.cursor.position &+= 1 }
         element.withBytes { record(ValueEdit(.insert, at: index, $0)) }
     }
 
@@ -115,6 +120,7 @@ final class EditJournal: ValueJournal {
         let sent: Int = isDone ? count : min(count, Int(clamping: cursor.position) - index)
         if sent < count { cursor.offset = 0 }
         if !isDone { cursor.position -= UInt64(sent) }
+        if let next = nextCheckedIndex, index < next { check?.cursor.position -= UInt64(min(count, next - index)) }
         record(ValueEdit(.cut, at: index, count: sent))
     }
 

@@ -8,6 +8,7 @@ import Base
 final class LargeKeyReceiver {
     enum Failure: Error {
         case malformed
+        case differs(key: String)
         case outOfMemory(needed: Int)
     }
 

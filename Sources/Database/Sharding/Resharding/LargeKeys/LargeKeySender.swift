@@ -2,8 +2,8 @@ import Base
 
 /// In the source of a move: sends large keys in fragments, and then their changes (docs/internals/resharding.md#large-keys).
 ///
-/// Each such key has a system key of kind `largeKey`, from its `KeyName` to its `ValueCursor`. A key whose change can't travel as
-/// edits loses it, and goes to `ChangedKeys` like a small one.
+/// Each such key has a system key of kind `largeKey`, from its `KeyName` to its `ValueCursor`, and later to its `CopyCheck`. A key
+/// whose change can't travel as edits loses it, and goes to `ChangedKeys` like a small one.
 final class LargeKeySender {
     /// While this much waits in the outbox, the target does not keep up, and no edits are added.
     static let backlogBytesMax: Int = 16 << 20
@@ -15,6 +15,9 @@ final class LargeKeySender {
     private var names: OrderedSet<KeyName> = OrderedSet()
     /// Only the first is being sent, because the target assembles one long element at a time.
     private var unfinished: OrderedSet<KeyName> = OrderedSet()
+    /// The keys whose `CopyCheck` is under way, and those whose check is outdated.
+    private var unverified: OrderedSet<KeyName> = OrderedSet()
+    private var outdated: OrderedSet<KeyName> = OrderedSet()
 
     init(_ store: MoveStore, _ changed: ChangedKeys) {
         self.store = store
@@ -23,6 +26,8 @@ final class LargeKeySender {
 
     var isEmpty: Bool { names.isEmpty }
     var hasUnfinished: Bool { !unfinished.isEmpty }
+    var hasUnverified: Bool { !unverified.isEmpty }
+    var hasWork: Bool { hasUnfinished || hasUnverified }
 
     func journal(of key: ByteView, in database: Int) -> EditJournal? { isEmpty ? nil : journals[KeyName(key, in: database)] }
 
@@ -55,9 +60,60 @@ final class LargeKeySender {
             var slicer: ValueSlicer = ValueSlicer(entry, from: journal.cursor, into: chunk)
             EditedKey(entry, in: journal.name.database).append(to: chunk.edits, of: entry) { slicer.run() }
             journal.cursor = slicer.cursor
-            if slicer.cursor.stage == .done { unfinished.remove(journal.name) }
+            if slicer.cursor.stage == .done {
+                unfinished.remove(journal.name)
+                if chunk.budget.checkBytes != nil { setCheck(CopyCheck(after: journal.cursor), of: journal) }
+            }
             save(journal, execution)
         }
+    }
+
+    // MARK: verifying
+
+    /// Returns when all complete keys are verified or the step's budget is spent.
+    func verify(into output: ByteBuffer, _ step: MoveBudget, _ execution: Execution) {
+        // Reading an element costs much less than storing it.
+        var budget: CopyCheck.Budget = CopyCheck.Budget(visits: 4 * step.visits, bytes: max(step.checkBytes ?? step.bytes, 1))
+        while !budget.isSpent, let journal = unverified.first.flatMap({ journals[$0] }), let check = journal.check {
+            guard let next = append(check, of: journal, to: output, &budget, execution) else {
+                restart(journal, execution)
+                continue
+            }
+            setCheck(next, of: journal)
+            save(journal, execution)
+        }
+    }
+
+    /// Call just before the seal. Verifies the keys again that have changed since their check began, as far as one budget goes.
+    func verifyOutdated(_ execution: Execution) {
+        var budget: CopyCheck.Budget = .atSeal
+        let payload: [UInt8] = ByteBuffer.bytes { output in
+            for name in outdated {
+                guard !budget.isSpent, let journal = journals[name] else { break }
+                _ = append(CopyCheck(after: journal.cursor), of: journal, to: output, &budget, execution)
+            }
+        }
+        if !payload.isEmpty { store.send(.edits, payload: payload, execution) }
+    }
+
+    /// Returns the check after its next part; nil if the journal no longer follows the key.
+    private func append(
+        _ check: CopyCheck, of journal: EditJournal, to output: ByteBuffer, _ budget: inout CopyCheck.Budget,
+        _ execution: Execution
+    ) -> CopyCheck? {
+        guard let entry = entry(of: journal, execution) else { return nil }
+        var (next, start): (CopyCheck, Int) = (check, output.count)
+        EditedKey(entry, in: journal.name.database).append(to: output, of: entry) {
+            next.appendNext(of: entry, to: output, &budget, execution)
+        }
+        budget.bytes -= output.count - start
+        return next
+    }
+
+    private func setCheck(_ check: CopyCheck, of journal: EditJournal) {
+        journal.check = check
+        if check.isDone { unverified.remove(journal.name) } else { unverified.insert(journal.name) }
+        if check.isOutdated { outdated.insert(journal.name) }
     }
 
     // MARK: changes
@@ -81,6 +137,9 @@ final class LargeKeySender {
                 restart(journal, execution)
             } else if journal.cursor.stage != .done {
                 save(journal, execution)
+            } else if let check = journal.check, check.cursor.stage != .start, !(check.isDone && check.isOutdated) {
+                setCheck(CopyCheck(cursor: check.cursor, isOutdated: true), of: journal)
+                save(journal, execution)
             }
         }
         if output.isEmpty { return }
@@ -102,6 +161,7 @@ final class LargeKeySender {
                 fits = output.count + edit.payloadBytes <= limit
                 if fits { edit.append(to: output) }
             }
+            if journal.check != nil { CopyCheck.appendSize(of: entry, to: output) }
         }
         return withExtendedLifetime(edits) { fits && output.count <= limit }
     }
@@ -139,12 +199,15 @@ final class LargeKeySender {
         }
         journals[journal.name] = nil
         names.remove(journal.name)
+        unverified.remove(journal.name)
+        outdated.remove(journal.name)
         unfinished.remove(journal.name)
         journal.name.bytes.withView { _ = execution.removeSystemKey(.largeKey, $0) }
     }
 
     private func save(_ journal: EditJournal, _ execution: Execution) {
-        journal.name.bytes.withView { name in journal.cursor.encoded.withView { execution.setSystemKey(.largeKey, name, $0) } }
+        let value: [UInt8] = journal.check?.encoded ?? journal.cursor.encoded
+        journal.name.bytes.withView { name in value.withView { execution.setSystemKey(.largeKey, name, $0) } }
     }
 
     @discardableResult
@@ -161,6 +224,9 @@ final class LargeKeySender {
     func load(_ execution: Execution) {
         execution.forEachSystemKey(.largeKey) { name, value, _ in
             if let cursor = ValueCursor(value) { index(KeyName(bytes: name.array), cursor, execution) }
+            guard let check = CopyCheck(value) else { return }
+            let done: ValueCursor = ValueCursor(stage: .done, isAttached: check.cursor.isAttached)
+            setCheck(check, of: index(KeyName(bytes: name.array), done, execution))
         }
     }
 }
@@ -169,7 +235,8 @@ struct LargeKeySystemTable: SystemTable {
     static let kind: SystemKeyKind = .largeKey
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
-        state.shard != nil && !key.isEmpty && key[0] < Execution.databases && ValueCursor(value) != nil
+        state.shard != nil && !key.isEmpty && key[0] < Execution.databases
+            && (ValueCursor(value) != nil || CopyCheck(value) != nil)
     }
 
     static func index(_ execution: Execution) { execution.shard?.moves.sender.load(execution) }

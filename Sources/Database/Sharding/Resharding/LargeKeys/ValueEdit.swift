@@ -45,14 +45,25 @@ struct ValueEdit {
         case pending = 18
         case dropPending = 19
 
+        // These change nothing (`CopyCheck`). Since cluster version 7.
+
+        /// `first` is a `ValueCursor`. Numbers: the digest of the part from there on, and the visits and bytes of its budget.
+        case checkPart = 20
+        /// Numbers: the first and last hash of some fields, a time, the digest of those without a TTL, and of those that outlive the time.
+        case checkFields = 21
+        /// The number is the value's size.
+        case checkSize = 22
+
+        var isCheck: Bool { self == .checkPart || self == .checkFields || self == .checkSize }
+
         fileprivate var numberCount: Int {
             switch self {
             case .end, .clear, .drop, .push, .dropGroup, .dropConsumer: 0
-            case .put, .insert, .replace: 1
+            case .put, .insert, .replace, .checkSize: 1
             case .slice, .bytes, .cut, .dropEntry, .dropPending: 2
-            case .entry, .consumer: 3
+            case .entry, .consumer, .checkPart: 3
             case .group: 4
-            case .node, .position, .pending: 5
+            case .node, .position, .pending, .checkFields: 5
             }
         }
     }

@@ -38,6 +38,7 @@ final class ValueEditor {
 
     func apply(_ edit: ValueEdit) throws(Failure) {
         if edit.kind == .clear { return discard() }
+        if edit.kind.isCheck { return try verify(edit) }
         if head.type == .string { return try write(edit) }
         let value: CollectionValue = try open()
         switch head.type {
@@ -61,6 +62,12 @@ final class ValueEditor {
     func discard() {
         close()
         execution.replace(head.key, in: keyspace, with: nil)
+    }
+
+    private func verify(_ edit: ValueEdit) throws(Failure) {
+        if execution.clusterVersion < .verifiedLargeKeyMoves { throw .malformed }
+        close()
+        if !CopyCheck.holds(edit, for: keyspace.find(head.key), execution) { throw .differs(key: MoveChunk.shown(head.key)) }
     }
 
     // MARK: opening and closing
@@ -122,6 +129,9 @@ final class ValueEditor {
         execution.charge(bytes: growth)
         // A string that has grown will probably grow again.
         let isRaw: Bool = head.form == StateForm.raw
+        // Only some replicas reallocate the string. That must leave its TTL to `finish`, which counts a change for it.
+        var expiryTime: Int64? = self.expiryTime
+        if let entry, execution.clusterVersion >= .stableKeyVersions { expiryTime = entry.expiryTime }
         keyspace.write(
             edit.first, at: offset, into: head.key, capacity: total + (isRaw ? min(total / 8, 8 << 20) : 0), isRaw: isRaw,
             expiryTime: expiryTime, stamp: execution.stamp())
