@@ -47,7 +47,7 @@ package struct FindingKind: Equatable, Sendable {
         .shardLost, .noQuorum, .noNodeServing, .shardLinkDown, .outOfMemory, .diskFull, .replicasDisagree, .locksStuck,
         .importAbandoned,
         .certificateExpired, .backupOverdue, .nodeDown, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused, .nodeLagging,
-        .memoryLow, .onceWindowShort,
+        .replicaDiverged, .memoryLow, .onceWindowShort,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
         .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
     ]
@@ -72,8 +72,8 @@ package struct FindingKind: Equatable, Sendable {
         "disk-full", .critical, impact: "Writes are refused. Reads work.",
         advice: "Free or add disk space.")
     package static let replicasDisagree: FindingKind = FindingKind(
-        "replicas-disagree", .critical, impact: "Replies may depend on the node. Nothing is repaired automatically.",
-        advice: "Decide which data is right, and resync the other nodes.")
+        "replicas-disagree", .critical, impact: "Replies may depend on the node.",
+        advice: "If the next digest check finds no majority, decide which data is right, and resync the other nodes.")
     package static let locksStuck: FindingKind = FindingKind(
         "locks-stuck", .critical, impact: "Commands on the locked keys wait, and then time out.",
         advice: "Bring back the shards that are unavailable, and check the links between shards.")
@@ -114,6 +114,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let diskLow: FindingKind = FindingKind(
         "disk-low", .warning, impact: "Writes are refused once no quorum has enough disk space.",
         advice: "Free or add disk space.")
+    package static let replicaDiverged: FindingKind = FindingKind(
+        "replica-diverged", .warning, impact: "The node resyncs by itself, but its clients may have got wrong replies.",
+        advice: "Check the machine's RAM and disk, and take a new backup. The finding ends after an hour.")
     package static let storageProblem: FindingKind = FindingKind(
         "storage-problem", .warning, impact: "The node may not survive a restart, or its clock is wrong.",
         advice: "Read its log, and check its disk and clock.")

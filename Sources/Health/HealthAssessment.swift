@@ -152,6 +152,7 @@ package struct HealthAssessment: Sendable {
         if shard.nodes.contains(where: { $0.report?.lagging.contains(node.id) == true }) {
             note(.nodeLagging, " is far behind the log of \(name(shard))")
         }
+        if report.divergedIndex > 0 { note(.replicaDiverged, " differed from the majority at entry \(report.divergedIndex)") }
         if !report.storageWarning.isEmpty {
             let kind: FindingKind = report.hasDigestConflict ? .replicasDisagree : report.isDiskLow ? .diskLow : .storageProblem
             note(kind, ": \(report.storageWarning)")

@@ -43,6 +43,8 @@ package struct NodeReport: Equatable, Sendable {
     package var refusesForDisk: Bool = false
     package var isDiskLow: Bool = false
     package var hasDigestConflict: Bool = false
+    /// The entry at which the node has recently found that it had diverged; 0 for none.
+    package var divergedIndex: Int = 0
     package var evicts: Bool = false
     package var memoryWarning: String = ""
     package var storageWarning: String = ""
@@ -123,6 +125,7 @@ package struct NodeReport: Equatable, Sendable {
         ("time", \.time), ("uptime", \.uptimeSeconds), ("term", \.term), ("leader", \.leader), ("shards", \.shardCount),
         ("key-bytes", \.keyBytes), ("maxmemory", \.maxmemory), ("memory", \.memoryBytes), ("memory-limit", \.memoryLimitBytes),
         ("disk", \.diskFreeBytes), ("certificate", \.certificateExpiry), ("causal-lead", \.causalLeadMilliseconds),
+        ("diverged-at", \.divergedIndex),
         ("keys", \.keys), ("clients", \.clients), ("commands", \.commands), ("errors", \.errors), ("writes", \.writes),
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),

@@ -151,6 +151,7 @@ import Testing
             $0.set([1], \.hasDigestConflict, true)
             $0.set([2], \.isDiskLow, true)
         }
+        check("degraded replica-diverged@2") { $0.set([2], \.divergedIndex, 7) }
         check("critical certificate-expired@1 certificate-expiring@2") {
             $0.set([1], \.certificateExpiry, Self.now - 1)
             $0.set([2], \.certificateExpiry, Self.now + 13 * 86_400_000)

@@ -5,8 +5,8 @@ import Testing
 @testable import TestSupport
 
 @Suite struct DivergenceSimulationTests {
-    private func run(digestCheckInterval: Nanoseconds) -> RunReport {
-        var options = RunOptions.quiet(seed: 1, nodes: 3, duration: .milliseconds(1_500))
+    private func run(digestCheckInterval: Nanoseconds, nodes: Int = 3) -> RunReport {
+        var options = RunOptions.quiet(seed: 1, nodes: nodes, duration: .milliseconds(1_500))
         options.faultWeights = [(.corruptReplica, 1)]
         options.faultInterval = .milliseconds(100)
         options.thinkTime = .milliseconds(50)
@@ -15,14 +15,16 @@ import Testing
         return Simulation(options).run()
     }
 
-    @Test func corruptedReplicasAreRepaired() {
-        let report = run(digestCheckInterval: .milliseconds(200))
+    /// With the longer interval, only different counters start a round.
+    @Test(arguments: [200, 1_000_000] as [UInt64]) func corruptedReplicasAreRepaired(milliseconds: UInt64) {
+        let report = run(digestCheckInterval: .milliseconds(milliseconds))
         #expect(report.violation == nil, "\(report.summary)")
         #expect(report.statistics.corruptions > 0 && report.statistics.installs >= report.statistics.corruptions)
     }
 
-    @Test func undetectedCorruptionFailsTheRun() {
-        let report = run(digestCheckInterval: .milliseconds(1_000_000))
+    /// Two nodes have no majority.
+    @Test func unrepairedCorruptionFailsTheRun() {
+        let report = run(digestCheckInterval: .milliseconds(1_000_000), nodes: 2)
         expectEqual(report.violation?.message.hasPrefix("a corrupted replica was not detected"), true, "\(report.summary)")
     }
 }

@@ -39,7 +39,7 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: Replicas in cluster {{ $labels.job }} have different data, and no version has a majority
-          description: "Nothing is repaired automatically. 'kvctl status' lists the digests."
+          description: "Nothing is repaired until a digest has a majority. 'kvctl status' shows which nodes differ."
       - alert: CoracleOnceWindowShort
         # There is no 'for': the ids are already lost, and after a burst the finding ends by itself.
         expr: max(coracle_findings{finding="once-window-short"}) by (job) > 0

@@ -41,6 +41,21 @@ extension StateMachine {
         return digest
     }
 
+    /// A checksum of the replicated counters, which takes no time in proportion to the data. Nil within an entry. Replicas compare
+    /// it, so a change to its definition needs a cluster version.
+    package var counterChecksum: UInt64? {
+        if open != nil || clusterVersion < .counterChecksums { return nil }
+        var digest: Digest = sessions.digest
+        digest.append(UInt64(bitPattern: time.microseconds))
+        digest.append(execution.changes)
+        for parameter in serializedParameters { digest.append(UInt64(truncatingIfNeeded: parameter.value)) }
+        for keyspace in execution.keyspaces {
+            digest.append(UInt64(keyspace.count))
+            digest.append(UInt64(bitPattern: keyspace.heap.expiryTimeSum))
+        }
+        return digest.high ^ digest.low
+    }
+
     /// Checks that tables, heaps and counters are consistent. Slow; for tests.
     package func checkAccounting() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }

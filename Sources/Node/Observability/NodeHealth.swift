@@ -22,6 +22,8 @@ struct NodeHealth: Equatable {
     /// One more than `MemoryReport.Measured.freeBytes`; 0 if there is none.
     private var measuredFreeBytes: UInt64 = 0
     private var measuredDataBytes: UInt64 = 0
+    /// Since cluster version 7.
+    var counters: CounterCheck.Sample = CounterCheck.Sample()
 
     var memory: MemoryReport {
         get {
@@ -46,7 +48,7 @@ struct NodeHealth: Equatable {
     private static let fields: [WritableKeyPath<NodeHealth, UInt64> & Sendable] = [
         \.commandsPerSecond, \.medianMicroseconds, \.p99Microseconds, \.clients, \.keys, \.dataBytes, \.residentBytes, \.logBytes,
         \.appliedIndex, \.uptimeSeconds, \.memoryLimitBytes, \.dataLimitBytes, \.memoryPool, \.measuredFreeBytes,
-        \.measuredDataBytes,
+        \.measuredDataBytes, \.counters.index, \.counters.checksum,
     ]
 
     init() {}

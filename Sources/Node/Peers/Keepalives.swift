@@ -18,6 +18,7 @@ final class Keepalives: NodeComponent {
     private let space: DiskSpace
     private let placement: LeaderPlacement
     private let upgrader: ClusterUpgrader
+    private let digests: DigestCheck
     private let digestRounds: DigestRounds
     private let absentNodes: AbsentNodeTracker
     private let recorder: CommandRecorder
@@ -36,6 +37,7 @@ final class Keepalives: NodeComponent {
         space = replication.space
         placement = replication.placement
         upgrader = replication.upgrader
+        digests = replication.digests
         digestRounds = files.digestRounds
         absentNodes = replication.absentNodes
         recorder = clients.recorder
@@ -58,7 +60,8 @@ final class Keepalives: NodeComponent {
         time.compareClocks()
         recorder.flush()
         recorder.rotateRecentTimes()
-        let health: NodeHealth? = replica.clusterVersion >= .healthInKeepalives ? view.health : nil
+        var health: NodeHealth? = replica.clusterVersion >= .healthInKeepalives ? view.health : nil
+        if replica.resync == nil { health?.counters = digests.sampleForKeepalives(of: replica.machine) }
         for link in transport.orderedLinks.filter(\.isOpen) {
             if wasPaused { link.heardAt = now }
             if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {
@@ -110,9 +113,12 @@ final class Keepalives: NodeComponent {
         if let health = NodeHealth(&reader) {
             peer.health = health
             peer.commitAtHealthReport = replica.raft.commitIndex
+            digests.receive(health.counters, of: node)
         }
         peer.shardConnectivity = ShardConnectivity(&reader)
     }
+
+    func linkEnded(to peer: NodeID) { digests.receive(CounterCheck.Sample(), of: peer) }
 
     /// A large frame from the leader delays its heartbeats, so a partly received frame counts as a heartbeat. That can only
     /// postpone an election, and the response keeps the leader from stepping down (Raft thesis, section 6.2).

@@ -87,6 +87,7 @@ final class PeerRouter: PeerTransportDelegate {
         if isMember { rejoin.persistKnownState(of: peer) }
         snapshots.channelClosed(to: peer.id)
         replicaWaits.linkEnded(to: peer.id)
+        keepalives.linkEnded(to: peer.id)
         subscribers.noteLinkLost(to: peer.id, heardAt: min(link.heardAt, context.now.instant))
         if !isMember { return }
         replica.linkChanged(to: peer.id, isConnected: false)

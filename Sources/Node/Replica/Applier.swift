@@ -86,6 +86,7 @@ final class Applier: NodeComponent {
             if case .command = entry.kind { replica.stampedTerm = entry.term }
             count += 1
             accountLimit.followState()
+            digests.noteEntry(of: machine)
             if digests.isRequested {
                 digests.beginRound(of: machine, now: context.now.instant)
                 budget.begin(stateBytes: machine.usedMemory)

@@ -7,7 +7,7 @@ import Structures
 /// the results.
 ///
 /// The leader proposes `InternalCommand.digestRequested`. Each replica takes a point-in-time view after that entry, computes its
-/// digest in slices and proposes `InternalCommand.digestComputed`.
+/// digest in slices and proposes `InternalCommand.digestComputed`. `CounterCheck` brings the next round forward.
 final class DigestCheck {
     /// While nothing is written, rounds are this many intervals apart. They continue, because RAM can be corrupted without a
     /// write.
@@ -16,6 +16,7 @@ final class DigestCheck {
     private let id: NodeID
     private let interval: Nanoseconds?
     private var tally: DigestTally
+    private var counters: CounterCheck = CounterCheck()
     private var lastRoundAt: Instant
     private var changesAtLastRound: UInt64?
     /// The voters named by a request in the entry that is being applied.
@@ -29,6 +30,8 @@ final class DigestCheck {
     private(set) var confirmedIndex: LogIndex = .zero
     /// How many reported digests, of any node, differed from the majority's.
     private(set) var mismatchCount: UInt64 = 0
+    /// When this node last found that it had diverged, and at which entry.
+    var lastDivergence: (time: Instant, index: LogIndex)?
 
     /// - Parameter interval: nil if this node, as leader, begins no rounds.
     init(id: NodeID, interval: Nanoseconds?, now: Instant) {
@@ -41,13 +44,14 @@ final class DigestCheck {
     var isComputing: Bool { record != nil }
     var isRequested: Bool { requestedVoters != nil }
     var hasFindings: Bool { !findings.isEmpty }
-    var conflict: String? { tally.conflict }
+    var conflict: String? { tally.conflict ?? counters.conflict }
 
     /// Whether the leader must request a round now. If so, the next one is due an interval later.
     func takeDueRound(now: Instant, changes: UInt64) -> Bool {
         guard let interval, !isComputing else { return false }
         let isIdle = changes == changesAtLastRound && conflict == nil
-        if now - lastRoundAt < Nanoseconds(interval.rawValue * (isIdle ? DigestCheck.idleFactor : 1)) { return false }
+        let isDue: Bool = now - lastRoundAt >= Nanoseconds(interval.rawValue * (isIdle ? DigestCheck.idleFactor : 1))
+        if !isDue && (conflict == nil || !counters.takeDueRound(sinceLast: now - lastRoundAt)) { return false }
         lastRoundAt = now
         return true
     }
@@ -102,6 +106,7 @@ final class DigestCheck {
         record?.cancel()
         (record, requestedVoters, changesAtLastRound) = (nil, nil, nil)
         (tally, findings) = (DigestTally(id: id), [])
+        counters = CounterCheck()
     }
 
     private func count(_ digest: Digest, of node: NodeID, index: LogIndex) {
@@ -113,5 +118,29 @@ final class DigestCheck {
             }
             findings.append(finding)
         }
+    }
+
+    // MARK: counters
+
+    /// Call after each entry.
+    @inline(__always)
+    func noteEntry(of machine: StateMachine) { if counters.beginsSecond(machine.time) { sampleCounters(of: machine) } }
+
+    /// Call once for each round of keepalives, unless the node is resyncing.
+    func sampleForKeepalives(of machine: StateMachine) -> CounterCheck.Sample {
+        if counters.hasPaused(at: machine.appliedIndex) { sampleCounters(of: machine) }
+        return counters.latest
+    }
+
+    func receive(_ sample: CounterCheck.Sample, of peer: NodeID) {
+        let hadConflict: Bool = counters.hasConflict
+        counters.receive(sample, of: peer)
+        if !hadConflict, let text = counters.conflict { findings.append(.conflict("\(text) after entry \(sample.index)")) }
+    }
+
+    @inline(never)
+    private func sampleCounters(of machine: StateMachine) {
+        guard let checksum = machine.counterChecksum else { return }
+        counters.add(CounterCheck.Sample(index: machine.appliedIndex.rawValue, checksum: checksum))
     }
 }

@@ -43,7 +43,8 @@ import Testing
             }
         }
         let fields: [UInt8] = Array(1...13)
-        expectEqual(decoded([16] + fields + [14, 15, 99]).map { encodedBytes($0.encode) }, [15] + fields + [14, 15])
+        expectEqual(
+            decoded([18] + fields + [14, 15, 16, 17, 99]).map { encodedBytes($0.encode) }, [17] + fields + [14, 15, 16, 17])
         expectEqual(decoded([15] + fields + [14, 15])?.memory.measured, MemoryReport.Measured(freeBytes: 13, dataBytes: 15))
         expectEqual(decoded([13] + fields)?.memory, MemoryReport(limitBytes: 11, dataLimitBytes: 12, pool: 13))
         expectEqual(decoded([1, 7])?.commandsPerSecond, 7)

@@ -12,7 +12,8 @@ import Testing
 
     init() throws {
         cluster = try MiniCluster(3) { $0.digestCheckInterval = .milliseconds(490) }
-        _ = cluster.ask("SET k v", cluster.machines[cluster.elect()], milliseconds: 110)
+        // Corrupting an existing key changes no counter, so only digests find it.
+        _ = cluster.ask("MSET stray v one v two v", cluster.machines[cluster.elect()], milliseconds: 110)
     }
 
     private func corrupt(_ index: Int, key: StaticString) {

@@ -26,6 +26,8 @@ extension Instant {
 // This node's input to `HealthAssessment`.
 extension NodeView {
     private static let lagEntriesMax: UInt64 = 100_000
+    /// How long a divergence is reported. The resync may be over before an operator looks.
+    private static let divergenceSeconds: Int = 3600
     /// A transaction normally holds its locks for milliseconds.
     private static let lockMicrosecondsMax: Int64 = 30_000_000
 
@@ -130,6 +132,9 @@ extension NodeView {
         report.refusesForDisk = space.refused != .nothing
         report.isDiskLow = space.own.level != .sufficient
         report.hasDigestConflict = digests.conflict != nil
+        if let (time, index) = digests.lastDivergence, time.wholeSeconds(until: now.instant) < NodeView.divergenceSeconds {
+            report.divergedIndex = Int(clamping: index.rawValue)
+        }
         report.evicts = machine.execution.memory.policy != .noEviction
         report.memoryWarning = memory.warning
         report.storageWarning = storageWarning

@@ -124,7 +124,7 @@ extension InfoSection {
             .gauge("diverged", "1 while the node refuses commands because its digest differed from the majority's.") {
                 $0.node.replica.isDiverged ? 1 : 0
             },
-            .gauge("digest_conflict", "1 while replicas report different digests and none has a majority.") {
+            .gauge("digest_conflict", "1 while replicas report different counters, or different digests without a majority.") {
                 $0.node.digests.conflict == nil ? 0 : 1
             },
             .counter("digest_checks", "Digest comparisons in which a majority agreed with this node.") {

@@ -67,6 +67,7 @@ final class StateInstaller: NodeComponent {
             case .conflict(let text):
                 context.log(.error, "\(text). No data is discarded unless the remaining voters make a majority")
             case .diverged(let index, let own, let majority):
+                digests.lastDivergence = (context.now.instant, index)
                 markDiverged("its digest at entry \(index) is \(own.shortText), the majority has \(majority.shortText)")
             }
         }
