@@ -99,7 +99,7 @@ package struct FormBoundaries: Sendable {
     private static let fixedBytes: [[Int]] = ValueType.allCases.map { type in
         let own: [Form] =
             switch type {
-            case .string: [{ $0 > StoredKey.embeddedBytesMax ? 1 : 0 }, { $0 >= StateView.longStringBytes ? 1 : 0 }]
+            case .string: [{ $0 > StoredKey.embeddedBytesMax ? 1 : 0 }, { $0 >= KeyspaceThresholds().longStringBytes ? 1 : 0 }]
             case .list: packed
             case .stream:
                 packed + [

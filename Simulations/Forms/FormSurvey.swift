@@ -37,7 +37,8 @@ package struct FormSurvey {
         forms.insert(
             bytes.count > Digest.chunkBytes
                 ? .stringInChunks
-                : StateView.isLong(entry) ? .longString : entry.flags.contains(.raw) ? .rawString : .shortString)
+                : bytes.count >= KeyspaceThresholds().longStringBytes
+                    ? .longString : entry.flags.contains(.raw) ? .rawString : .shortString)
         if HyperLogLog.isValid(bytes) {
             forms.insert(HyperLogLog.isDense(bytes) ? .denseHyperLogLog : .sparseHyperLogLog)
         }

@@ -127,6 +127,20 @@ package struct NodeLimits: Sendable {
     package var writeRunChangesMin: Int = 32
     /// While this many writes across shards are in flight, further ones wait and are sent together (`WriteGroups`).
     package var ungroupedWritesMax: Int = 8
+    /// Those writes are sent when they reach this size, counting each argument with `MemoryBudget.overheadBytes`.
+    package var groupBytesMax: Int = 512 << 10
+    /// A frame and its read index cost a shard more than a dozen reads. So after a turn that has sent this many rounds of reads, new
+    /// ones wait until those are answered, and then travel together (`ReadRounds`). A few clients never wait.
+    package var busyTurnRoundsMin: Int = 4
+    /// The origin can't estimate the size of replies, so a shard answers the reads of a pipeline up to this size at a time.
+    package var readRunReplyBytesMax: Int = 256 << 10
+    /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.
+    package var guestReadWindowBytes: Int = 4 << 20
+    /// The frames that carry a guest's reads, and its feed.
+    package var readFrameBytesMax: Int = 1 << 20
+    package var feedFrameBytesMax: Int = 4 << 20
+    /// Below this advantage of another shard, the first key's shard stays the home of a transaction (`HomeChooser`).
+    package var homeMarginBytes: UInt64 = 4 << 10
     /// All of this node's proposals that are not yet applied. Above this, clients wait.
     package var proposalBytesMax = 64 << 20
     /// Proposals that were sent to the leader and are not yet applied. Above this, the rest stays queued on this node.

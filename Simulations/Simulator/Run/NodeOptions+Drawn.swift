@@ -24,7 +24,7 @@ extension NodeOptions {
         "limits.ungroupedWritesMax": "RunOptions.sharded draws it",
         "limits.replayBufferBytesMax": "kvd derives it from the memory limit of its process",
         "server": "it describes the process and its listeners",
-        "release": "MachineFactory upgrades and rolls back each node",
+        "release": "RollingUpgrade upgrades and rolls back each node",
         "commands": "there is one command table",
         "parameters": "ParameterWorkload draws them from NodeParameter.all",
         "damagedFiles": "kvd sets it after it has moved files aside",
@@ -71,6 +71,17 @@ extension NodeOptions {
         digestCheckInterval = source.pick(nil, digestCheckInterval, .milliseconds(200), .milliseconds(1_000))
         scriptSlice = source.pick(50, 50, 1_000, 100_000)
         scriptQuota = scriptSlice * 5
+        drawShardLimits(&source)
+    }
+
+    private mutating func drawShardLimits(_ source: inout OptionSource) {
+        source.vary(&limits.groupBytesMax, 1, 400)
+        source.vary(&limits.busyTurnRoundsMin, 1, 2)
+        source.vary(&limits.readRunReplyBytesMax, 64, 300)
+        source.vary(&limits.guestReadWindowBytes, 100, 1_000)
+        source.vary(&limits.readFrameBytesMax, 1, 100)
+        source.vary(&limits.feedFrameBytesMax, 200, 2_000)
+        source.vary(&limits.homeMarginBytes, 0, 100)
     }
 
     private mutating func drawRaft(_ source: inout OptionSource) {

@@ -42,6 +42,7 @@ final class KeySlabs {
     /// The size of the blocks in use, and of all blocks.
     private(set) var usedBytes: Int = 0
     private(set) var heldBytes: Int = 0
+    var blocksMax: Int = KeyspaceThresholds().slabBlocksMax
 
     var freeBytes: Int { heldBytes &- usedBytes }
 
@@ -113,7 +114,7 @@ final class KeySlabs {
 
     @inline(never)
     private func addSlab(blockBytes: Int) -> Slab {
-        let capacity: Int = KeySlabs.isPooling ? min(256, KeySlabs.slabBytesMax / blockBytes) : 1
+        let capacity: Int = KeySlabs.isPooling ? min(blocksMax, KeySlabs.slabBytesMax / blockBytes) : 1
         let header: Header = Header(owner: .passUnretained(self), capacity: Int32(capacity))
         let slab: Slab = UnsafeMutableRawPointer.allocate(
             byteCount: MemoryLayout<Header>.stride + capacity * blockBytes, alignment: 8

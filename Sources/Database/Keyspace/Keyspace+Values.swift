@@ -338,7 +338,14 @@ extension Keyspace {
         return relocate(old, in: location.subtable, slot: slot, capacity: capacity)
     }
 
-    /// The same for an entry whose slot is known. It is not a long string, which a view may be reading.
+    /// For the simulator: gives a string the capacity that another past could have left. Call it between entries.
+    package func reallocateString(_ key: ByteView, spareBytes: Int) {
+        guard let entry = find(key), entry.isString, entry.integer == nil else { return }
+        if entry.version <= viewVersion && openViews.wouldRetain(entry, of: self) { return }
+        _ = relocate(entry, capacity: entry.lengthField + spareBytes)
+    }
+
+    /// `relocate` for an entry whose slot is known. No view may be reading it.
     func relocate(_ old: StoredKey, in subtable: Subtable, slot: Int, capacity: Int) -> StoredKey {
         let entry: StoredKey = rebuilt(old, key: old.key, flags: old.flags, capacity: capacity)
         if old.hasExpiry { heap.replace(old, with: entry) }

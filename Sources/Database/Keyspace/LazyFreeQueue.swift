@@ -19,8 +19,7 @@ package final class LazyFreeQueue {
     /// Bytes that are still to be freed.
     private(set) var pendingBytes = 0
 
-    /// Collections with fewer elements are freed at once.
-    static let collectionCountMin = 256
+    var collectionCountMin: Int = KeyspaceThresholds().lazyFreeCountMin
 
     deinit {
         var budget = Int.max
@@ -43,7 +42,7 @@ package final class LazyFreeQueue {
 
     /// Takes over a collection that was just removed.
     package func enqueueForFreeing(_ collection: CollectionValue) {
-        if collection.elementsToFree < LazyFreeQueue.collectionCountMin { return }
+        if collection.elementsToFree < collectionCountMin { return }
         collections.append(collection)
     }
 

@@ -6,8 +6,7 @@ import Base
 /// A pass visits every subtable of the databases once, in bounded steps between log entries. It is local to the node: no command
 /// can tell where a key is stored. System keys stay in place.
 final class SlabCompactor {
-    /// More than one empty slab of every size.
-    static var toleratedBytes: Int { 1 << 20 }
+    var toleratedBytes: Int = KeyspaceThresholds().toleratedSlabBytes
 
     private let slabs: KeySlabs
     /// The keyspace and the hash at which the running pass continues; nil between passes.
@@ -20,7 +19,7 @@ final class SlabCompactor {
     /// A pass leaves at most a quarter of the slabs' memory free, and the next one starts at a third.
     @inline(__always)
     var hasWork: Bool {
-        cursor != nil || slabs.freeBytes > max(slabs.usedBytes >> 1, remainingBytes) &+ SlabCompactor.toleratedBytes
+        cursor != nil || slabs.freeBytes > max(slabs.usedBytes >> 1, remainingBytes) &+ toleratedBytes
     }
 
     /// Visits about `budget` keys, if a pass is due.
@@ -44,6 +43,7 @@ final class SlabCompactor {
                 guard let entry = subtable.entry(at: slot), !entry.isWide,
                     slabs.isWorthMoving(entry.pointer, bytes: entry.byteCount)
                 else { continue }
+                markCoverage("keyCompacted")
                 _ = keyspaces[index].relocate(entry, in: subtable, slot: slot, capacity: entry.capacityField)
             }
             budget -= 1 + subtable.count

@@ -27,6 +27,7 @@ final class OpenViews {
 
     /// Is charged for the old values that views opened from now on copy.
     var account: MemoryAccount = MemoryAccount()
+    var thresholds: KeyspaceThresholds = KeyspaceThresholds()
 
     /// The number of open views.
     var count: Int { list.count }
@@ -83,7 +84,7 @@ final class OpenViews {
             }
             return false
         }
-        let isLong = StateView.isLong(entry)
+        let isLong: Bool = isLong(entry)
         let hash = keyspace.hashOf(entry.key)
         var pinned: PinnedString?
         for record in list {
@@ -100,9 +101,15 @@ final class OpenViews {
         return pinned != nil
     }
 
+    /// Whether a string is pinned instead of copied.
+    @inline(__always)
+    func isLong(_ entry: StoredKey) -> Bool {
+        entry.isString && !entry.flags.contains(.integer) && entry.lengthField >= thresholds.longStringBytes
+    }
+
     /// Whether `preserve` would take over the allocation of a string.
     func wouldRetain(_ entry: StoredKey, of keyspace: Keyspace) -> Bool {
-        if !StateView.isLong(entry) { return false }
+        if !isLong(entry) { return false }
         return isNeeded(entry, of: keyspace) || list.contains { $0._withUnsafeGuaranteedRef { $0.isReading(entry) } }
     }
 

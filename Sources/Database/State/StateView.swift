@@ -24,12 +24,6 @@ package final class StateView {
         var digest = Digest()
     }
 
-    /// A string of this size or more is not copied before a change; the view keeps its allocation instead.
-    package static let longStringBytes = 1 << 14
-    /// Larger collections are encoded incrementally.
-    static let smallCollectionBytes = 1 << 12
-    /// When `pending` exceeds this size, a new buffer is started.
-    private static let pendingBytesMax = 1 << 17
     /// The minimum budget charged per visited key, because skipping a newer key also takes time.
     private static let visitBytes = 32
 
@@ -304,12 +298,6 @@ package final class StateView {
         return unsafeDowncast(entry.collection, to: StreamValue.self).metadataVersion <= version
     }
 
-    /// Whether a string is pinned instead of copied.
-    @inline(__always)
-    package static func isLong(_ entry: StoredKey) -> Bool {
-        entry.isString && !entry.flags.contains(.integer) && entry.lengthField >= longStringBytes
-    }
-
     /// Whether this is a long string that the scan has queued and that is still in its keyspace.
     func isReading(_ entry: StoredKey) -> Bool { !isAbandoned && reading(entry) != nil }
 
@@ -346,7 +334,7 @@ package final class StateView {
         let database = numberOf[keyspace.identity]
         let bytes = before.memoryBytes
         defer { didTake() }
-        if bytes > StateView.smallCollectionBytes {
+        if bytes > openViews.thresholds.smallCollectionBytes {
             valueBytes += bytes
             return add(.collection(before.copy()), of: entry, database, bytes: bytes)
         }
@@ -382,13 +370,13 @@ package final class StateView {
         if entry.version > version || !isOld(entry) { return }
         if !entry.isString {
             let value = entry.collection
-            if value.memoryBytes > StateView.smallCollectionBytes {
+            if value.memoryBytes > openViews.thresholds.smallCollectionBytes {
                 return add(.collection(value.copy()), of: entry, database, bytes: 0)
             }
             select(database, &selected, output)
             return appendCollection(entry, value, database, output)
         }
-        if StateView.isLong(entry) { return add(.reading(entry), of: entry, database, bytes: 0) }
+        if openViews.isLong(entry) { return add(.reading(entry), of: entry, database, bytes: 0) }
         select(database, &selected, output)
         appendString(entry, database, output)
     }
@@ -431,10 +419,10 @@ package final class StateView {
     }
 
     private func selectPending(_ database: Int) {
-        if pending.count > StateView.pendingBytesMax {
+        if pending.count > openViews.thresholds.pendingBytesMax {
             filledBytes += pending.count
             filled.append(pending)
-            pending = ByteBuffer(capacity: StateView.pendingBytesMax + 2 * StateView.longStringBytes)
+            pending = ByteBuffer(capacity: openViews.thresholds.pendingBytesMax + 2 * openViews.thresholds.longStringBytes)
             pendingDatabase = -1
         }
         select(database, &pendingDatabase, pending)

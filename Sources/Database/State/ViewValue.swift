@@ -23,7 +23,7 @@ final class ViewValue {
     var bytes: Int
     /// The part of `bytes` that is charged. A collection shares its unchanged pages with the data.
     var chargedBytes: Int {
-        if case .collection = content { min(bytes, StateView.longStringBytes) } else { bytes }
+        if case .collection = content { min(bytes, KeyspaceThresholds().longStringBytes) } else { bytes }
     }
     var isBegun = false
     var encoder: ValueEncoder

@@ -26,7 +26,7 @@ package struct ClusterParameter: Sendable {
         }
     }
 
-    typealias Serialized = (name: StaticString, value: Int)
+    package typealias Serialized = (name: StaticString, value: Int)
 
     /// The name for CONFIG SET; the same as in Redis if Redis has the parameter.
     package let name: StaticString
@@ -151,7 +151,7 @@ extension StateMachine {
     }
 
     /// The parameters to serialize.
-    var serializedParameters: [ClusterParameter.Serialized] { execution.parameters.serialized + internalParameters }
+    package var serializedParameters: [ClusterParameter.Serialized] { execution.parameters.serialized + internalParameters }
 
     /// State that is serialized like a parameter, but that users can't set.
     var internalParameters: [ClusterParameter.Serialized] {

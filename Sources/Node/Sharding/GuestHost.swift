@@ -3,7 +3,7 @@ import Database
 
 /// On a leader: takes the commands of guests, and sends them their feeds.
 final class GuestHost: NodeComponent {
-    private static let frameBytesMax: Int = 4 << 20
+    private var frameBytesMax: Int { context.options.limits.feedFrameBytesMax }
 
     private let context: NodeContext
     private let replica: Replica
@@ -113,7 +113,7 @@ final class GuestHost: NodeComponent {
         let feed: GuestFeed? = feeds[node.id].flatMap { $0.incarnation == node.peer.incarnation ? $0 : nil }
         let droppedThrough: LogIndex = feed?.droppedThrough ?? feeds.startIndex
         while let attachment = node.attachment {
-            if attachment.link.output.count > min(context.options.limits.feedBytesMax, GuestHost.frameBytesMax) {
+            if attachment.link.output.count > min(context.options.limits.feedBytesMax, frameBytesMax) {
                 if !backlogged.contains(where: { $0 === node }) { backlogged.append(node) }
                 return
             }
@@ -123,7 +123,7 @@ final class GuestHost: NodeComponent {
             if droppedThrough > max(transmission.droppedThrough, attachment.position) || records.count < transmission.byteCount {
                 return links.transport.close(attachment.link, because: "its replies were dropped before it had received them")
             }
-            let count: Int = min(transmission.byteCount - transmission.sentBytes, GuestHost.frameBytesMax)
+            let count: Int = min(transmission.byteCount - transmission.sentBytes, frameBytesMax)
             transmission.header.continues = transmission.sentBytes + count < transmission.byteCount
             links.sendCounted(.guestFeed, on: attachment.link) { output in
                 transmission.header.encode(into: output)
@@ -143,8 +143,8 @@ final class GuestHost: NodeComponent {
         _ attachment: RemoteNode.Attachment
     ) -> RemoteNode.Transmission {
         let end: (index: LogIndex, appliedNumber: UInt64, bytes: Int) =
-            (records.count > GuestHost.frameBytesMax
-                ? feed?.entry(after: attachment.position, reaching: GuestHost.frameBytesMax) : nil)
+            (records.count > frameBytesMax
+                ? feed?.entry(after: attachment.position, reaching: frameBytesMax) : nil)
             ?? (max(replica.appliedIndex, attachment.position), feed?.appliedNumber ?? 0, records.count)
         var header: FeedHeader = FeedHeader(
             attachID: attachment.id, through: end.index, appliedNumber: end.appliedNumber,

@@ -37,8 +37,7 @@ final class GuestReads: NodeComponent {
         }
     }
 
-    /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.
-    private static let windowBytes: Int = 4 << 20
+    private var windowBytes: Int { context.options.limits.guestReadWindowBytes }
 
     private let context: NodeContext
     private let replica: Replica
@@ -128,7 +127,7 @@ final class GuestReads: NodeComponent {
             var count: Int = 0
             let unsent: Int? = request.unsentBytes()
             while let unsent, reader.remaining > 0 {
-                backlog.isPaused = unsent + replies.count >= GuestReads.windowBytes
+                backlog.isPaused = unsent + replies.count >= windowBytes
                 guard !backlog.isPaused, let item = CommandBatch.item(&reader, end: end, arguments: arguments) else { break }
                 let limit: Int = min(request.replyBytesMax, context.account.shareBytes, StateMachine.guestReplyBytesMax)
                 replies.appendWithLength { execute(item, of: backlog.guest, outcome, limit: limit) }
@@ -147,7 +146,7 @@ final class GuestReads: NodeComponent {
 
     /// A paused backlog needs a new read index, because the state may have been replaced since the last one.
     func beforeProposing() {
-        for backlog in backlogs where backlog.isPaused && backlog.requests[0].unsentBytes() ?? 0 < GuestReads.windowBytes / 2 {
+        for backlog in backlogs where backlog.isPaused && backlog.requests[0].unsentBytes() ?? 0 < windowBytes / 2 {
             backlog.isPaused = false
             awaitReadIndex(for: backlog)
         }
@@ -202,7 +201,7 @@ final class GuestReads: NodeComponent {
     private func executeList(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
         let begin: Int = replies.count
-        let end: Int = begin + (options.contains(.limited) ? min(limit, ReadList.limitedBytesMax) : limit)
+        let end: Int = begin + (options.contains(.limited) ? min(limit, context.options.limits.readRunReplyBytesMax) : limit)
         var list: ByteReader = ByteReader(arguments[0])
         guard let old = ReadMark(&list), let mark = currentMark() else { return }
         replies.append(byte: ReadList.tag)

@@ -7,13 +7,12 @@ import RESP
 /// The request names its home, so the choice need not be deterministic, and a stale size costs only copies. The shards therefore
 /// answer without a read index or a log entry.
 final class HomeChooser {
-    /// Below this advantage the first key's shard stays the home.
-    private static let marginBytes: UInt64 = 4 << 10
-
+    private let marginBytes: UInt64
     private let replica: Replica
     private let rounds: ShardRounds
 
-    init(_ replica: Replica, _ rounds: ShardRounds) {
+    init(_ replica: Replica, _ rounds: ShardRounds, marginBytes: UInt64) {
+        self.marginBytes = marginBytes
         self.replica = replica
         self.rounds = rounds
     }
@@ -30,10 +29,11 @@ final class HomeChooser {
         }
         var header: CommandBatch.Item = item
         header.kind = .command
-        rounds.ask(parts, .read([.stampOnly, .sizes]), of: command, item: header, for: connection) { answers, connection in
+        rounds.ask(parts, .read([.stampOnly, .sizes]), of: command, item: header, for: connection) {
+            [marginBytes] answers, connection in
             let sizes: [UInt64] = answers.map { min($0.stamp?.high ?? 0, 1 << 62) }
             let usualBytes: UInt64 = shards.firstIndex(of: usual).map { sizes[$0] } ?? 0
-            var best: (shard: ShardID, bytes: UInt64) = (usual, usualBytes + HomeChooser.marginBytes)
+            var best: (shard: ShardID, bytes: UInt64) = (usual, usualBytes + marginBytes)
             for (shard, bytes) in zip(shards, sizes) where bytes > best.bytes { best = (shard, bytes) }
             finish(best.shard, connection)
         }

@@ -58,7 +58,8 @@ final class ShardComponents {
         groups = WriteGroups(context, replication.replica, clients, sender)
         let crossShard: CrossShardCommands = CrossShardCommands(
             context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits,
-            homes: HomeChooser(replication.replica, rounds), sender: sender, groups: groups)
+            homes: HomeChooser(replication.replica, rounds, marginBytes: context.options.limits.homeMarginBytes), sender: sender,
+            groups: groups)
         killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
         killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)
         let destinations: Destinations = Destinations(context, replication.replica, clients.table, replication.shardLinks)

@@ -199,7 +199,7 @@ struct GuestReadOptions: OptionSet {
     static let sizes: GuestReadOptions = GuestReadOptions(rawValue: 1 << 8)
     /// With `list`: the reads are those of a MULTI block.
     static let inTransaction: GuestReadOptions = GuestReadOptions(rawValue: 1 << 9)
-    /// With `list`: the replies end at `ReadList.limitedBytesMax`.
+    /// With `list`: the replies end at `NodeLimits.readRunReplyBytesMax`.
     static let limited: GuestReadOptions = GuestReadOptions(rawValue: 1 << 10)
     /// With `list`: only unchanged reads are of use, so the others are not executed.
     static let atomic: GuestReadOptions = GuestReadOptions(rawValue: 1 << 11)

@@ -40,7 +40,6 @@ final class ShardSession {
     private static let confirmationDelay: Nanoseconds = .milliseconds(1_000)
     /// How often a node with too many unsent replies checks whether they have left.
     private static let backlogInterval: Nanoseconds = .milliseconds(10)
-    private static let readFrameBytesMax: Int = 1 << 20
 
     let shard: ShardID
     let context: NodeContext
@@ -273,7 +272,7 @@ final class ShardSession {
         }
         while sent.reads < reads.count {
             let (first, start): (UInt64, Int) = (reads[sent.reads].number, sent.bytes)
-            while sent.reads < reads.count && sent.bytes - start < ShardSession.readFrameBytesMax {
+            while sent.reads < reads.count && sent.bytes - start < context.options.limits.readFrameBytesMax {
                 sent = (sent.reads + 1, sent.bytes + reads[sent.reads].itemBytes)
             }
             links.sendCounted(.guestReads, on: link) { output in

@@ -16,9 +16,8 @@ final class WriteGroups: NodeComponent {
         let instant: Instant
     }
 
-    /// These two count each argument with `MemoryBudget.overheadBytes`.
+    /// It counts each argument with `MemoryBudget.overheadBytes`.
     private static let writeBytesMax: Int = 64 << 10
-    private static let heldBytesMax: Int = 512 << 10
     private static let holdMax: Nanoseconds = .milliseconds(20)
     /// After a refusal, no write is held for this many times as long as the group has taken.
     private static let pauseFactor: UInt64 = 10
@@ -78,7 +77,7 @@ final class WriteGroups: NodeComponent {
         for session in all.compactMap(shards.session) { connection.shardRouting.noteWrite(in: session) }
         held.append(WriteGroup.Write(command: command, request: request, shards: all, connection: connection))
         heldBytes += request.words.reduce(0) { $0 + $1.count + MemoryBudget.overheadBytes }
-        if heldBytes >= WriteGroups.heldBytesMax && heldSince.mapChanges == context.topology.changes { release() }
+        if heldBytes >= context.options.limits.groupBytesMax && heldSince.mapChanges == context.topology.changes { release() }
         return true
     }
 

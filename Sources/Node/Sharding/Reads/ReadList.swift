@@ -12,6 +12,4 @@ import Base
 enum ReadList {
     /// No error begins with it.
     static let tag: UInt8 = 1
-    /// The origin can't estimate the size of replies, so the shard decides how many reads of a pipeline it answers at a time.
-    static let limitedBytesMax: Int = 256 << 10
 }

@@ -41,10 +41,7 @@ final class ReadRounds: NodeComponent {
         }
     }
 
-    /// A frame and its read index cost a shard more than a dozen reads. So after a turn that has sent this many rounds, new ones wait
-    /// until those are answered, and then travel together. A few clients never wait.
-    private static let busyTurnRoundsMin: Int = 4
-    /// It bounds what a distant or failed shard adds to the latency of other reads.
+    /// How long rounds wait after a busy turn. It bounds what a distant or failed shard adds to the latency of other reads.
     private static let holdMax: Nanoseconds = .milliseconds(1)
 
     private let context: NodeContext
@@ -134,7 +131,7 @@ final class ReadRounds: NodeComponent {
     }
 
     func afterProposing() {
-        if roundsInTurn >= ReadRounds.busyTurnRoundsMin { holdsUntil = context.now.instant + ReadRounds.holdMax }
+        if roundsInTurn >= context.options.limits.busyTurnRoundsMin { holdsUntil = context.now.instant + ReadRounds.holdMax }
         roundsInTurn = 0
     }
 
