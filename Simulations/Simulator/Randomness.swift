@@ -4,7 +4,7 @@ import Base
 /// part disturbs the others as little as possible.
 package struct Randomness: Sendable {
     package enum Purpose: UInt64, Sendable {
-        case options = 1, network, disk, clients, faults, machines, entropy, snapshots, features
+        case options = 1, network, disk, clients, faults, machines, entropy, snapshots, features, upgrades, allocations
     }
 
     private let seed: UInt64

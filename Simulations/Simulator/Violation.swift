@@ -82,6 +82,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case availability
         /// Each step of an operator's task has its documented result.
         case procedure
+        /// A node of the previous release gets nothing that it can't read.
+        case compatibility
         /// A node follows the driver contract.
         case driverContract
     }

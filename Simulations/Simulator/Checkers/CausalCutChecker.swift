@@ -26,14 +26,13 @@ final class CausalCutChecker: Component {
         /// A leader marks entries only once it has applied the new version, and several entries may be in flight by then.
         var isCausal: Bool { causalCount >= 50 }
 
-        /// Returns false if the entries can't be applied by this release, or a script's decision is not among them.
+        /// Returns false if a script's decision is not among the entries.
         func advance(to time: WallTime) -> Bool {
             for place in Int(machine.appliedIndex.rawValue)..<entries.count {
                 if entries[place].causalTime ?? time > time { break }
                 while !machine.apply(entries[place], replies: writer) {
                     if machine.awaitsScriptDecision && !machine.scanForScriptDecisions(among: entries[place...]) { return false }
                 }
-                if machine.clusterVersion > .newest { return false }
                 if machine.keepsCausalTime { causalCount += 1 }
             }
             return true

@@ -7,6 +7,7 @@ struct Checkers {
     let snapshots: SnapshotChecker
     let continuations: ContinuationRunner
     let inspector: Inspector
+    let formats: FormatChecker
 
     subscript(machine: Machine) -> GroupCheckers { groups[machine.shard.rawValue] }
 }

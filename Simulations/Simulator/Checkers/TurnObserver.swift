@@ -80,6 +80,7 @@ final class TurnObserver: Component {
             checkers[machine].budgets.noteCommit()
             try checkers[machine].members.observeMembers(machine, raft)
         }
+        try checkers.formats.checkLog(of: machine, raft)
         try workloads.composed.observe(node, raft, on: machine, committed: checkers[machine].raft.committed)
         if options.planted == nil { try checkers[machine].divergence.checkAlarms(machine, node) }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {
@@ -90,6 +91,9 @@ final class TurnObserver: Component {
             checkers[machine].members.noteApplied(raft)
             try workloads.expiry.observeTime(machine, node)
             if workloads.keys.initial.isUndecided { try workloads.keys.startClientsIfDecided(node) }
+            try checkers.formats.checkState(of: machine, node.machine)
+            if phase == .safety { machine.allocations?.advance(node.machine) }
+            if phase == .safety && raft.role == .leader { workloads.sharded.observeLeader(machine, node.machine) }
         }
         noteResyncProgress(machine, node, isResyncing: raft.isResyncing)
         try checkers[machine].state.noticeStateFile(machine, node)

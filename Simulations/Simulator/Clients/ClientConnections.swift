@@ -23,7 +23,9 @@ final class ClientConnections: Component {
 
     func connect(_ client: Client, to machine: Int? = nil) {
         // A cluster that starts unsharded lacks the applications' commands until it has raised its version.
-        hasAllCommands = hasAllCommands || !options.addsShard || machines.contains { $0.node?.machine.clusterVersion == .newest }
+        hasAllCommands =
+            hasAllCommands || !options.addsShard
+            || machines.contains { $0.node?.machine.clusterVersion ?? .first >= .placementRules }
         if !hasAllCommands && phase == .safety { return schedule(client, after: .milliseconds(20)) }
         if world.holdsClients && !client.setsRules { return schedule(client, after: .milliseconds(20)) }
         let machine: Int? = machine ?? client.nextMachine.take()

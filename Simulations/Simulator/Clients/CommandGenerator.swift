@@ -20,6 +20,8 @@ package struct CommandGenerator: Sendable {
     package var bytesMax = FormBoundaries.bytesMax
     /// The remaining commands of the current sequence, in reverse order.
     private var series: [Planned] = []
+    /// Replaces the next key that is drawn.
+    private var aimedKey: [UInt8]?
 
     package init(random: RandomGenerator, table: CommandTable = .standard) {
         self.random = random
@@ -63,6 +65,22 @@ package struct CommandGenerator: Sendable {
 
     /// Draws a command with its arguments.
     package mutating func draw() -> [[UInt8]] { words(of: drawCommand()) }
+
+    /// Draws a write whose first key is the given one. Most suit its type, and change its value in place.
+    mutating func drawWrite(to key: [UInt8], of type: ValueType) -> [[UInt8]] {
+        let isGeneric: Bool = random.chance(1, in: 10)
+        let family: String = "\(type.name)"
+        var writes: [Command] = families.filter {
+            isGeneric ? $0[0].definition.group == .generic : Self.keyFamily($0[0].definition.group) == family
+        }.joined().filter { $0.scope == .write && $0.definition.group != .coracle }
+        // The other commands for strings replace the value.
+        if type == .string && !isGeneric && random.chance(3, in: 4) {
+            writes.removeAll { !["append", "setrange", "setbit", "bitfield"].contains($0.fullName) }
+        }
+        aimedKey = key
+        defer { aimedKey = nil }
+        return words(of: random.choice(of: writes))
+    }
 
     /// Draws a command without its arguments.
     mutating func drawCommand() -> Command {
@@ -196,6 +214,7 @@ package struct CommandGenerator: Sendable {
     }
 
     mutating func key(_ family: String) -> [UInt8] {
+        if let key = aimedKey.take() { return key }
         let isOwn = !family.isEmpty && !random.chance(1, in: 20)
         let family = isOwn ? family : random.choice(of: CommandGenerator.keyFamilies)
         return Array("\(family):\(random.index(below: 3))".utf8)

@@ -31,7 +31,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
     case feedSender, outboxSender
     /// The leader of a shard at a step of a transaction across shards.
     case coordinator, lockHolder
-    /// Any node whose state has parked commands.
+    /// A leader whose state has parked commands, or another node whose own clients have some.
     case parker
     /// The leader of a shard at a phase of a move.
     case mover
@@ -113,7 +113,9 @@ package enum FaultTarget: String, CaseIterable, Sendable {
         case .lockHolder: return raft.role == .leader ? UInt64(node.machine.shard?.transactions.lockCount ?? 0) : 0
         case .mover: return raft.role == .leader ? UInt64(node.machine.shard?.moves.move.phase.rawValue ?? 0) : 0
         case .ruleChanger: return raft.role == .leader ? UInt64(node.machine.execution.ruleChange.phase.rawValue) : 0
-        case .parker: return UInt64(node.machine.shard?.transactions.parkedCount ?? 0)
+        case .parker:
+            return UInt64(
+                node.machine.shard?.transactions.parkedClients.count { raft.role == .leader || $0.owner == machine.id } ?? 0)
         }
         return holds ? 1 : 0
     }

@@ -98,8 +98,10 @@ final class Machine {
     var addressed: [NodeID] = []
     /// Its node was removed from the cluster and has exited for good.
     var isGone = false
-    /// Whether it has the next release.
-    var isUpgraded = false
+    /// Whether it has the current release. If not, it gets it at its first start from `upgradesAt` on.
+    var isUpgraded: Bool = true
+    var upgradesAt: Instant = .never
+    var allocations: AllocationHistory?
     /// Frames that were in flight in the cut that the run continues from. They are sent in the turn in which their link opens.
     var framesOfCut: [StartingPoint.Frame] = []
     /// The last value of `generation` at which its disk was full.

@@ -7,13 +7,13 @@ import Storage
 
 /// Builds machines, and chooses the options and the release that their nodes start with.
 final class MachineFactory: Component {
-    private let network: SimulatedNetwork
+    let upgrade: RollingUpgrade
     private let activeFaults: ActiveFaults
     /// Draws identities and clocks for all machines.
     private var sharedRandom: RandomGenerator
 
     init(_ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults) {
-        self.network = network
+        upgrade = RollingUpgrade(world, network: network, activeFaults: activeFaults)
         self.activeFaults = activeFaults
         sharedRandom = world.randomness.generator(for: .machines)
         super.init(world)
@@ -57,6 +57,9 @@ final class MachineFactory: Component {
         let machine = Machine(
             index: index, identity: identity, disk: disk, clock: clock,
             random: world.randomness.generator(for: .machines, of: index + 1))
+        if options.variesAllocations {
+            machine.allocations = AllocationHistory(random: world.randomness.generator(for: .allocations, of: index))
+        }
         world.add(machine)
         return machine
     }
@@ -67,7 +70,7 @@ final class MachineFactory: Component {
         var result: NodeOptions = options.node
         (result.id, result.raft.id, result.clusterID) = (machine.id, machine.id, machine.identity.clusterID)
         result.members = members.ordered { $0.id < $1.id }
-        result.release = machine.isUpgraded ? Self.nextRelease : Self.release
+        result.release = RollingUpgrade.release(of: machine)
         // Clocks that have not jumped count as correct, so the tolerance must cover their initial offsets.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)
@@ -97,27 +100,4 @@ final class MachineFactory: Component {
     }
 
     private static func member(_ id: NodeID) -> NodeOptions.Member { NodeOptions.Member(id: id, address: "machine\(id):7100") }
-
-    /// The name is fixed, so that a new release number does not change the trace hash of every seed.
-    private static let release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)
-
-    /// A release that executes the log in the same way, and supports one more cluster version.
-    private static let nextRelease = Release(name: "next", semantics: release.semantics + [0])
-
-    /// May upgrade or roll back a node before it starts. A rollback is possible while another node still has the old release.
-    func install(on machine: Machine) {
-        // The snapshot may come from a cluster that already has the newer version.
-        if startingPoint != nil { machine.isUpgraded = true }
-        if !options.mixesReleases || startingPoint != nil { return }
-        if machine.index >= options.nodeCount {
-            machine.isUpgraded = true
-        } else if !machine.isUpgraded {
-            machine.isUpgraded = machine.generation > 0 && machine.random.chance(1, in: 2)
-        } else if !options.changesMembers, machines.contains(where: { $0 !== machine && !$0.isUpgraded }) {
-            // A peer that has not noticed the end of the last incarnation still considers the node upgraded
-            // (docs/decisions/0052-cluster-versions.md).
-            let isMissed = !network.links.contains { $0?.machines[0] != nil && $0?.machines.contains(machine.index) == true }
-            machine.isUpgraded = !(isMissed && machine.random.chance(1, in: 3))
-        }
-    }
 }

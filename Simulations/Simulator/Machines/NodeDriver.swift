@@ -36,7 +36,7 @@ final class NodeDriver: Component {
     /// Starts the node from what is on the disk.
     func start(_ machine: Machine) throws(Violation) {
         check(!machine.isUp, "only a machine that is down is started")
-        factory.install(on: machine)
+        factory.upgrade.install(on: machine)
         machine.generation += 1
         machine.inbox.removeAll()
         machine.connections.removeAll()
@@ -195,6 +195,7 @@ final class NodeDriver: Component {
         case .peerDialFailed(let peer, let reason):
             node.handle(.peerDialFailed(to: peer, reason: reason), now: now, into: &machine.effects)
         case .bytes(let link, let side, let bytes):
+            try checkers.formats.checkFrames(in: bytes, on: link, side: side, at: machine)
             takeBytes(link, side: side, bytes, machine, node, now)
         case .closed(let link, _) where link.halfClose != nil && !link.ends[0].isGone && link.pipes[1].endsAt == nil:
             guard link.halfClose == .sent, case .server(_, _, let id) = link.ends[1] else { return }

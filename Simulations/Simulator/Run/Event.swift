@@ -21,6 +21,8 @@ enum Event: Sendable {
     /// A client's attempt to connect to a node completes.
     case clientDialled(Int, epoch: UInt64, machine: Int)
     case restart(machine: Int, generation: UInt64)
+    /// A node is due to be restarted with the current release.
+    case upgrade(machine: Int)
     /// The next fault is due.
     case fault
     /// A fault strikes that was triggered by a fork.

@@ -165,6 +165,9 @@ final class PhaseController: Component {
             result.stateFiles += node.stateFilesWritten
             result.installs += node.stateFilesInstalled
         }
+        for shard in world.shards where options.mixesReleases {
+            result.versions.append(world.group(shard).compactMap { $0.node?.machine.clusterVersion }.max() ?? .first)
+        }
         result.digestComparisons = checkers.groups.reduce(0) { $0 + $1.state.digests.comparisons }
         result.operations = workloads.keys.history.operations.count
         result.completeSnapshots = checkers.snapshots.cuts.outcomes.values.count { $0 == .complete }

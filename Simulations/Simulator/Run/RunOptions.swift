@@ -139,8 +139,14 @@ package struct RunOptions: Sendable {
     var memoryLimit: Int?
     /// Whether nodes are added and removed.
     package var changesMembers = false
-    /// Whether nodes are upgraded one by one to a release with a newer cluster version, and sometimes rolled back.
+    /// Whether nodes start with the previous release (`RollingUpgrade`).
     package var mixesReleases = false
+    /// Whether each replica has an `AllocationHistory`.
+    var variesAllocations: Bool = false
+    /// Whether the applications of a sharded run delay links, so that an aimed command arrives in time.
+    var delaysRaces: Bool = false
+    /// Whether the checks tolerate restarts and delays besides the faults that the run has drawn.
+    var allowsExtraFaults: Bool { !faultWeights.isEmpty && availabilityCheck == nil && latencyBound == nil }
     /// The maximum number of machines over the whole run.
     var machinesMax: Int { shardCount * (nodeCount + (changesMembers ? 5 : 0)) }
     /// Whether the driver also reports the closing of peer links that the node closed itself.
@@ -151,10 +157,9 @@ package struct RunOptions: Sendable {
     package var snapshotInterval: Nanoseconds
     /// Whether new clusters are started from some of the snapshots.
     package var continuesFromCuts = true
-    /// Whether the log is archived if the run allows it (`ArchiveWorkload`). A recovery starts from a snapshot, needs one log, and
-    /// refuses a later release's cluster version.
+    /// Whether the log is archived if the run allows it (`ArchiveWorkload`). A recovery starts from a snapshot, and needs one log.
     var wantsArchive: Bool = false
-    var archivesLog: Bool { wantsArchive && takesSnapshots && !isSharded && !mixesReleases }
+    var archivesLog: Bool { wantsArchive && takesSnapshots && !isSharded }
 
     /// Whether the `Inspector` visits the nodes.
     package var inspects: Bool = false
@@ -272,6 +277,7 @@ package struct RunOptions: Sendable {
         wantsArchive = planted == nil && allowsStress && extras.chance(7, in: 8)
         if !evictionPolicies.isEmpty && extras.chance(1, in: 4) { fixMemoryLimit() }
         hasZones = planted == nil && allowsStress && delay.lowerBound >= .microseconds(500) && extras.chance(1, in: 2)
+        variesAllocations = planted == nil && allowsStress && extras.chance(7, in: 8)
     }
 
     /// Picks the options under which a planted bug does harm, and under which the intended checker finds it first.

@@ -63,6 +63,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var failedRuleChanges: Int = 0
     /// Replicas whose state was corrupted.
     package var corruptions: Int = 0
+    /// The final cluster version of each shard, if the run has nodes of the previous release.
+    var versions: [ClusterVersion] = []
     /// Committed membership changes.
     package var memberChanges = 0
     /// How often a disk from an older incarnation was restored while the only other node with some entry went down.
@@ -105,6 +107,7 @@ package struct RunReport: Sendable {
         if s.ruleChanges + s.failedRuleChanges > 0 {
             text += ", \(s.ruleChanges) changes of rules (\(s.failedRuleChanges) more failed)"
         }
+        if !s.versions.isEmpty { text += ", ends at cluster version " + s.versions.map(\.description).joined(separator: "/") }
         if s.losses > 0 { text += ", \(s.losses) data losses" }
         if s.memberChanges > 0 { text += ", \(s.memberChanges) membership changes" }
         if s.olderDisks > 0 { text += " (\(s.olderDisks) older disk copies restored)" }

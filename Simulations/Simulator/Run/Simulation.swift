@@ -15,6 +15,7 @@ package final class Simulation {
     let nodeDriver: NodeDriver
     private let clientDriver: ClientDriver
     private let activeFaults: ActiveFaults
+    private let upgrade: RollingUpgrade
     private let triggers: FaultTriggers
     private let injector: FaultInjector
     private let liveness: LivenessChecker
@@ -42,6 +43,7 @@ package final class Simulation {
         network = SimulatedNetwork(world)
         activeFaults = ActiveFaults(world)
         let factory = MachineFactory(world, network: network, activeFaults: activeFaults)
+        upgrade = factory.upgrade
         let keyWorkload = KeyWorkload(world)
         let expiry = ExpiryWorkload(world)
         let generated = GeneratedWorkload(world)
@@ -62,7 +64,9 @@ package final class Simulation {
         workloads.archive.checkEntry = groups[0].raft.checkServedEntry
         let continuations = ContinuationRunner(world, keyWorkload: keyWorkload)
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
-        checkers = Checkers(groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world))
+        checkers = Checkers(
+            groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world),
+            formats: FormatChecker(world))
         let clusterOperator = ClusterOperator(
             world, activeFaults: activeFaults, connections: connections, groups: groups)
         triggers = FaultTriggers(
@@ -193,6 +197,7 @@ package final class Simulation {
         case .client(let client, let epoch): try clientDriver.clientTimer(world.clients[client], epoch: epoch)
         case .clientDialled(let client, let epoch, let index):
             clientDriver.clientDialled(world.clients[client], epoch: epoch, machine: machine(index))
+        case .upgrade(let index): upgrade.restart(machine(index))
         case .fault: try injector.injectNext()
         case .triggeredFault: if activeFaults.mayInjectFault { try injector.injectRandom() }
         case .aimedFault(let kind, let index): if activeFaults.mayInjectFault { try injector.inject(kind, at: machine(index)) }

@@ -23,6 +23,7 @@ extension RunOptions {
         options.splitsOneIn = 1 << 60
         options.capacity = 1 << 20
         options.faultWeights = []
+        options.mixesReleases = false
         options.corruptsDisks = false
         options.filesLostOneIn = 0
         options.takesSnapshots = false

@@ -31,7 +31,7 @@ extension Application {
         let version: ClusterVersion? = client.link?.machines[1].flatMap { machines[$0].node?.machine.clusterVersion }
         send(["KV.SHARD", "RULES"], from: client, to: buffer) { [unowned self] reply throws(Violation) in
             // A new cluster may lack the command until it has raised its version.
-            guard let reply, !reply.isError || version == .newest else { return }
+            guard let reply, !reply.isError || version ?? .first >= .placementRules else { return }
             guard let status = RuleStatus(reply) else { throw unexpected(reply, to: "KV.SHARD RULES") }
             try check(status)
         }

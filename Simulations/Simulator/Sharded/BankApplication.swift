@@ -9,6 +9,9 @@ final class BankApplication: Application {
     private static let script: String =
         "redis.call('DECRBY',KEYS[1],ARGV[1]) redis.call('INCRBY',KEYS[2],ARGV[1]) return redis.call('MGET',unpack(KEYS))"
 
+    /// Its last key gets a value above the lowest limit of `LimitsApplication`, so the home may have to undo the transfer.
+    private static let scriptWithReceipt: String = "redis.call('SET',table.remove(KEYS),string.rep('r',800),'PX',20) " + script
+
     private lazy var banks: [[String]] = Self.banks(world)
     /// By connection: the accounts that it watches, and their balances.
     private var watched: [Int: (accounts: [String], balances: [Int64])] = [:]
@@ -33,7 +36,11 @@ final class BankApplication: Application {
         let count: Int = accounts.count
         switch client.random.index(below: 4) {
         case 0:
-            send(["EVAL", Self.script, "\(count)"] + accounts + ["\(amount)"], from: client, to: buffer) {
+            let keys: [String] = accounts + (client.random.chance(1, in: 3) ? ["receipt" + client.random.choice(of: tags)] : [])
+            send(
+                ["EVAL", keys.count > count ? Self.scriptWithReceipt : Self.script, "\(keys.count)"] + keys + ["\(amount)"],
+                from: client, to: buffer
+            ) {
                 reply throws(Violation) in
                 if let reply { _ = try Self.balances(in: reply, count: count) }
             }

@@ -22,16 +22,24 @@ final class ListApplication: Application {
     private var stringTokenCount: Int = 0
 
     private var perSlotClient: Int?
+    private var strictClients: [Client] = []
+    /// By client: the lists of another client's run, which it was woken to write or read.
+    private var contested: [Int: (lists: [Int], writes: Bool)] = [:]
 
     override func addClients() {
         let added: [Client] = addClients(5)
         added[3].listener = .cluster
         perSlotClient = added[4].index
+        strictClients = Array(added.prefix(3))
     }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if let retry = retries[client.index] { return sendOnce(retry, from: client, to: buffer) }
         if client.listener == .cluster { return sendToClusterPort(client, link, to: buffer) }
+        if let (lists, writes) = contested.removeValue(forKey: client.index) {
+            return sendRun(lists, writes: writes, from: client, to: buffer)
+        }
+        if client.index != perSlotClient && client.random.chance(1, in: 6) { return sendContestedRun(from: client, to: buffer) }
         let isPerSlot: Bool = client.index == perSlotClient
         if isPerSlot { client.send("KV.PIPELINE PER-SLOT", .any, to: buffer) }
         // Only reads or only appends make a run in strict order. Per-slot order says nothing about commands on several lists.
@@ -57,6 +65,27 @@ final class ListApplication: Application {
                 // Leave while the command is in flight, and retry it on another node.
                 if phase == .safety && client.random.chance(1, in: 3) { client.leavesEarly = true }
                 return
+            }
+        }
+    }
+
+    /// Sends a run whose first shard gets it late. Meanwhile another client uses the same lists in the opposite order.
+    private func sendContestedRun(from client: Client, to buffer: ByteBuffer) {
+        var lists: [Int] = Array(keys.indices)
+        client.random.permute(&lists)
+        let writes: Bool = client.random.chance(1, in: 3)
+        sendRun(Array(lists.prefix(4)), writes: writes, from: client, to: buffer)
+        guard let rival = wake(oneOf: strictClients, within: commits(writes ? 12 : 1)) else { return }
+        contested[rival.index] = ([lists[1], lists[0]], !writes || client.random.chance(1, in: 3))
+        delay(from: origin(of: client), to: leader(ofKey: keys[lists[0]]), by: commits(8))
+    }
+
+    private func sendRun(_ lists: [Int], writes: Bool, from client: Client, to buffer: ByteBuffer) {
+        for list in lists {
+            if writes {
+                append(to: list, from: client, to: buffer) { ["RPUSH", $0, $1] }
+            } else {
+                read(list, from: client, to: buffer)
             }
         }
     }

@@ -1,5 +1,7 @@
 import Base
+import Commands
 import Database
+import RESP
 
 /// A job queue in each shard, with consumers that block in BLPOP and BLMOVE (docs/internals/blocking.md). An acknowledged job is
 /// written to a consumer's socket or is still in a list. It is in two places only if a node failed before it confirmed a delivery.
@@ -16,6 +18,21 @@ final class QueueApplication: Application {
         var senders: [(machine: Int, generation: UInt64)] = []
     }
 
+    /// A blocked consumer, and a list of its command that is about to be locked or to move away.
+    private struct Race {
+        let consumer: Client
+        let shard: ShardID
+        let key: String
+        let leader: Machine
+        let endsAt: Instant
+    }
+
+    private var race: Race?
+    /// By consumer: its last command.
+    private var waits: [Int: (shard: ShardID, isMove: Bool)] = [:]
+    /// By producer: the queue that it was woken for.
+    private var nextShards: [Int: ShardID] = [:]
+    private var producers: [Client] = []
     private var jobs: [Job] = []
     private var numbers: [String: Int] = [:]
     private var consumers: [Client] = []
@@ -24,7 +41,7 @@ final class QueueApplication: Application {
 
     override func addClients() {
         consumers = addClients(4)
-        addClients(2)
+        producers = addClients(2)
     }
 
     override func pause(of client: Client) -> Nanoseconds {
@@ -32,16 +49,70 @@ final class QueueApplication: Application {
     }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        if let shard = nextShards.removeValue(forKey: client.index) { return push(to: shard, from: client, to: buffer) }
         let shard: ShardID = client.random.choice(of: options.shards)
         if consumers.contains(where: { $0 === client }) { return consume(in: shard, client, link, to: buffer) }
-        if client.random.chance(1, in: 3) { return move(to: shard, from: client, to: buffer) }
+        if client.random.chance(2, in: 3) { return push(to: shard, from: client, to: buffer) }
+        let consumer: Client = client.random.choice(of: consumers)
+        guard let wait = waits[consumer.index], beginRace(with: consumer) else {
+            return move(to: shard, isDone: client.random.chance(1, in: 2), from: client, to: buffer)
+        }
+        if !wait.isMove { push(to: wait.shard, from: client, to: buffer) }
+        move(to: wait.shard, isDone: wait.isMove, from: client, to: buffer)
+    }
+
+    /// Returns false if the consumer is not blocked, or another race is in progress. The reply to BLPOP is delayed, so that its job
+    /// stays pending.
+    private func beginRace(with consumer: Client) -> Bool {
+        guard race?.endsAt ?? time <= time, !consumer.waiting.isEmpty, let (shard, isMove) = waits[consumer.index] else {
+            return false
+        }
+        let key: String = isMove ? "done" + otherTags[shard.rawValue] : "jobs" + tags[shard.rawValue]
+        guard let leader = leader(ofKey: key) else { return false }
+        race = Race(consumer: consumer, shard: shard, key: key, leader: leader, endsAt: time + commits(20))
+        if !isMove { delay(from: leader, to: origin(of: consumer), by: commits(20)) }
+        return true
+    }
+
+    /// Once the list is locked or gone, BLMOVE gets a job for it, or the client of BLPOP leaves so that its job must go back.
+    override func observeLeader(_ machine: Machine, _ state: StateMachine) {
+        guard let race, time < race.endsAt else { return raceWithMove(in: state) }
+        if machine !== race.leader { return }
+        let arguments: Arguments = Arguments()
+        arguments.replace(with: [Array("LLEN".utf8), Array(race.key.utf8)])
+        guard case .command(let command) = CommandTable.standard.resolve(arguments), state.isLocked(command, arguments) else {
+            return
+        }
+        if race.key.hasPrefix("done") {
+            if let producer = wake(oneOf: producers) { nextShards[producer.index] = race.shard }
+        } else {
+            guard let origin = origin(of: race.consumer), state.hasPendingDeliveries(origin.id) else { return }
+            connections.disconnect(race.consumer)
+        }
+        self.race = nil
+    }
+
+    private func raceWithMove(in state: StateMachine) {
+        // The freeze may be a few commits away at the start of a move, and near its end.
+        guard let move = state.outgoingMove,
+            move.phase == .catchingUp || move.phase == .copying && !(1..<800).contains(state.moveProgress)
+        else { return }
+        for consumer in consumers {
+            guard let (shard, isMove) = waits[consumer.index], !isMove,
+                move.slots.contains(state.slot(of: Array(("jobs" + tags[shard.rawValue]).utf8))), beginRace(with: consumer)
+            else { continue }
+            if let producer = wake(oneOf: producers) { nextShards[producer.index] = shard }
+        }
+    }
+
+    private func push(to shard: ShardID, from client: Client, to buffer: ByteBuffer) {
         let token: String = client.nextToken()
         send(["RPUSH", "jobs" + tags[shard.rawValue], token], from: client, to: buffer, addJob(token))
     }
 
     /// LMOVE across shards replaces the whole list, and so would drop what a blocked command or a requeue has changed under its lock.
-    private func move(to shard: ShardID, from client: Client, to buffer: ByteBuffer) {
-        let (name, tags): (String, [String]) = client.random.chance(1, in: 2) ? ("jobs", tags) : ("done", otherTags)
+    private func move(to shard: ShardID, isDone: Bool, from client: Client, to buffer: ByteBuffer) {
+        let (name, tags): (String, [String]) = isDone ? ("done", otherTags) : ("jobs", tags)
         let words: [String] = ["LMOVE", name + client.random.choice(of: tags), name + tags[shard.rawValue], "LEFT", "RIGHT"]
         // The push makes sure that there is something to move.
         let token: String = client.nextToken()
@@ -66,7 +137,9 @@ final class QueueApplication: Application {
         link.awaitsPushes = true
         consumerLinks[link.number] = (generation, timeout == "0")
         client.leavesEarly = phase == .safety && client.random.chance(1, in: 12)
-        if client.random.chance(1, in: 4) {
+        let isMove: Bool = client.random.chance(1, in: 4)
+        waits[client.index] = (shard, isMove)
+        if isMove {
             return send(
                 ["BLMOVE", "jobs" + tag, "done" + otherTags[shard.rawValue], "LEFT", "RIGHT", timeout], from: client, to: buffer
             ) {

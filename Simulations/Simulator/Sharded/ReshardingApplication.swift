@@ -70,11 +70,11 @@ final class ReshardingApplication: Application {
         world.group(.first).allSatisfy { $0.node?.machine.isBlank != false || $0.node?.machine.shard != nil }
     }
 
-    /// Mostly a part of the slots, so that no shard collects them all. Sometimes only one that the applications use.
+    /// A part of the slots, so that no shard collects them all, or only one that the applications use.
     private func draw(from own: SlotSet, _ random: inout RandomGenerator) -> SlotSet {
         let used: [[UInt8]] = (tags + otherTags).map { Array($0.utf8) } + world.rules.compactMap(\.tag)
         let busy: [Int] = used.map { World.slot(of: $0) }.filter(own.contains)
-        if !busy.isEmpty && random.chance(1, in: 3) {
+        if !busy.isEmpty && random.chance(1, in: 2) {
             let slot: Int = random.choice(of: busy)
             return SlotSet([slot..<slot + 1])
         }

@@ -31,7 +31,7 @@ final class RuleChangeApplication: Application {
     }
 
     private static let moments: [RuleChange.Phase?] = [
-        .checking, .checked, .checked, .draining, .draining, .holding, .holding, .holding, .finished, nil, nil,
+        .checking, .checking, .checked, .checked, .draining, .draining, .holding, .holding, .holding, .finished, nil, nil,
     ]
     private static let script: String = "return {redis.call('RPUSH',KEYS[1],ARGV[1]),redis.call('RPUSH',KEYS[2],ARGV[2])}"
 
@@ -167,10 +167,13 @@ final class RuleChangeApplication: Application {
             groups[current].writesBeginAt == .never, machine.node?.machine.execution.ruleChange.phase == moment,
             let writer = writers.first(where: { $0.link != nil && $0.waiting.isEmpty })
         else { return }
-        let commit: UInt64 = 2 * options.delay.upperBound.rawValue + options.disk.write.upperBound.rawValue
-        let delay: Nanoseconds = Nanoseconds(writer.random.next(below: commit * writer.random.choice(of: [1, 1, 4])))
-        groups[current].writesBeginAt = time + delay
-        connections.schedule(writer, after: delay)
+        let wait: Nanoseconds = writer.random.duration(in: Nanoseconds(0)...commits(writer.random.choice(of: [0, 1, 4])))
+        groups[current].writesBeginAt = time + wait
+        connections.schedule(writer, after: wait)
+        // The shard of the first list stays in its phase for longer, and a transaction keeps its lock there.
+        if writer.random.chance(1, in: 2) {
+            delay(from: world.leader(), to: leader(ofKey: lists[tags.count + 2 * current]), by: commits(6))
+        }
     }
 
     // MARK: the other clients

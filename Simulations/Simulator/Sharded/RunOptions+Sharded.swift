@@ -55,6 +55,7 @@ extension RunOptions {
         if random.chance(3, in: 4) { options.node.limits.writeRunChangesMin = random.choice(of: [1, 2, 4]) }
         // Nor does a node have that many writes in flight. With 0, every write waits for others.
         if random.chance(3, in: 4) { options.node.limits.ungroupedWritesMax = random.choice(of: [0, 0, 1, 2]) }
+        options.delaysRaces = random.chance(3, in: 4)
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options
@@ -73,6 +74,7 @@ extension RunOptions {
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
             CacheApplication.name, ModelApplication.name, EventApplication.name, RuleChangeApplication.name, JobApplication.name,
+            GroupApplication.name,
         ]
         return options
     }
@@ -80,8 +82,8 @@ extension RunOptions {
     private mutating func drawMoves(_ random: inout RandomGenerator) {
         movePause = .milliseconds(random.choice(of: [10, 60, 300]))
         node.moveStep.visits = random.choice(of: [4, 30, 2048, 2048])
-        node.moveStep.bytes = random.choice(of: [1, 2_000, node.moveStep.bytes])
-        node.moveStep.wholeBytesMax = random.choice(of: [1, 1, 40, 1_000, node.moveStep.wholeBytesMax])
+        node.moveStep.bytes = random.choice(of: [1, 150, 150, 2_000, node.moveStep.bytes])
+        node.moveStep.wholeBytesMax = random.choice(of: [1, 1, 40, 40, 1_000, node.moveStep.wholeBytesMax])
         // A flush aborts every move.
         if random.chance(1, in: 2) { omittedFeatures.append(FlushApplication.name) }
         guard availabilityCheck == nil, random.chance(1, in: 3) else { return }
@@ -102,7 +104,7 @@ extension RunOptions {
         guard evictionPolicies.contains(where: { $0.candidates == .allKeys }) else { return }
         let remaining: [String] = [
             LeaseApplication.name, CacheApplication.name, EventApplication.name, LimitsApplication.name,
-            ReshardingApplication.name,
+            ReshardingApplication.name, MovingKeyApplication.name,
         ]
         let hasRules: Bool = !omittedFeatures.contains(RuleApplication.name)
         clientCount = 0
@@ -112,7 +114,7 @@ extension RunOptions {
 
     private mutating func omitUnshardedFeatures() {
         (composedClientCount, favouredFeatures) = (0, [])
-        (inspects, mixesReleases) = (false, false)
+        inspects = false
         // A snapshot sends a marker on every link, and the nodes store many more parts.
         snapshotInterval = max(snapshotInterval, .milliseconds(100))
         (changesParameters, node.parameters, latencyBound, hasSlowDisk) = (false, [], nil, false)
@@ -125,9 +127,11 @@ extension RunOptions {
         (clientCount, registerCount) = (random.choice(of: [2, 4]), random.choice(of: [3, 6]))
         (generatorCount, expiryClientCount) = (random.choice(of: [0, 1]), random.choice(of: [0, 1]))
         (streamerCount, streamPause) = (min(streamerCount, 2), max(streamPause, .milliseconds(20)))
-        thinkTime = random.choice(of: [.milliseconds(30), .milliseconds(80), max(thinkTime, .milliseconds(30))])
+        thinkTime = random.choice(of: [.milliseconds(35), .milliseconds(100), max(thinkTime, .milliseconds(40))])
         for type in ShardedWorkload.applicationTypes
-        where type != ProbeApplication.self && type != ReshardingApplication.self && random.chance(1, in: 3) {
+        where type != ProbeApplication.self && type != ReshardingApplication.self && type != MovingKeyApplication.self
+            && random.chance(1, in: 3)
+        {
             omittedFeatures.append(type.name)
         }
     }
@@ -154,11 +158,11 @@ extension RunOptions {
         (changesMembers, changesMembersAtElection, coincidesOneIn, aimedOneIn) = (false, false, 0, 0)
         faultWeights = check == .failovers ? [(.failover, 1)] : [(.crashShard, 1), (.isolateShard, 1)]
         (duration, faultInterval, faultDuration) = (.milliseconds(5_000), .milliseconds(100), .milliseconds(300))
-        thinkTime = max(thinkTime, .milliseconds(60))
+        thinkTime = max(thinkTime, .milliseconds(80))
         guard check == .outages, nodeCount >= 3, seed % 3 == 0 else { return }
         // A silent link is closed after seconds, and the leaders then wait seconds more.
         faultWeights = [(.cutLeaderLink, 1)]
         duration = .milliseconds(14_000)
-        thinkTime = max(thinkTime, .milliseconds(200))
+        thinkTime = max(thinkTime, .milliseconds(350))
     }
 }

@@ -39,7 +39,7 @@ final class SettingsApplication: Application {
     /// A new, unsharded cluster has no users or shared parameters until its leader has had a link to every node.
     private func awaitsClusterVersion(on link: Link) -> Bool {
         guard changeCount == 0, options.addsShard, case .server(let index, _, _) = link.ends[1] else { return false }
-        return machines[index].node?.machine.clusterVersion != .newest
+        return machines[index].node?.machine.clusterVersion ?? .first < .shards
     }
 
     private func change(from client: Client, to buffer: ByteBuffer) {

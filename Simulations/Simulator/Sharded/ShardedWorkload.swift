@@ -24,6 +24,8 @@ class Application: Component {
 
     func addClients() {}
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {}
+    /// Sees a leader's state after it has applied entries, in order to aim commands.
+    func observeLeader(_ machine: Machine, _ state: StateMachine) {}
     /// The mean pause between a client's batches.
     func pause(of client: Client) -> Nanoseconds { options.thinkTime }
     /// Returns false if the reply is not a message, and so answers a command.
@@ -79,6 +81,7 @@ final class ShardedWorkload: Component {
             CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
             ModelApplication.self, EventApplication.self, RuleApplication.self, RuleChangeApplication.self, JobApplication.self,
+            MovingKeyApplication.self, GroupApplication.self,
         ]
     }
 
@@ -133,6 +136,10 @@ final class ShardedWorkload: Component {
     func observe(_ machine: Machine) throws(Violation) {
         try resharding?.observe(machine)
         ruleChanges?.observe(machine)
+    }
+
+    func observeLeader(_ machine: Machine, _ state: StateMachine) {
+        for application in applications { application.observeLeader(machine, state) }
     }
 
     /// Call after the healing, until it returns true. `World.shards` then has the shards that remain.

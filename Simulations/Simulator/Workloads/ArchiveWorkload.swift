@@ -37,7 +37,7 @@ final class ArchiveWorkload: Component {
     var checkEntry: (NodeID, Entry) throws(Violation) -> Void = { _, _ in }
 
     private var clusterID: ClusterID { machines[0].identity.clusterID }
-    /// A cluster that starts from a snapshot runs the later release (`MachineFactory.install`), whose log a recovery refuses.
+    /// A cluster that starts from a snapshot has entries that the checkers have not seen committed.
     private var isEnabled: Bool { options.archivesLog && startingPoint == nil }
 
     func addClients() { if isEnabled { world.addClient(.archiver, waitsForever: true) } }
