@@ -60,6 +60,8 @@ struct ExportRun {
     var bar: ProgressBar
     private var keys = 0
     private var account: KeyAccount = KeyAccount()
+    /// The exported keys of the current database that have a TTL.
+    private var expiringKeys: Int = 0
     private var libraries = 0
     private var databases: [Int] = []
     /// Hashes whose field TTLs were dropped, because the exported RDB version can't store them.
@@ -122,6 +124,7 @@ struct ExportRun {
             return false
         }
         let total: Int = try keyCount()
+        expiringKeys = 0
         var (scan, listed): (KeyScan, Int) = (KeyScan(database: database), 0)
         while !scan.isDone {
             let names: [[UInt8]] = try nextPage(of: &scan)
@@ -160,6 +163,12 @@ struct ExportRun {
             while !scan.isDone { count += try nextPage(of: &scan).count }
             if count != listed { return account.leaveOut(total - listed, as: .deleted) }
         }
+        // A Redis that is paused or is a replica counts expired keys, and SCAN doesn't remove them.
+        let info: ServerInfo = ServerInfo(try ask(["INFO"]).text ?? "")
+        if info["coracle_version"] != nil { return }
+        let expired: Int = max(0, info.number("expires", in: "db\(database)") - expiringKeys)
+        if try keyCount() != total { return account.leaveOut(total - listed, as: .deleted) }
+        account.leaveOut(min(total - listed, expired), as: .expired)
     }
 
     /// Whether no keys lie in a database that SELECT has refused, or in a later one. A cluster port refuses databases that exist.
@@ -190,6 +199,7 @@ struct ExportRun {
             if expiry == .integer(-2) || value == .null { account.leaveOut(as: .deleted) }
             guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { continue }
             bytes += payload.count
+            if time >= 0 { expiringKeys += 1 }
             try append(name, payload, deadline: time < 0 ? nil : time, database)
         }
         if bytes > ExportRun.batchBytes { batch = max(1, batch / 2) } else { batch = min(256, batch * 2) }

@@ -85,12 +85,13 @@ def test_scan_fails_if_the_source_omits_keys(new_cluster, new_redis, imitation, 
     assert f"{lost} keys unaccounted for" in result.output
 
 
-def test_scan_accepts_expired_keys_that_a_paused_redis_still_counts(new_cluster, new_redis):
+def test_scan_accepts_expired_keys_that_a_paused_redis_still_counts(new_cluster, new_redis, tmp_path):
     cluster, redis = new_cluster(nodes=1).start(), fill(new_redis())
     with redis.connect() as connection:
         connection.ask_all([["MULTI"], ["SET", "brief", 1, "PX", 1], ["CLIENT", "PAUSE", 600_000, "WRITE"], ["EXEC"]])
     result = cluster.kvctl("--json", "import", "--follow", redis.endpoint, "--scan", "--cut-over")
     assert account(result) == (101, 100, {"expired": 1})
+    assert account(kvctl("--server", redis.endpoint, "--json", "export", tmp_path / "keys.rdb")) == (101, 100, {"expired": 1})
 
 
 def test_mirror_does_not_overwrite_a_target_that_counts_no_keys(new_cluster, new_redis, imitation):

@@ -153,7 +153,12 @@ final class KeyCopier {
             }
             if !hasFieldTTLs && key?.payload.first == RDBType.hashExpiries.byte { warnOfFieldTTLs() }
             if key?.expiryTime != nil && present != nil { equalExpiringKeys += 1 }
-            if key != nil && present != nil { account.written += 1 } else { account.leaveOut(as: .deleted) }
+            if key != nil && present != nil {
+                account.written += 1
+            } else {
+                // A key without a TTL equals a missing one only if it is a hash whose fields have all expired.
+                account.leaveOut(as: key != nil && key?.expiryTime == nil ? .expired : .deleted)
+            }
         }
         return differing
     }

@@ -232,6 +232,8 @@ final class MirrorSession {
         var expired: Int = try copier.source.expiringKeyCount()
         // That count may be stale in a sharded Coracle. With Redis, only the keys that were not copied can have expired.
         if !copier.source.isCoracle { expired = account.read == 0 ? 0 : max(0, expired - equalExpiringKeys) }
+        // The source's count of keys with a TTL omits the hashes whose fields have all expired.
+        expired += account.leftOut.first { $0.reason == .expired }?.count ?? 0
         account = KeyAccount(read: progress.keys, written: account.written)
         account.leaveOut(min(lacking, expired), as: .expired)
     }
