@@ -49,7 +49,7 @@ extension KeyCommands {
         let writer = ReplyWriter(keys, version: reply.version, discards: reply.discards)
         var count = 0
         let start: UInt64 = execution.scanPosition(ofCursor: cursor)
-        let mayEndEarly: Bool = execution.isRead || execution.clusterVersion < .historyIndependence
+        let mayEndEarly: Bool = execution.isLocalRead || execution.clusterVersion < .historyIndependence
         let next: UInt64 = execution.keyspace.scanPage(
             from: start, count: options.count, isAligned: execution.alignsScans, mayEndEarly: mayEndEarly
         ) { entry in

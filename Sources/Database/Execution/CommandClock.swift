@@ -64,6 +64,7 @@ extension Execution {
     package func commandTime() -> WallTime {
         if !isRead && clusterVersion < .distinctCommandTimes { return observedTime }
         let isInScript = isInScript
-        return WallTime(microseconds: origin.clock.time(from: observedTime.microseconds, isRead: isRead, isInScript: isInScript))
+        return WallTime(
+            microseconds: origin.clock.time(from: observedTime.microseconds, isRead: isLocalRead, isInScript: isInScript))
     }
 }

@@ -8,6 +8,8 @@ import Base
     package private(set) var entryIndex: LogIndex = .zero
     private(set) var entryFormat: UInt8 = CommandBatch.version
     @usableFromInline package private(set) var isRead: Bool = false
+    /// Whether the read only measures a reply for a log entry (`ReplyForecaster`).
+    var isForecast: Bool = false
     @inline(__always) var tracksAccess: Bool { item.tracksAccess }
     private(set) var now: WallTime = WallTime(microseconds: 0)
     private(set) var observedTime: WallTime = WallTime(microseconds: 0)
@@ -54,6 +56,8 @@ extension Execution {
     @inline(__always) package var item: StateMachine.Item { origin.item }
     /// Whether the command runs outside the log, and so may only read.
     @inlinable @inline(__always) package var isRead: Bool { origin.isRead }
+    /// Whether only this node runs the command, so that the reply may depend on its history.
+    package var isLocalRead: Bool { isRead && !origin.isForecast }
     /// The time of the entry or, for a read, of the last entry applied. It decides which keys have expired.
     @inline(__always) package var now: WallTime { origin.now }
     /// `now` in milliseconds since 1970.

@@ -154,6 +154,7 @@ final class ReplyForecaster {
         execution.configuration.setNotified([])
         execution.origin.beginRead(
             logTime: origin.now, readTime: origin.now, user: origin.item.user, connection: 0, tracksAccess: false)
+        execution.origin.isForecast = true
         run(step, in: execution, limit: limit, &forecast)
         execution.configuration.setNotified(notified)
         execution.select(database)
@@ -185,7 +186,7 @@ final class ReplyForecaster {
         if step.command.keyFlags == [.readWrite, .delete] && !step.command.flags.contains(.fast),
             let entry = keys[0].withView({ execution.keyspaces[step.database].find($0) }), !entry.isString
         {
-            elements = entry.elementCount
+            elements = execution.storedElementCount(of: entry)
         }
         return copiedBytes + elements * ReplyForecaster.elementCostBytes <= execution.budget.workBytes
     }

@@ -56,6 +56,18 @@ import Testing
         expectEqual(driver.execution.changes, unlimited.execution.changes)
     }
 
+    @Test func aForecastDoesNotDependOnEarlierReads() throws {
+        let other = LogDriver(try driver.machine.readBack().machine, like: driver)
+        other.execution.budget.workBytes = 100_000
+        // The microseconds of this replica's next read have more digits than those of the log.
+        other.pass(milliseconds: 500)
+        other.read("time")
+        other.now = driver.now
+        #expect(driver.exec("time", "lpop q 3") == other.exec("time", "lpop q 3"))
+        let counted = [driver, other].map { $0.execution.indexes.unconfirmedReplies.bytes(of: $0.execution.item.owner) }
+        #expect(counted[0] > 0 && counted[0] == counted[1])
+    }
+
     @Test func removedDataIsCredited() {
         #expect(driver.exec("lrange q 0 4", "incr n").hasPrefix("-EXECABORT"))
         expectEqual(jobs(in: driver.exec("lrange q 0 4", "ltrim q 5 -1", once: "id")), 4)
