@@ -97,7 +97,7 @@ final class ClientReplies: ReplySink {
     ) {
         clients.endReplyLimit(connection, from: start, wasExecuted: true)
         if case .transaction = item.kind {
-            transaction.end()
+            if machine.hasBouncedItem { transaction.abandon() } else { transaction.end() }
         } else if connection.tracking != nil, case .command(let command) = machine.resolution {
             tracker.noteFinished(command, by: connection)
         }
