@@ -80,6 +80,7 @@ final class ConnectionEvents: NodeComponent {
     /// A request that was sent counts too, because it may have to take the route again.
     private func hasCommandsToExecute(_ connection: ClientConnection) -> Bool {
         if connection.isClosing || connection.requests.wait?.takesData == true { return false }
+        if connection.requests.answeredCount < connection.reads.tentativeEnd { return true }
         return connection.awaitsExecution || connection.flow.isStalled || !context.lifecycle.isActive && !connection.input.isEmpty
     }
 

@@ -11,6 +11,8 @@ struct HeldReads {
     var scriptProposal: UInt64?
     /// The number of the last batch that contains a script of the connection.
     var scriptBatch: UInt64 = 0
+    /// The position in the `RequestQueue` after the last script that was taken as a read, but may turn out to write.
+    var tentativeEnd: UInt64 = 0
 }
 
 /// Executes the reads of this node's clients, once their read index is confirmed and applied.

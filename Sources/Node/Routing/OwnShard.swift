@@ -249,6 +249,9 @@ final class OwnShard: ShardEndpoint {
         let batch: ReadQueue.Batch = reads.open(for: connection)
         read(request.isBlock ? nil : .passUnretained(request.command), request.arguments, of: connection, into: batch)
         if request.command.runsScript { connection.reads.scriptBatch = reads.openBatch?.number ?? 0 }
+        if request.command.runsScript && request.command.scope != .read {
+            connection.reads.tentativeEnd = connection.requests.nextPosition
+        }
     }
 
     /// `command` is nil for a MULTI block.

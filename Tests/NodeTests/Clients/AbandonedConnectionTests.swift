@@ -50,6 +50,13 @@ import Testing
         expectEqual(cluster.call("GET b"), "6")
     }
 
+    @Test func aScriptThatIsTriedAsAReadStillWrites() throws {
+        let cluster: MiniCluster = try .serving(shards: 1)
+        let script = "if ARGV[1] then redis.call('memory', 'usage', 'a') end return redis.call('incr', 'a')"
+        sendAndClose(["EVAL \"\(script)\" 0", ""], on: ShardedClient(cluster))
+        expectEqual(cluster.call("GET a"), "1")
+    }
+
     @Test func aNamedSubscriberResumesWhereItsClientLeft() throws {
         let cluster: MiniCluster = try .serving(shards: 1)
         let client = ShardedClient(cluster)
