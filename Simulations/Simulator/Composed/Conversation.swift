@@ -47,7 +47,7 @@ final class Conversation {
         requests.append(
             Request(
                 words: words, version: timeline.latestVersion, sentAt: conditions.now, applied: conditions.applied,
-                knowsProbes: conditions.clusterVersion >= .fifth))
+                knowsProbes: conditions.clusterVersion >= .logProbes))
     }
 
     func dropRequest() { _ = requests.popFirst() }

@@ -83,9 +83,9 @@ final class BallastWorkload: Component {
         let used: Int = usedBytes(of: node, on: machine)
         world.statistics.memoryPercent = max(world.statistics.memoryPercent, used * 100 / limit)
         let data: Int = node.machine.dataBytes
-        if node.machine.clusterVersion < .fourth { bytesWithoutBudget = max(bytesWithoutBudget, data) }
+        if node.machine.clusterVersion < .memoryBudget { bytesWithoutBudget = max(bytesWithoutBudget, data) }
         if used <= Self.bytesMax(limit: limit, data: data, withoutBudget: bytesWithoutBudget) { return }
-        if node.machine.clusterVersion < .fourth { grewWithoutBudget = true }
+        if node.machine.clusterVersion < .memoryBudget { grewWithoutBudget = true }
         if grewWithoutBudget { return }
         throw Violation(
             .memory,

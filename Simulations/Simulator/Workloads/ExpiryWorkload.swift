@@ -72,7 +72,7 @@ final class ExpiryWorkload: Component {
     /// While only a minority of clocks has jumped, the log's time must not be far ahead of the correct clocks. Otherwise keys
     /// would expire early.
     func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
-        if upgradedAt == .never && node.machine.clusterVersion >= .fourth { upgradedAt = realTime }
+        if upgradedAt == .never && node.machine.clusterVersion >= .distinctCommandTimes { upgradedAt = realTime }
         // The bound below assumes a drift that this fault exceeds.
         if options.planted == .driftBeyondBound { return }
         let group: [Machine] = world.group(machine.shard)

@@ -48,7 +48,7 @@ final class MemoryWorkload: Component {
     func start() -> Client? {
         guard !hasStarted, !options.evictionPolicies.isEmpty else { return nil }
         // `maxmemory` needs cluster version 4.
-        if world.isClusterVersionStuck, machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .first < .fourth }) {
+        if world.isClusterVersionStuck, machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .first < .memoryBudget }) {
             return nil
         }
         (hasStarted, stepBegan, elections) = (true, time, Int(world.statistics.elections))

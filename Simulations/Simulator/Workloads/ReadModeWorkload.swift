@@ -40,7 +40,7 @@ final class ReadModeWorkload: Component {
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         let session: Session = link.pipes[0].isUnused ? Session() : sessions[client.index] ?? Session()
         sessions[client.index] = session
-        let hasModes: Bool = link.machines[1].flatMap { machines[$0].node?.machine.clusterVersion } ?? .first >= .fifth
+        let hasModes: Bool = link.machines[1].flatMap { machines[$0].node?.machine.clusterVersion } ?? .first >= .leaseReads
         // A write at an isolated leader would keep the client from reading there.
         let writes: Bool = options.planted == nil || client.index % 2 == 0
         if hasModes, writes, link.pipes[0].isUnused || client.random.chance(1, in: 40) { sendParameters(client, to: buffer) }

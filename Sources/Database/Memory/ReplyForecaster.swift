@@ -169,7 +169,7 @@ final class ReplyForecaster {
         execution.call(step.command, arguments.views, reply: ReplyWriter(versionNeutralIn: output))
         if output.endLimit() {
             forecast.bytes = limit + 1
-        } else if output.count > 6 && output.view.slice(0, 5).equals(ByteView("-OOM ")) {
+        } else if ErrorCode(ofReply: output.view) == .outOfMemory {
             forecast.error = output.view.slice(1, output.count - 3).text
         } else {
             forecast.bytes += max(ReplyForecaster.replyBytesMin, output.count)

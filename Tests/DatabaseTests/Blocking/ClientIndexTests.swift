@@ -26,7 +26,7 @@ import Testing
         for _ in 0..<2 { index.park(NodeID(2)) }
         for waiter in waiters { index.add(waiter, keys: [key, key]) }
         expectEqual([waiters[0].lines.count, index.keyCount, index.absent.count], [1, 1, 1])
-        for database in [0, 1, 0] { index.changed(key, database) }
+        for database in [0, 1, 0] { index.changed(key, database, at: .newest) }
         expectEqual(ready(), [0])
         index.unpark(NodeID(2))
         expectEqual(ready(), [1, 2])
