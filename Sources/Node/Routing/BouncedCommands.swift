@@ -53,6 +53,8 @@ final class BouncedCommands {
         var item: CommandBatch.Item = bounce.item
         item.connection = id.rawValue
         let watches: Bool = item.kind == .transaction && (bounce.words.last?.first ?? 0) & TransactionItem.watches != 0
+        // The watches stay in place, although the connection no longer counts as watching.
+        if watches { shard.noteState(of: connection) }
         let request: StoredRequest = StoredRequest(
             item, bounce.words, watched: watches ? [shard.shard] : [], from: shard.shard,
             error: bounce.error.isEmpty ? nil : bounce.error)

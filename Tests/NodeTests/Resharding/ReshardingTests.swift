@@ -36,7 +36,7 @@ import Testing
         expectEqual(cluster.machines[1].node?.machine.keyCount(0), 1)
     }
 
-    @Test func watchEndsWithAConnectionWhoseExecWasBounced() throws {
+    @Test(arguments: [false, true]) func watchEndsWithAConnectionWhoseExecWasBounced(isKilled: Bool) throws {
         let cluster = try MiniCluster.serving(shards: 3)
         let machine = cluster.machines[2]
         let client = cluster.connect(machine, to: .ordinary)
@@ -44,7 +44,13 @@ import Testing
         try freeze(cluster)
         cluster.send("MULTI\r\nINCR a\r\nEXEC\r\n", client, machine)
         cluster.run(milliseconds: 10)
-        cluster.disconnect(client, machine)
+        if isKilled {
+            expectEqual(cluster.call("CLIENT KILL ID \(client.rawValue)", on: 2), ":1")
+        } else {
+            // Its EXEC still waits for the move.
+            cluster.disconnect(client, machine)
+            cluster.paused = []
+        }
         cluster.run(milliseconds: 50)
         expectEqual(machine.node?.machine.hasClients(of: machine.id, before: Incarnation(.max)), false)
     }
