@@ -143,7 +143,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "the transaction was stopped...", executed: .no,
                 cause:
-                    "A script in a transaction ran out of memory, or replies that could not be measured in advance did not fit. "
+                    "A script or a copy in a transaction ran out of memory, or replies that could not be measured in advance did not fit. "
                     + "Each remaining command gets this error; the earlier ones were executed.",
                 advice: "Send the remaining commands in smaller transactions.")
         case .lostRepliesAcrossShards:

@@ -120,6 +120,10 @@ extension ErrorText {
                 + "This command was not executed")
     }
 
+    static var transactionStoppedByRefusal: String {
+        text(.stoppedTransaction, "the transaction was stopped: an earlier command got OOM. This command was not executed")
+    }
+
     /// Whether a reply is `otherReplies`, for a command or a transaction.
     package static func isOtherReplies(_ reply: ByteView) -> Bool {
         if reply.isEmpty || reply[0] != UInt8(ascii: "-") { return false }

@@ -227,12 +227,22 @@ extension Execution {
     package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
         if clusterVersion < .memoryBudget { return true }
         let bytes: Int = bytes()
-        if bytes > growthBytesMax { return !refuse(growthError(needed: bytes), reply) }
+        if bytes > growthBytesMax { return !refuseGrowth(growthError(needed: bytes)) }
         budget.charged += bytes
         return true
     }
 
+    /// Stops the rest of a transaction too, which might delete what this command should have copied.
+    private func refuseGrowth(_ error: String) -> Bool {
+        indexes.replyAllowances.transaction?.stop = ErrorText.transactionStoppedByRefusal
+        return refuse(error, reply)
+    }
+
     private func growthError(needed bytes: Int) -> String {
+        // The script may have written already, so its error must not say that nothing was executed.
+        if isInScript && scripting.memory.ignoresMaxmemory && admitsWholeReplies && shard?.gathering == nil {
+            return ErrorText.scriptGrowth(budget)
+        }
         if bytes > budget.nodeRemaining { return ErrorText.nodeMemory(budget, needed: bytes) }
         return ErrorText.maxmemory(needed: bytes, available: growthBytesMax)
     }
@@ -250,7 +260,7 @@ extension Execution {
     /// while a state file is still reading it. That differs between replicas, so the copy must always fit.
     private func allowsCopy(of byteCount: Int) -> Bool {
         let (needed, free) = (byteCount + byteCount / 4, 2 * budget.workBytes + max(0, budget.nodeRemaining))
-        return needed <= free || !refuse(workError(needed: needed, available: free), reply)
+        return needed <= free || !refuseGrowth(workError(needed: needed, available: free))
     }
 
     /// Whether the running command may use this much temporary memory. Returns false after replying with `OOM`.

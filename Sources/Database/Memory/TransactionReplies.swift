@@ -3,7 +3,7 @@ import RESP
 
 /// The memory for the replies of a running transaction that was admitted as a whole, since cluster version 7.
 ///
-/// After an exact `ReplyForecast` no command is refused. Otherwise each reply is checked before its command runs, against twice
+/// After an exact `ReplyForecast` no reply is refused. Otherwise each reply is checked before its command runs, against twice
 /// the limit for admission. If one does not fit, the remaining commands are not executed, so none deletes what the client did not get.
 struct TransactionReplies {
     enum Role {
@@ -106,13 +106,14 @@ extension Execution {
     /// Call before each command of a transaction. Returns false after replying with `OOM`.
     @inline(__always)
     func transactionAdmits(_ command: Command, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
-        indexes.replyAllowances.transaction?.isExact != false || admitsUnforeseen(command, arguments, reply)
+        indexes.replyAllowances.transaction == nil || admitsUnforeseen(command, arguments, reply)
     }
 
     @inline(never)
     private func admitsUnforeseen(_ command: Command, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
         guard let replies = indexes.replyAllowances.transaction else { return true }
         if let error = replies.stop { return !refuse(error, reply) }
+        if replies.isExact { return true }
         if command.runsScript { return replies.spareBytes >= replies.limitBytes || stopTransaction(reply) }
         // A write calls `admitsReply`.
         guard ReplyForecaster.isRead(command, arguments), !command.isNodeSpecific, ReplyForecaster.isMeasured(command, arguments)

@@ -43,6 +43,20 @@ import Testing
         #expect(jobs(in: driver.exec(commands, once: id)) >= 6)
     }
 
+    @Test func aRefusedCopyKeepsItsSource() {
+        driver.execution.budget.workBytes = 1 << 20
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged + 100_000
+        let reply = driver.exec(["append long y", "copy long other", "del long"])
+        #expect(reply.contains("OOM"))
+        expectEqual(driver.run("exists long"), ":1")
+    }
+
+    @Test func aScriptThatHasWrittenIsNotReportedAsUnexecuted() {
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged + 100_000
+        let reply = driver.run(["eval", "redis.call('incr', 'n') redis.call('setrange', 's', 9000000, 'x')", "0"])
+        #expect(reply.contains("Its earlier writes stay"))
+    }
+
     @Test func aForecastLeavesNoTrace() throws {
         let unlimited = LogDriver(try driver.machine.readBack().machine, like: driver)
         unlimited.execution.budget.workBytes = MemoryBudget.unlimited
