@@ -80,5 +80,6 @@ import Testing
         expectEqual(CommandTable.standard.semantics(at: .third), 5_007_589_814_547_709_262)
         expectEqual(CommandTable.standard.semantics(at: .fourth), 12_219_590_053_894_540_003)
         expectEqual(CommandTable.standard.semantics(at: .fifth), 12_551_024_584_473_129_372)
+        expectEqual(CommandTable.standard.semantics(at: .sixth), 13_842_264_545_536_331_248)
     }
 }
