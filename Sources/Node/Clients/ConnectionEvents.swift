@@ -77,9 +77,10 @@ final class ConnectionEvents: NodeComponent {
         discardOutput(of: connection)
     }
 
-    /// A request that was sent counts too, because it may have to take the route again.
+    /// A request that was sent counts too, because it may have to take the route again. As in Redis, blocked and paused
+    /// commands don't.
     private func hasCommandsToExecute(_ connection: ClientConnection) -> Bool {
-        if connection.isClosing || connection.requests.wait?.takesData == true { return false }
+        if connection.isClosing || connection.flow.isPaused || connection.requests.wait?.takesData == true { return false }
         if connection.requests.answeredCount < connection.reads.tentativeEnd { return true }
         return connection.awaitsExecution || connection.flow.isStalled || !context.lifecycle.isActive && !connection.input.isEmpty
     }

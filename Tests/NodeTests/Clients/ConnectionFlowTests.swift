@@ -158,7 +158,10 @@ import Testing
         }
         send("MULTI;DEBUG SLEEP 3600;DEBUG SLEEP 1;EXEC", connection)
         for commands in ["DEBUG SLEEP 1", "MULTI;DEBUG SLEEP 1;EXEC"] { send(commands, client()) }
-        for other in clients.ordered.dropFirst() { parts.commands.connections.closed(other.id) }
+        for other in clients.ordered.dropFirst() {
+            clients.close(other, .atOnce)
+            parts.commands.connections.closed(other.id)
+        }
         pause.prepareTurn()
         expectEqual(pause.deadline, after(3_600_000))
         send("DEBUG SLEEP 3600;PING", client())
