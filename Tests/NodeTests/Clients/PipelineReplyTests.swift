@@ -34,14 +34,14 @@ import Testing
             """)
     }
 
-    /// The node drops the commands that it has not taken when their client disconnects.
+    /// The node drops the commands that it has not taken when their client is killed.
     @Test(arguments: [["INCR n"], ["MULTI", "INCR n", "EXEC"]], ["OFF", "ON"])
     func aClientHasAtMostItsLimitOfWritesInFlight(write: [String], tracking: String) throws {
         let console = try Console { $0.limits.clientProposalsMax = 3 }
-        console.expect("2> CLIENT TRACKING \(tracking) => +OK")
+        console.expect("PING => +PONG\n2> CLIENT TRACKING \(tracking) => +OK")
         console.cluster.isDiskRunning = false
         console.ask(Array(repeating: write, count: 5).joined().joined(separator: "\r\n"), as: 2, expectsReply: false)
-        console.cluster.disconnect(ConnectionID(2), console.machine)
+        console.expect("CLIENT KILL ID 2 => :1")
         console.cluster.isDiskRunning = true
         console.cluster.run(milliseconds: 5)
         console.expect("GET n => 3")
