@@ -19,6 +19,7 @@ extension NodeOptions {
         "laterMembers": "it holds only addresses, and the simulated network dials by node id",
         "slots": "MachineFactory sets it in sharded runs", "otherShards": "MachineFactory sets it in sharded runs",
         "isNewShard": "MachineFactory sets it in sharded runs",
+        "firstElectionDelay": "it matters only to a shard 0 that returns empty, which ForgottenShardTests covers",
         "limits.feedBytesMax": "RunOptions.sharded draws it", "moveStep": "RunOptions.sharded draws it",
         "limits.writeRunChangesMin": "RunOptions.sharded draws it",
         "limits.ungroupedWritesMax": "RunOptions.sharded draws it",
