@@ -45,7 +45,8 @@ import Testing
         cluster.send("MULTI\r\nINCR a\r\nEXEC\r\n", client, machine)
         cluster.run(milliseconds: 10)
         if isKilled {
-            expectEqual(cluster.call("CLIENT KILL ID \(client.rawValue)", on: 2), ":1")
+            let address = machine.node?.components.clients.table[client]?.address ?? ""
+            expectEqual(cluster.call("CLIENT KILL ADDR \(address)", on: 2), ":1")
         } else {
             // Its EXEC still waits for the move.
             cluster.disconnect(client, machine)
