@@ -176,7 +176,11 @@ class Scenario:
             def next_line():
                 return self.add_json("snapshot schedule", process.stdout.readline())
 
-            next_line()
+            def has_archived() -> bool:
+                self.cluster[1].ask("INCR", "changed")
+                return any(archive.get("archivedTime") for archive in next_line().get("archives", []))
+
+            until("the schedule reports an archived entry", has_archived)
             directory.rename(self.work / "moved")
             directory.touch()
             until("the schedule reports a failure", lambda: "id" not in next_line())
