@@ -55,14 +55,23 @@ final class Authenticator: NodeComponent {
 
     /// Whether the current command should stop waiting for the users to be confirmed.
     func cannotConfirm(_ connection: ClientConnection) -> Bool {
-        replica.isRefusingCommands
-            || users.awaitsFirstUsers && context.now.instant - connection.login.command.seenAt > context.options.noLeaderGrace
+        hasNoUsableLeader(connection) || users.awaitsFirstUsers && hasWaitedTooLong(connection)
+    }
+
+    /// Also true if the node keeps finding a leader and losing it before it answers.
+    func hasNoUsableLeader(_ connection: ClientConnection) -> Bool {
+        replica.isRefusingCommands || connection.login.command.place < connection.login.overdue
+    }
+
+    private func hasWaitedTooLong(_ connection: ClientConnection) -> Bool {
+        context.now.instant - connection.login.command.seenAt > context.options.noLeaderGrace
     }
 
     /// Retries the current command when the users are confirmed, and periodically until then.
     func awaitConfirmation(_ connection: ClientConnection) -> Dispatch {
         if replica.leader == nil {
             awaitsLeader = true
+            if hasWaitedTooLong(connection) { connection.login.overdue = connection.bytesIn }
         } else if connection.login.requestedThrough == nil && connection.login.confirmed <= connection.login.command.place {
             connection.login.requestedThrough = connection.bytesIn
             reads.open().logins.append(connection.id)

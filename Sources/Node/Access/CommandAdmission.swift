@@ -155,7 +155,8 @@ final class CommandAdmission {
 
     private func awaitOrRefuse(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch {
         if !authenticator.cannotConfirm(connection) { return authenticator.awaitConfirmation(connection) }
-        return refuse(command, arguments, connection, replica.isRefusingCommands ? replica.refusal : loadingError)
+        return refuse(
+            command, arguments, connection, authenticator.hasNoUsableLeader(connection) ? replica.refusal : loadingError)
     }
 
     private var loadingError: String {

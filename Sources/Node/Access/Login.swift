@@ -45,6 +45,8 @@ struct Login {
     var requestedThrough: UInt64?
     /// For commands that begin before this position, the node has applied every ACL change that completed before they were sent.
     var confirmed: UInt64 = 0
+    /// Commands that begin before this position have waited too long for a leader to confirm that.
+    var overdue: UInt64 = 0
     /// It is in the `Authenticator`'s waiting list.
     var isWaiting = false
     /// Its user is gone or has lost permissions, and the connection closes after the reply that it waits for.

@@ -145,6 +145,18 @@ import Testing
         #expect(admit("GET k") == .taken && reply.hasPrefix("-CLUSTERDOWN"))
     }
 
+    @Test func aDataCommandIsRefusedWhenEachLeaderIsLostBeforeItConfirmsTheUsers() {
+        bench.joinCluster()
+        bench.replica.trackLeader()
+        expectEqual(admit("GET k"), .mustWait)
+        bench.pass(milliseconds: 5_001)
+        bench.loseLeader()
+        bench.replica.trackLeader()
+        expectEqual(bench.replica.isRefusingCommands, false)
+        expectEqual([admit("GET k"), admit("GET k")], [.mustWait, .taken])
+        expectEqual(reply.prefix(12), "-CLUSTERDOWN")
+    }
+
     @Test func aClientWithoutThePasswordMayOnlyLogIn() throws {
         bench.joinCluster()
         try bench.execute("ACL SETUSER default resetpass >secret")
