@@ -78,13 +78,20 @@ func server() -> Target {
     return target
 }
 
+/// Only zstd's development package has `libzstd.so` and `libzstd.a`. Naming the versioned library lets a normal build do without it.
+func compression() -> Target {
+    let target: Target = library("Compression", ["Base", "CZstd", "Storage"])
+    target.linkerSettings = [.linkedLibrary(Context.environment["CORACLE_STATIC"] == "1" ? "zstd" : ":libzstd.so.1")]
+    return target
+}
+
 /// With CORACLE_FUZZ_PARSERS_ONLY=1 (`Simulations/Scripts/sanitize --short`), kvfuzz leaves out what needs the largest modules.
 func fuzzer() -> Target {
     let target: Target = program(
         "kvfuzz", path: "Simulations/kvfuzz",
         [
             "ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Structures",
-            "Database", "Forms", "Harness",
+            "Database", "Compression", "Forms", "Harness",
         ])
     if Context.environment["CORACLE_FUZZ_PARSERS_ONLY"] == "1" {
         target.exclude = ["DatabaseFuzz.swift", "FrameFuzz.swift", "StateFileFuzz.swift", "StateFuzz.swift"]
@@ -149,6 +156,9 @@ let package = Package(
         library("Server", ["Base", "CLinux", "HTTP", "Storage", "Node", "Posix"]),
         server(),
 
+        .systemLibrary(name: "CZstd", path: "Sources/CZstd"),
+        compression(),
+
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
         library("Transfer", ["Base", "RESP", "Structures", "Database", "Client"]),
         library(
@@ -156,7 +166,7 @@ let package = Package(
             [
                 "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures",
                 "Database",
-                "Commands", "Health", "Node", "Restoring", "Posix", "Client", "Transfer",
+                "Commands", "Health", "Node", "Restoring", "Compression", "Posix", "Client", "Transfer",
             ], unoptimized),
         // kvctl starts the kvd in its own directory. The dependency makes `swift run kvctl` build both.
         program("kvctl", ["Administration", "kvd"]),
@@ -183,7 +193,7 @@ let package = Package(
             "kvsim", path: "Simulations/kvsim",
             [
                 "ArgumentParsing", "Base", "DistributedSnapshot", "Storage", "Database", "Forms", "Commands", "Node", "Harness",
-                "PlantedFaults", "Simulator",
+                "Compression", "Posix", "Restoring", "PlantedFaults", "Simulator",
             ]),
 
         // Differential testing against a real Redis. kvdiff starts the kvd in its own directory.
@@ -221,7 +231,8 @@ let package = Package(
                 "Health", "Node", "Restoring",
             ]),
         tests(
-            "RestoringTests", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node", "Restoring"]),
+            "RestoringTests",
+            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node", "Restoring", "Compression"]),
         tests("PosixTests", ["Base", "Storage", "Posix"]),
         tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
         // These tests also run kvsim, which `swift test` builds anyway.

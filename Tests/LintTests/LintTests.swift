@@ -7,7 +7,7 @@ import Testing
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
-        "Commands", "Scripting", "Restoring", "Structures", "Health",
+        "Commands", "Scripting", "Restoring", "Structures", "Health", "Compression",
     ]
 
     /// What each module may import. Dependencies point down only.
@@ -26,6 +26,7 @@ import Testing
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "Structures", "DistributedSnapshot", "HTTP", "Health", "Storage"],
         "Restoring": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
+        "Compression": ["Base", "CZstd", "Storage"],
         "ArgumentParsing": [],
         "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],
         "Server": ["Base", "CLinux", "Consensus", "Glibc", "HTTP", "Node", "Posix", "Storage", "Synchronization"],
@@ -47,7 +48,7 @@ import Testing
         "kvsim": [
             "ArgumentParsing", "Base", "Consensus", "Database", "Forms", "DistributedSnapshot", "Glibc", "Harness", "Node",
             "Commands", "PlantedFaults", "Simulator",
-            "Storage",
+            "Storage", "Compression", "Posix", "Restoring",
         ],
     ]
 

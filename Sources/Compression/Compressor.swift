@@ -1,0 +1,44 @@
+import Base
+import CZstd
+
+/// Compresses one file, in constant memory.
+package final class Compressor {
+    package static let suffix: String = ".zst"
+    /// The fastest level with entropy coding.
+    private static let level: Int32 = 1
+
+    private let encoder: OpaquePointer
+    private var remainingBytes: Int
+
+    /// - Parameter byteCount: the size of the whole content.
+    package init(byteCount: Int) {
+        encoder = ZSTD_createCCtx()
+        remainingBytes = byteCount
+        requireSuccess(ZSTD_CCtx_setParameter(encoder, zstdParameterLevel, Self.level))
+        requireSuccess(ZSTD_CCtx_setParameter(encoder, zstdParameterChecksum, 1))
+        requireSuccess(ZSTD_CCtx_setPledgedSrcSize(encoder, UInt64(byteCount)))
+    }
+
+    deinit { ZSTD_freeCCtx(encoder) }
+
+    package static func compress(_ bytes: ByteView) -> [UInt8] {
+        let buffer: ByteBuffer = ByteBuffer()
+        Compressor(byteCount: bytes.count).append(bytes, to: buffer)
+        return withExtendedLifetime(buffer) { buffer.view.array }
+    }
+
+    /// Takes the next bytes of the content. The last ones complete the file.
+    package func append(_ bytes: ByteView, to buffer: ByteBuffer) {
+        check(bytes.count <= remainingBytes, "the content has its announced size")
+        remainingBytes -= bytes.count
+        let isLast: Bool = remainingBytes == 0
+        var input: ZstdInput = ZstdInput(start: bytes.start, count: bytes.count, position: 0)
+        while true {
+            let space: UnsafeMutableRawBufferPointer = buffer.reserve(1 << 17)
+            var output: ZstdOutput = ZstdOutput(start: space.baseAddress, count: space.count, position: 0)
+            let pending: Int = requireSuccess(ZSTD_compressStream2(encoder, &output, &input, isLast ? zstdEnd : zstdContinue))
+            buffer.commit(output.position)
+            if isLast ? pending == 0 : input.position == input.count { return }
+        }
+    }
+}
