@@ -131,7 +131,7 @@ extension Execution {
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
     /// its first write. In a transaction, the budget at the transaction's start decides.
     ///
-    /// - Parameter mayAddData: `scriptMayAddData`. It matters only while the budget is exhausted.
+    /// - Parameter mayAddData: `ScriptCallFinder.mayAddData`. It matters only while the budget is exhausted.
     package func admitsScript(declaring flags: ScriptFlags?, mayAddData: Bool = false) -> Bool {
         if !admitsReplyOfScript() { return false }
         let isAdmitted: Bool = scripting.memory.isTransactionAdmitted && item.kind == .transaction
@@ -175,11 +175,6 @@ extension Execution {
         return !refuse(ErrorText.scriptGrowth(budget), reply)
     }
 
-    /// Whether the source of a cached script names a command that a full store refuses.
-    package func scriptMayAddData(_ hash: [UInt8]) -> Bool {
-        admitsWholeReplies && script(hash).map { ScriptCallFinder.mayAddData($0, table) } == true
-    }
-
     /// Scripts that begin by removing data may add data until they are a twentieth of the node's limit above its ceiling.
     private var scriptMayOverdraw: Bool {
         let excessAtStart: Int = budget.nodeLimitBytes / 10 - scripting.memory.drainRemaining
@@ -213,6 +208,9 @@ extension Execution {
 
     /// The most bytes that the running command may add to the data.
     package var growthBytesMax: Int {
+        if isInScript && scripting.memory.ignoresMaxmemory && admitsWholeReplies {
+            return max(0, budget.nodeRemaining + Execution.overdraftBytes, scriptGrowthRemaining)
+        }
         let maxmemory: Int =
             memory.limit == 0 || isInScript && scripting.memory.ignoresMaxmemory
             ? .max : min(memory.limit, budget.maxmemoryRemaining)

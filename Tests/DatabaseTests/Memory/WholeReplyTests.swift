@@ -132,6 +132,21 @@ import Testing
         expectEqual(jobs(in: driver.run(["eval", Self.popper, "1", "q", "2"])), 1)
     }
 
+    @Test func aScriptThatIsNotCachedYetIsRefusedBeforeItsFirstWrite() {
+        driver.execution.budget.nodeLimitBytes = 100 << 20
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged - 13 << 20
+        #expect(driver.run(["eval", "return redis.call('rpush', 'active', redis.call('rpop', 'q'))", "0"]).hasPrefix("-OOM"))
+        expectEqual(driver.run("llen q"), ":9")
+    }
+
+    @Test(arguments: ["'setbit', 'done', 7, 1", "'setrange', 'done', 0, job", "'copy', 'long', 'done'"])
+    func aScriptMayBuildAValueAfterItsPop(call: String) {
+        driver.execution.budget.nodeLimitBytes = 100 << 20
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged - 3 << 20
+        expectEqual(jobs(in: driver.run(["eval", "local job = redis.call('rpop', 'q') redis.call(\(call)) return job", "0"])), 1)
+        expectEqual(driver.run("exists done"), ":1")
+    }
+
     @Test func aShardVotesAgainstATransactionWhoseRepliesDoNotFit() {
         let cluster = ThreeShards.withOptions()
         for _ in 0..<8 { cluster.run("rpush a \(Self.job)") }
