@@ -8,6 +8,9 @@ struct MemoryGovernor {
     private static let evictionsMax: Int = 4096
     /// System keys may take the node's limit divided by this from its reserve. It is more than the largest `Execution.share(of:)`.
     private static let systemDivisor: Int = 8
+    /// The part of the reserve that they never take. The minimums for replies, a script's overdraft and the log cache don't shrink
+    /// with the node.
+    private static let keptReserveBytes: Int = 6 << 20
 
     private var pool: EvictionPool = EvictionPool()
     /// The number of the last proposed internal command.
@@ -42,7 +45,8 @@ struct MemoryGovernor {
         }
         if let (node, report) = limitingNode {
             // System keys live in the reserve, so that they take nothing from the keys.
-            let reserved: Int = min(machine.systemBytes, report.limitBytes / MemoryGovernor.systemDivisor)
+            let spare: Int = max(0, report.reserveBytes - MemoryGovernor.keptReserveBytes)
+            let reserved: Int = min(machine.systemBytes, report.limitBytes / MemoryGovernor.systemDivisor, spare)
             let available: Int = report.growthBytes(data: data, reserved: reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)

@@ -172,15 +172,15 @@ import Testing
         #expect(ask("INFO memory").contains("mem_pubsub_history_bytes:2000"))
     }
 
-    @Test func otherStateTakesNoneOfTheNodesMemoryFromKeys() throws {
+    @Test(arguments: [false, true]) func otherStateTakesMemoryFromKeysOnlyOnATinyNode(isTiny: Bool) throws {
         expectEqual(ask("SETRANGE k 5000000 x\r\nCONFIG SET maxmemory 1gb maxmemory-policy allkeys-lru"), ":5000001\r\n+OK\r\n")
         var report: MemoryReport = MemoryReport()
-        (report.limitBytes, report.dataLimitBytes) = (20_000_000, 6_000_000)
+        (report.limitBytes, report.dataLimitBytes) = (isTiny ? 20_000_000 : 80_000_000, 8_000_000)
         publish(megabytes: 2)
         let machine: StateMachine = try state()
         let budget: MemoryBudget? = MemoryGovernor().budget(
             for: machine, data: machine.dataBytes, limitingNode: (NodeID(1), report))
-        expectEqual(budget?.nodeRemaining, (6_000_000 - machine.keyBytes) / 2)
+        expectEqual(budget?.nodeRemaining, (8_000_000 - (isTiny ? machine.dataBytes : machine.keyBytes)) / 2)
     }
 
     @Test func evictionContinuesWhileTheLeadersClientsArePaused() throws {
