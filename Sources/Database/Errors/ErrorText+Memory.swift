@@ -106,7 +106,7 @@ extension ErrorText {
                 + "available for it; the command was not executed. Take the data in smaller parts")
     }
 
-    static func repliesWouldNotFit(limit: Int) -> String {
+    package static func repliesWouldNotFit(limit: Int) -> String {
         text(
             .largeWriteReply,
             "the reply needs more than the \(size(limit)) of memory that are available for it; nothing was executed. "

@@ -155,8 +155,13 @@ extension Execution {
         if bytes <= indexes.replyAllowances.room(for: item.owner, removes: removes, self) { return true }
         let limit: Int = ReplyAllowances.bytesMax(limit: budget.workBytes, removes: removes)
         if bytes > limit { return !refuse(ErrorText.replyWouldNotFit(bytes: bytes, limit: limit), reply) }
-        waitForOtherReplies()
+        waitForOtherReplies(reasonToWait(forReply: bytes, removes: removes))
         return false
+    }
+
+    func reasonToWait(forReply bytes: Int, removes: Bool) -> Bounce.Reason {
+        guard let limit = indexes.replyAllowances.limitBytes(of: item.owner) else { return .otherReplies }
+        return bytes > ReplyAllowances.bytesMax(limit: limit, removes: removes) ? .exceedsAllowance : .otherReplies
     }
 
     /// Whether a node can take a reply of unknown size.
@@ -164,9 +169,9 @@ extension Execution {
 
     /// Sends the running item back to its node, which retries it. It must have changed nothing.
     @inline(never)
-    func waitForOtherReplies() {
+    func waitForOtherReplies(_ reason: Bounce.Reason = .otherReplies) {
         if isRetry { return blocking.bounceRetry() }
-        indexes.bounces.bounceExecuting(item, itemArguments, reason: .otherReplies, self)
+        indexes.bounces.bounceExecuting(item, itemArguments, reason: reason, self)
     }
 
     /// Counts a reply that can't be refused any more, and keeps it from being dropped.

@@ -39,7 +39,7 @@ extension Execution {
         case admitted
         case refused(String)
         /// It may fit once other replies have been sent.
-        case mustWait
+        case mustWait(Bounce.Reason)
     }
 
     /// Whether the replies of transactions and scripts are admitted before their first write.
@@ -61,7 +61,9 @@ extension Execution {
         ) { $1.take(all.views, from: $0.source.lowerBound, count: $0.source.count) }
         if let error = forecast.error { return .refused(error) }
         if forecast.bytes > bytesMax { return .refused(ErrorText.repliesWouldNotFit(limit: bytesMax)) }
-        if forecast.bytes > room || !forecast.isExact && !hasReplyRoom(for: item.owner) { return .mustWait }
+        if forecast.bytes > room || !forecast.isExact && !hasReplyRoom(for: item.owner) {
+            return .mustWait(reasonToWait(forReply: forecast.bytes, removes: removes))
+        }
         allowances.transaction = TransactionReplies(
             .whole, limit: budget.workBytes, exactBytes: forecast.isExact ? forecast.bytes : nil)
         return .admitted

@@ -43,7 +43,7 @@ extension StateMachine {
         }
         switch execution.admitReplies(of: item, arguments, innerArguments) {
         case .admitted: break
-        case .mustWait: return execution.waitForOtherReplies()
+        case .mustWait(let reason): return execution.waitForOtherReplies(reason)
         case .refused(let error):
             execution.stopWatching(client)
             execution.refuse(TransactionItem.abortPrefix + error, reply)

@@ -14,6 +14,8 @@ final class Attempts {
     var count: Int = 0
     var since: Instant = Instant(nanoseconds: 0)
     var position: UInt64?
+    /// Since when its reply has been too large for this node, although the node holds little else.
+    var oversizedSince: Instant?
     /// The next attempt is made then, or when `Topology.changes` is no longer `mapChanges`.
     var notBefore: Instant = Instant(nanoseconds: 0)
     var mapChanges: UInt64 = 0
@@ -60,6 +62,7 @@ final class BouncedCommands {
             error: bounce.error.isEmpty ? nil : bounce.error)
         request.slot = bounce.slot
         request.awaitsMemory = bounce.awaitsMemory
+        request.exceedsAllowance = bounce.exceedsAllowance
         if let slot = bounce.slot { connection.shardRouting.scriptSlot = slot }
         let attempts: Attempts = takeBack(request, from: bounce.wasBlocked ? .waiting : .logged, of: connection)
         attempts.hasFailed = true

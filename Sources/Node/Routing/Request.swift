@@ -51,6 +51,7 @@ final class StoredRequest {
     var slot: Int?
     /// It has come back because other replies have taken the memory for its own.
     var awaitsMemory: Bool = false
+    var exceedsAllowance: Bool = false
 
     init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String? = nil) {
         self.item = item

@@ -12,6 +12,8 @@ final class Resender: NodeComponent {
     /// An application may read its other connections only once this one is answered. So the wait ends before those are closed as
     /// stalled, which would drop their replies.
     private static let backlogTimeout: Nanoseconds = .milliseconds(4_000)
+    /// Lets the node measure its memory a few times, and announce a larger allowance.
+    private static let oversizedTimeout: Nanoseconds = .milliseconds(2_000)
 
     private let context: NodeContext
     private let replica: Replica
@@ -80,7 +82,12 @@ final class Resender: NodeComponent {
             attempts.position = connection.requests.answeredCount
             attempts.count = 0
             attempts.since = context.now.instant
+            attempts.oversizedSince = nil
         }
+        let isOversized: Bool =
+            connection.requests.firstUnrouted?.exceedsAllowance == true
+            && context.account.usedBytes <= context.account.limitBytes / 4
+        attempts.oversizedSince = isOversized ? attempts.oversizedSince ?? context.now.instant : nil
         let hasNewMap: Bool = attempts.mapChanges != context.topology.changes
         if exchange(&attempts.hasFailed, with: false) {
             if attempts.count > 0, let error = timeoutError(attempts, of: connection) {
@@ -101,6 +108,11 @@ final class Resender: NodeComponent {
 
     /// Nil while the first request may wait longer.
     private func timeoutError(_ attempts: Attempts, of connection: ClientConnection) -> String? {
+        if let since = attempts.oversizedSince, context.now.instant - since >= Resender.oversizedTimeout,
+            connection.requests.firstUnrouted?.exceedsAllowance == true
+        {
+            return ErrorText.repliesWouldNotFit(limit: context.account.shareBytes)
+        }
         let waited: Nanoseconds = context.now.instant - attempts.since
         if connection.requests.firstUnrouted?.awaitsMemory == true || !context.topology.isSharded {
             let isStuck: Bool = backlog.map { $0.last - $0.first >= Resender.backlogTimeout } ?? false

@@ -56,6 +56,22 @@ import Testing
         expectEqual(cluster.ask("LLEN a", origin), ":\(2 * refused)\r\n")
     }
 
+    @Test(arguments: ["LPOP a 40", "MULTI\r\nLRANGE a 0 -1\r\nDEL a\r\nEXEC"])
+    func aReplyThatItsNodeCanNeverHoldIsRefusedSoon(request: String) throws {
+        let cluster = try filled(shards: 2)
+        let (origin, owner) = (cluster.machines[0], cluster.machines[1])
+        expectEqual(cluster.ask("LPOP {a}none", origin), "$-1\r\n")
+        for (machine, free) in [(owner, 1 << 30), (origin, 4 << 20)] {
+            var sample = MemorySample()
+            (sample.residentBytes, sample.privateFreeBytes) = (6 << 20, free)
+            machine.node?.handle(.memory(sample), now: cluster.now, into: &machine.effects)
+            cluster.run(milliseconds: 1_600)
+        }
+        let reply = String(cluster.ask(request, origin, milliseconds: 3_000).prefix(400))
+        #expect(reply.contains("Take the data in smaller parts"))
+        expectEqual(cluster.ask("LLEN a", origin), ":48\r\n")
+    }
+
     @Test(arguments: [1, 2]) func blockedClientsWaitForEachOther(shards: Int) throws {
         let cluster = try filled(shards: shards)
         let origin = cluster.machines[0]

@@ -6,7 +6,8 @@ import RESP
 ///     UInt8 flag | varint length, error | the item
 ///
 /// The flag is 1 if its client was blocked. Since cluster version 6 it is 2 if a slot (UInt16) follows it.
-/// Since version 7 it is 3 if the item waits for memory, which an earlier release takes for 0.
+/// Since version 7 it is 3 if the item waits for memory, and 4 if its reply alone exceeds its node's allowance. An earlier release
+/// takes both for 0.
 package struct Bounce {
     enum Reason {
         /// Its slot has moved, or an earlier command of its client was bounced.
@@ -14,6 +15,7 @@ package struct Bounce {
         case wasBlocked
         case needsSlot(Int)
         case otherReplies
+        case exceedsAllowance
     }
 
     package let item: CommandBatch.Item
@@ -21,6 +23,8 @@ package struct Bounce {
     package var wasBlocked: Bool = false
     /// Other replies have taken the memory for its own.
     package var awaitsMemory: Bool = false
+    /// It awaits memory, and will fit only if its node announces a larger allowance.
+    package var exceedsAllowance: Bool = false
     /// The slot of the first key that a script without declared keys has tried to use.
     package var slot: Int?
     /// If it is not empty, the client gets this error. The item may then lack all arguments but its first.
@@ -39,7 +43,8 @@ package struct Bounce {
         else { return nil }
         self.init(item, (0..<arguments.count).map { arguments[$0].array })
         wasBlocked = flag == 1
-        awaitsMemory = flag == 3
+        awaitsMemory = flag == 3 || flag == 4
+        exceedsAllowance = flag == 4
         self.slot = slot
         self.error = error.text
     }
@@ -55,6 +60,7 @@ package struct Bounce {
             buffer.append(byte: 2)
             buffer.append(integer: UInt16(slot))
         case .otherReplies: buffer.append(byte: 3)
+        case .exceedsAllowance: buffer.append(byte: 4)
         }
         Array(error.utf8).withView { StoredArguments.append($0, to: buffer) }
         item.append(arguments, to: buffer)
