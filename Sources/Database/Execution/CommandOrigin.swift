@@ -10,6 +10,8 @@ import Base
     @usableFromInline package private(set) var isRead: Bool = false
     /// Whether the read only measures a reply for a log entry (`ReplyForecaster`).
     var isForecast: Bool = false
+    /// The running transaction consists of commands that were sent one by one (`Share.isRun`).
+    var isRun: Bool = false
     @inline(__always) var tracksAccess: Bool { item.tracksAccess }
     private(set) var now: WallTime = WallTime(microseconds: 0)
     private(set) var observedTime: WallTime = WallTime(microseconds: 0)

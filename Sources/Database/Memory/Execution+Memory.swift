@@ -40,7 +40,9 @@ extension Execution {
     /// `OOM`.
     package func admitsGrowth() -> Bool {
         if !budget.isExhausted || isInScript && scripting.memory.ignoresMaxmemory { return true }
-        return !refuse(budget.refusal, reply)
+        // A shard's vote doesn't check these commands, so a share may have started above the limit.
+        if ignoresMaxmemory && scripting.memory.isTransactionAdmitted && shard?.isRunningShare != true { return true }
+        return !refuseGrowth(budget.refusal)
     }
 
     /// Admits and charges a client's command, or replies `OOM`.
@@ -206,14 +208,18 @@ extension Execution {
 
     // MARK: commands that need much more than their arguments
 
+    /// As in Redis, `maxmemory` stops no transaction midway. Gathered commands can still be refused as a whole.
+    private var ignoresMaxmemory: Bool {
+        if isInScript { return scripting.memory.ignoresMaxmemory }
+        return item.kind == .transaction && clusterVersion >= .wholeReplies && !origin.isRun && shard?.gathering == nil
+    }
+
     /// The most bytes that the running command may add to the data.
     package var growthBytesMax: Int {
         if isInScript && scripting.memory.ignoresMaxmemory && admitsWholeReplies {
             return max(0, budget.nodeRemaining + Execution.overdraftBytes, scriptGrowthRemaining)
         }
-        let maxmemory: Int =
-            memory.limit == 0 || isInScript && scripting.memory.ignoresMaxmemory
-            ? .max : min(memory.limit, budget.maxmemoryRemaining)
+        let maxmemory: Int = memory.limit == 0 || ignoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
         let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + Execution.overdraftBytes))
         return max(small, min(maxmemory, budget.nodeRemaining))
     }

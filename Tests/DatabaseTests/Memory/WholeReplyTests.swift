@@ -51,6 +51,17 @@ import Testing
         expectEqual(driver.run("exists long"), ":1")
     }
 
+    @Test func maxmemoryStopsNoTransactionMidway() {
+        driver.run("kv.set-parameter maxmemory 100000000")
+        driver.run("rpush numbers 2 1")
+        driver.execution.budget.workBytes = 1 << 20
+        driver.execution.budget.maxmemoryCeiling = driver.execution.budget.charged + 1_000
+        #expect(driver.run("copy long other").hasPrefix("-OOM"))
+        expectEqual(
+            driver.exec("incr n", "setrange r 200000 x", "copy long other", "sort numbers store ordered"), "*4|:1|:200001|:1|:2")
+        #expect(driver.exec("del n", "copy long third").hasPrefix("-EXECABORT"))
+    }
+
     @Test func aScriptThatHasWrittenIsNotReportedAsUnexecuted() {
         driver.execution.budget.nodeCeiling = driver.execution.budget.charged + 100_000
         let reply = driver.run(["eval", "redis.call('incr', 'n') redis.call('setrange', 's', 9000000, 'x')", "0"])

@@ -182,7 +182,11 @@ struct Share {
         }
         let outer: StateMachine.Item = execution.item
         execution.origin.setItem(StateMachine.Item(kind: .transaction, user: user))
-        defer { execution.origin.setItem(outer) }
+        execution.origin.isRun = isRun
+        defer {
+            execution.origin.isRun = false
+            execution.origin.setItem(outer)
+        }
         var forecast: ReplyForecast = execution.indexes.replyAllowances.forecaster.forecast(
             steps, limit: limit, streamBytesMax: limit / 2, execution
         ) { calls[$0.source.lowerBound].read(into: $1) }

@@ -39,12 +39,14 @@ final class ShareRun {
                 connection: share.client.connection, user: share.user, tracksAccess: share.tracksAccess))
         execution.origin.setTime(time)
         execution.shard?.isRunningShare = true
+        execution.origin.isRun = share.isRun
         // A participant was admitted when it voted. Gathered commands run before the decision, and can still be refused.
         execution.scripting.memory.isTransactionAdmitted = execution.shard?.gathering == nil
         execution.indexes.replyAllowances.transaction = admitted
         run(from: 0) { [self] in
             execution.endTransactionReplies()
             execution.shard?.isRunningShare = false
+            execution.origin.isRun = false
             execution.indexes.replyAllowances.shareBytesRemaining = .max
             execution.origin.setTime(now)
             execution.origin.setItem(outer)
