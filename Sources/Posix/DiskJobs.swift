@@ -56,6 +56,8 @@ final class FileJobs: Sendable {
         growing = GrowingFiles(steps: steps)
     }
 
+    var reusedBytes: Int { growing.reusedBytes }
+
     func perform(_ job: FileJob) {
         let isTaken = reports.post(report(of: job))
         check(isTaken, "the completion queue has capacity for every job")
@@ -96,7 +98,7 @@ final class FileJobs: Sendable {
         do throws(DiskFailure) {
             try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
         } catch {
-            guard error.isOutOfSpace, growing.dropSpare() else { throw error }
+            guard error.isOutOfSpace, growing.releaseSpace() else { throw error }
             try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
         }
     }

@@ -56,6 +56,7 @@ package final class DiskQueue {
     private let statistics: DriverStatistics
     private let writer: BlockWriter
     private let reports: Mailbox<Report>
+    private let files: FileJobs
     private let diskThread: WorkerThread<DiskJob>
     private let fileThread: WorkerThread<FileJob>
     /// The submitted operations. Those from `firstWaiting` on have not started yet.
@@ -90,7 +91,9 @@ package final class DiskQueue {
     /// Whether the data directory has been deleted. Open files still accept writes, but those could never be read again.
     package var isDirectoryRemoved: Bool { directory.isRemoved }
     /// The free disk space and the id of the file system.
-    package var freeSpace: (free: UInt64, fileSystem: UInt64)? { directory.freeSpace }
+    package var freeSpace: (free: UInt64, fileSystem: UInt64)? {
+        directory.freeSpace.map { ($0.free + UInt64(files.reusedBytes), $0.fileSystem) }
+    }
     /// The error to report when the directory has been deleted.
     package var removal: DiskFailure { DiskFailure(file: directory.path, operation: "find", code: ENOENT) }
 
@@ -115,6 +118,7 @@ package final class DiskQueue {
             check(isTaken, "the completion queue has capacity for every job")
         }
         let files = FileJobs(steps: steps, reports: reports)
+        self.files = files
         fileThread = try WorkerThread(name: "kvd files", capacity: DiskQueue.outstandingMax + 1) { files.perform($0) }
         if (mode == .auto || mode == .async) && probe.isDirect { asyncWriter = AsyncWriter(notifier: reports.descriptor) }
         noteMode()

@@ -2,6 +2,7 @@ import Base
 import CLinux
 import Glibc
 import Storage
+import Synchronization
 
 /// Files that are written under a temporary name until they are complete: state files and snapshot parts. They use direct I/O if
 /// possible, because they are not read again soon and one large flush at the end would delay log writes.
@@ -9,7 +10,7 @@ import Storage
 /// A large discarded file is kept as a spare and reused for the next one. Freeing and reallocating many blocks would occupy the
 /// file system's journal, and so block log writes, for tens of milliseconds.
 ///
-/// Used only by the file thread.
+/// Used only by the file thread, except for `reusedBytes`.
 final class GrowingFiles: @unchecked Sendable {
     private struct OpenFile {
         var name: FileName
@@ -17,9 +18,9 @@ final class GrowingFiles: @unchecked Sendable {
         var isDirect: Bool
         /// Bytes written through the page cache since the last sync.
         var unsynced = 0
-        /// The end of the written data, and whether bytes of a reused file may follow it.
+        /// The end of the written data, and the size of the reused file that it overwrites.
         var end = 0
-        var isRecycled = false
+        var recycledBytes: Int = 0
     }
 
     private let steps: FileSteps
@@ -30,7 +31,12 @@ final class GrowingFiles: @unchecked Sendable {
     static let spare = FileName("spare" + FileSteps.unfinishedSuffix)
     /// Smaller files are not worth reusing.
     private static let spareBytesMin = 1 << 20
-    private var hasSpare = false
+    /// 0 without a spare.
+    private var spareBytes: Int = 0
+    private var hasSpare: Bool { spareBytes > 0 }
+    /// The rest of the reused files that is still to be overwritten. Like the spare, it counts as free space.
+    var reusedBytes: Int { reused.load(ordering: .relaxed) }
+    private let reused: Atomic<Int> = Atomic(0)
 
     init(steps: FileSteps) { self.steps = steps }
 
@@ -45,15 +51,18 @@ final class GrowingFiles: @unchecked Sendable {
         do throws(DiskFailure) {
             if offset == 0 {
                 forget(name)
+                let recycledBytes: Int = spareBytes
+                reused.add(recycledBytes, ordering: .relaxed)
                 let isRecycled = try takeSpare(temporary(name))
                 let (descriptor, isDirect) = try steps.openToWrite(temporary(name), anew: !isRecycled)
-                files.append(OpenFile(name: name, descriptor: descriptor, isDirect: isDirect, isRecycled: isRecycled))
+                files.append(OpenFile(name: name, descriptor: descriptor, isDirect: isDirect, recycledBytes: recycledBytes))
             }
             guard let position = files.firstIndex(where: { $0.name == name }) else {
                 throw steps.failure(temporary(name), "write", ENOENT)
             }
             try write(position, offset: offset, bytes)
             files[position].end = max(files[position].end, offset + bytes.count)
+            countReusedBytes()
             return nil
         } catch {
             // Free the space of both the partial file and the spare.
@@ -104,7 +113,7 @@ final class GrowingFiles: @unchecked Sendable {
                 throw steps.failure(temporary(name), "write", ENOENT)
             }
             // Cut off the rest of the reused file.
-            if file.isRecycled && ftruncate(file.descriptor, off_t(file.end)) != 0 {
+            if file.recycledBytes > 0 && ftruncate(file.descriptor, off_t(file.end)) != 0 {
                 throw steps.failure(temporary(name), "write")
             }
             try steps.sync(file.descriptor, temporary(name), operation: "write")
@@ -128,7 +137,7 @@ final class GrowingFiles: @unchecked Sendable {
         if !hasSpare, let size = steps.size(of: name), size >= GrowingFiles.spareBytesMin,
             (try? steps.moveUnsynced(from: name, to: GrowingFiles.spare)) != nil
         {
-            hasSpare = true
+            spareBytes = size
         } else {
             steps.removeUnsynced(name)
         }
@@ -138,7 +147,7 @@ final class GrowingFiles: @unchecked Sendable {
     /// restore the old name with new contents.
     private func takeSpare(_ name: FileName) throws(DiskFailure) -> Bool {
         if !hasSpare { return false }
-        hasSpare = false
+        spareBytes = 0
         try steps.rename(from: GrowingFiles.spare, to: name)
         return true
     }
@@ -146,14 +155,31 @@ final class GrowingFiles: @unchecked Sendable {
     /// Removes the spare file to free its space.
     ///
     /// - Returns: whether there was one.
-    @discardableResult func dropSpare() -> Bool {
+    @discardableResult private func dropSpare() -> Bool {
         if !hasSpare { return false }
         steps.removeUnsynced(GrowingFiles.spare)
-        hasSpare = false
+        spareBytes = 0
         return true
     }
 
+    /// Frees the spare and the rest of reused files. Returns whether there was anything to free.
+    func releaseSpace() -> Bool {
+        var hasFreed: Bool = dropSpare()
+        for (position, file) in files.enumerated() where file.recycledBytes > file.end {
+            if ftruncate(file.descriptor, off_t(file.end)) != 0 { continue }
+            files[position].recycledBytes = 0
+            hasFreed = true
+        }
+        countReusedBytes()
+        return hasFreed
+    }
+
+    private func countReusedBytes() {
+        reused.store(files.reduce(0) { $0 + max(0, $1.recycledBytes - $1.end) }, ordering: .relaxed)
+    }
+
     private func forget(_ name: FileName) {
+        defer { countReusedBytes() }
         files.removeAll { file in
             if file.name != name { return false }
             Glibc.close(file.descriptor)

@@ -160,6 +160,12 @@ private final class DiskHarness {
         try write("state-2")
         let taken = FileSteps.Step.rename(from: GrowingFiles.spare, to: FileName("state-2.unfinished"))
         expect("state-2", "a reused file", before: [taken, .syncDirectory])
+        // The rest of a reused file counts as free space, so the log must be able to get it.
+        growing.discard(FileName("state-2"))
+        #expect(growing.extend(FileName("state-3"), offset: 0, large.buffer.view) == nil)
+        expectEqual(growing.reusedBytes, 1 << 20)
+        expectEqual([growing.releaseSpace(), growing.releaseSpace()], [true, false])
+        expectEqual([growing.reusedBytes, steps.size(of: FileName("state-3.unfinished"))], [0, 1 << 20])
     }
 
     @Test(arguments: [true, false]) func blocksAreWrittenAtTheirOffsets(isDirect: Bool) throws {
