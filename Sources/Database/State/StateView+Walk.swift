@@ -35,9 +35,11 @@ extension StateView {
         let isInTag = bound & ((1 << below) - 1) != 0
         var lastTag: UInt64?
         visits += 1
-        var prefetched = 0
-        for slot in Subtable.home(firstTag)..<Subtable.slots {
-            if slot >= prefetched { prefetched = prefetchAhead(subtable, from: slot) }
+        let start: Int = Subtable.home(firstTag)
+        for slot in start..<start + StateView.window { prefetchHead(subtable, slot) }
+        for slot in start..<Subtable.slots {
+            prefetchHead(subtable, slot + StateView.window)
+            prefetchRest(subtable, slot + StateView.window / 2)
             guard let entry = subtable.entry(at: slot) else { continue }
             let tag = subtable.tag(at: slot)
             if tag < firstTag { continue }
@@ -55,27 +57,22 @@ extension StateView {
         bound = next
         isAtEnd = isOver || depth == 0
     }
-    /// How many entries are prefetched together, so that their cache misses overlap (as in `KeyPrefetcher`).
-    private static let window = 16
-    /// How much of each entry is prefetched, one cache line at a time.
-    private static let prefetchedBytes = 256
 
-    /// Prefetches the entries of the next slots; returns the first slot after them.
-    private func prefetchAhead(_ subtable: Subtable, from slot: Int) -> Int {
-        let end = min(slot + StateView.window, Subtable.slots)
-        var sum: UInt64 = 0
-        for index in slot..<end {
-            if let entry = subtable.entry(at: index) { sum &+= UInt64(entry.pointer.load(as: UInt8.self)) }
-        }
-        for index in slot..<end {
-            guard let entry = subtable.entry(at: index) else { continue }
-            let last = min(entry.byteCount, StateView.prefetchedBytes) - 1
-            for offset in stride(from: 64, to: last, by: 64) {
-                sum &+= UInt64(entry.pointer.load(fromByteOffset: offset, as: UInt8.self))
-            }
-            sum &+= UInt64(entry.pointer.load(fromByteOffset: last, as: UInt8.self))
-        }
-        prefetchSink &+= sum
-        return end
+    /// How many slots ahead the scan prefetches, so that the cache misses overlap with the encoding of earlier keys.
+    private static let window: Int = 16
+    /// How much of each entry is prefetched.
+    private static let prefetchedBytes: Int = 256
+
+    @inline(__always)
+    private func prefetchHead(_ subtable: Subtable, _ slot: Int) {
+        if slot < Subtable.slots, let entry = subtable.entry(at: slot) { prefetch(entry.pointer, lines: 1) }
+    }
+
+    /// The head has arrived by now, and has the entry's size.
+    @inline(__always)
+    private func prefetchRest(_ subtable: Subtable, _ slot: Int) {
+        guard slot < Subtable.slots, let entry = subtable.entry(at: slot) else { return }
+        let last: Int = Int(bitPattern: entry.pointer) & 63 + min(entry.byteCount, StateView.prefetchedBytes) - 1
+        prefetch(entry.pointer + 64, lines: last / 64)
     }
 }

@@ -62,8 +62,6 @@ package final class StateView {
     var database = 0
     var bound: UInt64 = 0
     var isAtEnd = false
-    /// Accumulates prefetched bytes, so that the compiler can't optimize the loads away.
-    var prefetchSink: UInt64 = 0
     /// The number of keys visited in the current step.
     var visits = 0
 
