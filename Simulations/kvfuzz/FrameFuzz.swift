@@ -126,7 +126,7 @@ struct FrameFuzz: FuzzTarget {
             _ = KillOutcome(frame.payload)
             return nil
         case .refusal, .keepalive, .message, .removal, .busyKeepalive, .challenge, .proof, .guestReads, .guestReplies,
-            .scriptKill, .keyInterests, .keyChanges, .slotMap, .healthRequest:
+            .scriptKill, .keyInterests, .keyChanges, .slotMap, .healthRequest, .snapshotProgress:
             return nil
         }
     }

@@ -199,7 +199,7 @@ package enum Tool {
     static let snapshotTimeout = Option<UInt64>(
         "timeout", placeholder: "ms",
         help:
-            "Finish with the parts received so far after this time. (default: 10 s plus twice the estimated time to write and verify the data)",
+            "Finish with the parts received so far after this time. (default: wait while the parts make progress)",
         problem: { $0 < 1 || $0 > 3_600_000 ? "1 to 3600000 milliseconds" : nil })
 
     // Options for importing and exporting RDB files.

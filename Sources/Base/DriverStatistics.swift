@@ -5,6 +5,8 @@ package final class DriverStatistics {
     package var network = "epoll"
     /// Event-loop iterations ("turns").
     package var turns: UInt64 = 0
+    /// Slices of background work. The node counts them, so that the driver can tell such a turn from an empty one.
+    package var backgroundSlices: UInt64 = 0
     /// Waits for events (one per turn).
     package var waits: UInt64 = 0
     /// Socket reads, and the bytes read.

@@ -14,16 +14,20 @@ struct OpenSnapshot: Sendable {
     var report: SnapshotReport?
     /// Set only on the initiator.
     var collection: Collection?
+    /// When each unfinished part last made progress.
+    var progress: [(node: NodeID, at: Instant)] = []
 
     /// The reports that the initiator has collected.
     struct Collection: Sendable {
         let allowsPartial: Bool
+        let waitsForProgress: Bool
         let shards: [[NodeID]]
         /// Ascending by participant. The report is nil until it arrives.
         var answers: [(nodeIncarnation: NodeIncarnation, report: SnapshotReport?)]
 
         init(_ request: SnapshotRequest, _ marker: SnapshotMarker) {
             (allowsPartial, shards) = (request.allowsPartial, request.shards)
+            waitsForProgress = request.waitsForProgress
             answers = (request.participants + request.unreachable).ordered().map { node in
                 let wanted: NodeIncarnation = marker.member(node)?.nodeIncarnation ?? NodeIncarnation(node, Incarnation(0))
                 let reason: MissingReason? =
@@ -35,10 +39,11 @@ struct OpenSnapshot: Sendable {
 
     /// When participants stop waiting for markers, so that their reports arrive before the initiator's deadline.
     var channelsDeadline: Instant { since + Nanoseconds(timeLimit.rawValue / 4 * 3) }
+    private var progressedAt: Instant { progress.reduce(since) { max($0, $1.at) } }
     /// The initiator's deadline.
-    var deadline: Instant { since + timeLimit }
+    var deadline: Instant { progressedAt + timeLimit }
     /// When a node stops waiting to hear the outcome.
-    var forgottenAt: Instant { since + Nanoseconds(timeLimit.rawValue * 2) }
+    var forgottenAt: Instant { progressedAt + Nanoseconds(timeLimit.rawValue * 2) }
 }
 
 /// This node's part of a snapshot, while it is being built.

@@ -21,7 +21,7 @@ package struct SnapshotOptions: Sendable {
     package var channelBytesMax: UInt64 = 64 << 20
     /// Bytes recorded on all channels for all snapshots.
     package var recordedBytesMax: UInt64 = 256 << 20
-    /// The longest time that a snapshot may take.
+    /// The longest time limit of a snapshot.
     package var timeLimitMax = Nanoseconds.milliseconds(3_600_000)
     /// The longest continuous time that replies to clients are held, however many snapshots overlap.
     package var holdMax = Nanoseconds.milliseconds(200)
@@ -56,6 +56,8 @@ package struct SnapshotRequest: Equatable, Sendable {
     package var isStrict = true
     /// After this time the snapshot ends with the parts that it has.
     package var timeLimit = Nanoseconds.milliseconds(10_000)
+    /// Whether a node's time limit starts again whenever its part makes progress.
+    package var waitsForProgress: Bool = false
     /// Whether to keep a snapshot with missing parts. Otherwise it is aborted.
     package var allowsPartial = true
     /// The most bytes to record on one channel. Each node's own limit also applies.

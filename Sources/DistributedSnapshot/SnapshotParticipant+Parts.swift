@@ -104,6 +104,7 @@ extension SnapshotParticipant {
         else { return }
         if case .part = report.body, open[index].collection?.answers[place].nodeIncarnation != report.nodeIncarnation { return }
         open[index].collection?.answers[place].report = report
+        open[index].progress.removeAll { $0.node == peer }
     }
 
     /// Handles the initiator's message that a snapshot has ended.

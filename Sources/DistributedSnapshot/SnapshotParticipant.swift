@@ -7,7 +7,7 @@ import Base
 /// - `channelOpened` and `channelClosed` when a link to a peer finishes its handshake or closes (both directions at once).
 /// - `frameSent` for each frame that it encodes. The result is the colour for the frame's header.
 /// - `frameArrived` for each frame, *before* processing it, and `messageArrived` for a frame with a `SnapshotMessage`.
-/// - `initiate`, `abort`, `recordWritten`, `recordFailed` and `partStored`, and `tick` at `nextDeadline`.
+/// - `initiate`, `abort`, `partProgressed`, `recordWritten`, `recordFailed` and `partStored`, and `tick` at `nextDeadline`.
 ///
 /// An earlier time than before leaves the clock unchanged.
 package struct SnapshotParticipant: Sendable {
@@ -117,6 +117,20 @@ package struct SnapshotParticipant: Sendable {
     }
 
     // MARK: Parts
+
+    /// More of a node's part was written or verified. The node may be this one.
+    package mutating func partProgressed(_ id: SnapshotID, on writer: NodeID, now: Instant) {
+        advance(now)
+        guard let index = open.firstIndex(where: { $0.id == id }), open[index].marker.member(writer)?.isParticipant == true
+        else { return }
+        if let collection = open[index].collection {
+            guard collection.waitsForProgress,
+                collection.answers.contains(where: { $0.nodeIncarnation.node == writer && $0.report == nil })
+            else { return }
+        }
+        open[index].progress.removeAll { $0.node == writer }
+        open[index].progress.append((writer, clock))
+    }
 
     /// The local state is written.
     package mutating func recordWritten(_ id: SnapshotID, digest: UInt64, bytes: UInt64, now: Instant) {

@@ -11,7 +11,7 @@ import Storage
 //
 // It never holds a file descriptor, reads a clock, uses randomness that it was not given, calls the driver or blocks. The same
 // events in the same order give the same effects, byte for byte, and the simulator depends on that. There are two exceptions for
-// long scripts, and no result depends on them: `NodeOptions.scriptClock` and `beginBusyKeepalives`.
+// long work, and no result depends on them: `NodeOptions.scriptClock` and `beginBusyKeepalives`.
 //
 // Start reading with `NodeEvent` and `NodeEffects` (the contract) and `NodeComponents` (the parts). A write then passes through `Dispatcher`,
 // `Router` or `ShortPath`, `OwnShard`, `Proposer`, `EntryBuilder`, `RaftDriver`, `Applier`, `ClientReplies` and `Responder`. docs/ARCHITECTURE.md has the map.
@@ -72,6 +72,7 @@ package final class Node {
         components.replication.membership.reportAddresses()
         components.replication.rejoin.start(after: recovered.lastIncarnation)
         components.replication.store.adopt(recovered.states)
+        components.replication.store.noteApplying(recovered.replayTime)
         components.files.saver.noteSaved(at: recovered.states.files.isEmpty ? context.now.wall : recovered.states.time)
         if log.isDiverged {
             components.files.installer.markDiverged("its digest differed from the majority's before the restart")

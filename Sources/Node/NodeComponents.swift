@@ -45,7 +45,7 @@ final class NodeComponents {
             shutdown: shutdown)
         logWriter = LogWriter(context, replication, clients, peers)
         rounds = ProposalRounds(context, replication, clients, commands, applier: applier, raft: raft)
-        idleFreeing = IdleFreeing(context, replication.replica, rounds)
+        idleFreeing = IdleFreeing(replication)
         replication.replica.sink = commands.replies
         replication.transport.delegate = peers.router
         sharding.frames.health = health

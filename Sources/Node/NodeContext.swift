@@ -27,6 +27,8 @@ final class NodeContext {
     var configuration: ServerConfiguration = ServerConfiguration()
     /// Whether the driver should end another turn without waiting for an event.
     var isTurnWanted: Bool = false
+    /// Set by `BackgroundScheduler`.
+    var throttle: WriteThrottle = WriteThrottle()
     var lifecycle: Lifecycle = Lifecycle()
     var peerRejections: PeerRejections = PeerRejections()
     /// Recorded for the simulator's checkers while they are not nil.

@@ -78,8 +78,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private var isFirstTurn = true
     /// When the sockets were last polled.
     private var polledAt: Instant = Instant(nanoseconds: 0)
-    /// Consecutive turns that neither waited nor had any event.
+    /// Consecutive turns that neither waited nor had any event or background work.
     private var emptyTurns = 0
+    private var backgroundSlices: UInt64 = 0
     /// When the process statistics are next updated.
     private var nextProcessUpdate: Instant
     /// When free disk space and memory are next reported to the node.
@@ -158,7 +159,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             }
             let hasEvents = try backend.wait(until: until, now: asked, sink: self)
             if didSendBusyKeepalives { try catchUp() }
-            emptyTurns = hasEvents || wake > asked ? 0 : emptyTurns + 1
+            emptyTurns = hasEvents || wake > asked || backgroundSlices != statistics.backgroundSlices ? 0 : emptyTurns + 1
+            backgroundSlices = statistics.backgroundSlices
         } catch {
             throw .failed(error)
         }

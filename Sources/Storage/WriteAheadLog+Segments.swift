@@ -23,6 +23,9 @@ extension WriteAheadLog {
         return bytes
     }
 
+    /// Bytes of the segments before the current one, which compaction can free.
+    package var closedSegmentBytes: Int { segments.dropLast().reduce(0) { $0 + $1.byteCount } }
+
     /// The log's file names, for checkers. Complete only while the log is idle.
     package var fileNames: [FileName] { (segments + spares.map(\.file) + retired).map(\.name) }
 

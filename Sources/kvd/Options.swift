@@ -179,18 +179,18 @@ extension Options {
     private static let stateFileLogBytes = Option<ByteSize>(
         "state-file-log-bytes", default: ByteSize(mebibytes: 64), placeholder: "size",
         help: "Write a state file (a Raft snapshot) and compact the log after the log has grown by about this many bytes, or "
-            + "by the size of the last state file if that is larger.",
+            + "by up to half the size of the data if that is larger.",
         problem: { $0.bytes >= 1 << 16 && $0.bytes <= 1 << 40 ? nil : "a size from 64kb to 1024gb" })
     private static let digestCheckSeconds = Option<Int>(
         "digest-check-seconds", default: 600, placeholder: "seconds",
         help: "Interval at which the leader checks the replicas for divergence by comparing digests; six times as long "
-            + "while nothing is written. 0 turns the check off.",
+            + "while nothing is written, and longer if the check would take over 2 % of the time. 0 turns the check off.",
         problem: { $0 >= 0 && $0 <= 604_800 ? nil : "a number from 0 to 604800" })
     private static let stateRate = Option<ByteSize>(
         "state-rate", default: ByteSize(mebibytes: 8), placeholder: "size",
         help:
-            "Bytes per second at which state files and snapshots are written while clients are active. The node writes faster "
-            + "if a file would take more than a minute, or if memory is short.",
+            "Bytes per second at which state files and snapshots are written while the node is busy. It writes faster "
+            + "if a file would take more than a minute, if the log grows quickly, or if memory is short.",
         problem: { $0.bytes >= 1 << 16 && $0.bytes <= 1 << 40 ? nil : "a size from 64kb to 1024gb" })
     private static let network = Option<NetworkMode>(
         "network", default: .auto, placeholder: "mode",

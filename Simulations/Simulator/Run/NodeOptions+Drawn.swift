@@ -137,6 +137,7 @@ extension StateFileOptions {
         busyTurnBytes = random.choice(of: [64, 1000, 16 << 10])
         idleTurnBytes = random.choice(of: [200, 4000, 128 << 10])
         busyBytesPerSecond = random.choice(of: [100_000, 1 << 20, 32 << 20])
+        idleDelay = .microseconds(random.choice(of: [100, 50_000, 50_000]))
         chunkBytes = random.choice(of: [4096, 8192, 1 << 16])
         operationsMax = random.choice(of: [1, 4])
         fetchChunkBytes = random.choice(of: [4096, 16384, 1 << 18])

@@ -81,8 +81,8 @@ enum SnapshotTake {
         _ stop: StopSignals?
     ) throws(Failure) -> SnapshotInfo {
         let began = monotonicNow()
-        // A node finishes every snapshot within an hour.
-        let limit = Nanoseconds.milliseconds((request.milliseconds ?? 3_600_000) + 5_000)
+        // Without a timeout, the node ends a snapshot that makes no progress.
+        let limit: Nanoseconds? = request.milliseconds.map { .milliseconds($0 + 5_000) }
         var finishedAt: Instant?
         var isExplained = false
         while true {
@@ -93,11 +93,16 @@ enum SnapshotTake {
             if info.state != "open" && (info.state == "aborted" || info.manifestBytes > 0) { return info }
             let elapsed = monotonicNow() - began
             if info.state != "open" && finishedAt == nil { finishedAt = monotonicNow() }
-            if let finishedAt, finishedAt + .milliseconds(5_000) < monotonicNow() {
+            // A disk that was slow for the parts may be slow for the manifest.
+            if let finishedAt,
+                finishedAt + max(.milliseconds(5_000), Nanoseconds((finishedAt - began).rawValue / 4)) < monotonicNow()
+            {
                 throw Failure(
                     "node \(server.node.id) can't store the manifest of snapshot \(id); see the node's log for the reason")
             }
-            if elapsed > limit { throw Failure("snapshot \(id) did not finish in time; see 'kvctl kv.snapshot status \(id)'") }
+            if let limit, elapsed > limit {
+                throw Failure("snapshot \(id) did not finish in time; see 'kvctl kv.snapshot status \(id)'")
+            }
             try stop?.check()
             if elapsed > .milliseconds(1_000) && !isExplained {
                 isExplained = true

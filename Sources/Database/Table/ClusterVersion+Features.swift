@@ -120,6 +120,7 @@ extension ClusterVersion {
     /// XINFO STREAM, DUMP, SCAN, the charges of scripts and the order of blocked clients don't depend on a replica's history.
     @inlinable package static var historyIndependence: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
+    @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
     @inlinable package static var wholeReplies: Self { seventh }

@@ -11,6 +11,7 @@ struct RecoveredNode {
     let report: RecoveryReport
     let machine: StateMachine
     let raftState: RecoveredState
+    let replayTime: Nanoseconds
     /// The previous incarnation; 0 if there was no log.
     let lastIncarnation: Incarnation
     /// Set if the log ends before the state file, and must begin again after it.
@@ -31,11 +32,13 @@ struct RecoveredNode {
             scriptQuota: options.scriptQuota, cacheBytesMax: min(options.raft.cacheBytesMax, options.raft.spareCacheBytesMax),
             progress: progress)
         recovery.applyMarker = marker
+        recovery.clock = options.scriptClock
         let recovered = try WriteAheadLog.recover(from: source, identity: identity, options: options.log, visitor: &recovery)
         try states.requireNoGap(base: recovered.log.base(of: .first).index)
         var state: RecoveredState = recovery.recoveredState()
         state.isResyncing = recovered.log.isResyncing
         self.states = states
+        replayTime = recovery.replayTime
         (log, report) = (recovered.log, recovered.report)
         (machine, raftState, lastIncarnation) = (recovery.machine, state, recovery.incarnation)
         logRestart = recovery.restart.map { ($0.index, $0.term) }

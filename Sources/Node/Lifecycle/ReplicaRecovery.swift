@@ -10,6 +10,9 @@ import Storage
 struct ReplicaRecovery: RecoveryVisitor {
     let machine: StateMachine
     var applyMarker: ApplyMarker?
+    var clock: (@Sendable () -> Instant)?
+    /// The time spent applying entries, by `clock`.
+    private(set) var replayTime: Nanoseconds = Nanoseconds(0)
     private(set) var incarnation = Incarnation(0)
     private var state = RecoveredState()
     /// The last entry in the state file, and its term; zero without one.
@@ -71,7 +74,9 @@ struct ReplicaRecovery: RecoveryVisitor {
     mutating func commitHint(group: GroupID, index: LogIndex) {
         guard group == .first, index > state.commitHint else { return }
         state.commitHint = index
+        let start: Instant? = index > stateIndex ? clock?() : nil
         applyCommitted()
+        if let start, let clock { replayTime = Nanoseconds(replayTime.rawValue + (clock() - start).rawValue) }
     }
 
     private mutating func applyCommitted() {

@@ -66,7 +66,7 @@ final class Shutdown: NodeComponent {
         guard context.lifecycle.isStopping else { return }
         if !context.lifecycle.hasEndedIncarnation { endIncarnation() }
         if context.now.instant < activeDeadline {
-            if !isAllAnswered || store.isStateOnlyInMemory || !disk.log.isIdle { return }
+            if !isAllAnswered || store.isStateOnlyInMemory || store.savesBeforeExit || !disk.log.isIdle { return }
             if !hasSealedLog {
                 hasSealedLog = true
                 return disk.log.seal()

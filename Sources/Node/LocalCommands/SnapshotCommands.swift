@@ -30,8 +30,8 @@ struct SnapshotCommands: LocalCommandFamily {
     }
 
     /// KV.SNAPSHOT TAKE [STRICT|CAUSAL] [TIMEOUT milliseconds] [WHOLE]: replies with the id once the snapshot has started. With
-    /// WHOLE, a snapshot that would be partial is aborted. The default timeout is 10 s plus twice the time needed to write and
-    /// read back the state while serving clients.
+    /// WHOLE, a snapshot that would be partial is aborted. Without TIMEOUT, the snapshot waits for every part that makes
+    /// progress. Earlier releases report none, so the time that may pass without progress grows with the state.
     private func snapshotTake() {
         if context.topology.isSharded && context.id.shard != .first {
             return replyError("ERR only a node of shard 0 can start a snapshot, which then covers all shards; see KV.SHARDS")
@@ -44,6 +44,7 @@ struct SnapshotCommands: LocalCommandFamily {
         let writing = budget.duration(stateBytes: snapshots.stateBytesMax)
         request.timeLimit = min(
             context.options.snapshots.timeLimitMax, Nanoseconds(request.timeLimit.rawValue + 4 * writing.rawValue))
+        request.waitsForProgress = true
         var index = 2
         while index < arguments.count {
             let word = arguments[index]
@@ -60,6 +61,7 @@ struct SnapshotCommands: LocalCommandFamily {
                     return replyError("ERR the timeout of a snapshot is 1 to \(limit) milliseconds")
                 }
                 request.timeLimit = .milliseconds(UInt64(milliseconds))
+                request.waitsForProgress = false
                 index += 1
             } else {
                 return replyError("ERR syntax error")

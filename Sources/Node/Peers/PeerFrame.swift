@@ -35,6 +35,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case healthRequest = 52
     /// The answer: `NodeReport.text`.
     case healthReport = 53
+    /// The id of a snapshot whose part the sender is still writing. Since cluster version 7, also between shards.
+    case snapshotProgress = 54
     /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16
     /// A chunk of a state file (`StateFileChunk`).
@@ -76,7 +78,7 @@ package enum PeerFrameType: UInt8, Sendable {
         switch self {
         case .healthRequest, .healthReport: false
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
-        case .shardHistory: false
+        case .shardHistory, .snapshotProgress: false
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
             .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .keyInterests, .keyChanges, .challenge, .proof:
             false

@@ -13,6 +13,7 @@ final class Applier: NodeComponent {
     private let scripts: ScriptSupervisor
     private let digests: DigestCheck
     private let budget: BackgroundBudget
+    private let store: StateFileStore
     private let accountLimit: AccountLimit
     private let upgrader: ClusterUpgrader
     private let absentNodes: AbsentNodeTracker
@@ -30,6 +31,7 @@ final class Applier: NodeComponent {
         scripts = replication.scripts
         digests = replication.digests
         budget = replication.budget
+        store = replication.store
         accountLimit = replication.accountLimit
         upgrader = replication.upgrader
         absentNodes = replication.absentNodes
@@ -65,7 +67,9 @@ final class Applier: NodeComponent {
         swap(&batch, &committed)
         let sink: any ReplySink = replica.sink
         if !machine.isSuspended { sink.willApplyEntries() }
+        let start: Instant? = context.options.scriptClock?()
         let count: Int = apply(batch, to: machine, sink)
+        if let start, let end = context.options.scriptClock?() { store.noteApplying(end - start) }
         if count < batch.count {
             if count == 0 { swap(&batch, &committed) } else { committed = Array(batch[count...]) }
             return

@@ -12,6 +12,8 @@ final class DigestCheck {
     /// While nothing is written, rounds are this many intervals apart. They continue, because RAM can be corrupted without a
     /// write.
     private static let idleFactor: UInt64 = 6
+    /// Regular rounds are at least this many times their cost apart. That keeps them below 2 % of the thread, with a margin.
+    private static let costFactor: UInt64 = 60
 
     private let id: NodeID
     private let interval: Nanoseconds?
@@ -23,6 +25,7 @@ final class DigestCheck {
     private var requestedVoters: [NodeID]?
     /// The point-in-time view whose digest is being computed.
     private var record: StateView?
+    private var cost: PassCost = PassCost()
     private var findings: [DigestTally.Finding] = []
 
     /// Rounds in which a majority confirmed this node's digest, and the index of the latest.
@@ -47,10 +50,12 @@ final class DigestCheck {
     var conflict: String? { tally.conflict ?? counters.conflict }
 
     /// Whether the leader must request a round now. If so, the next one is due an interval later.
-    func takeDueRound(now: Instant, changes: UInt64) -> Bool {
+    func takeDueRound(now: Instant, changes: UInt64, dataBytes: Int) -> Bool {
         guard let interval, !isComputing else { return false }
         let isIdle = changes == changesAtLastRound && conflict == nil
-        let isDue: Bool = now - lastRoundAt >= Nanoseconds(interval.rawValue * (isIdle ? DigestCheck.idleFactor : 1))
+        let usual: UInt64 = interval.rawValue * (isIdle ? DigestCheck.idleFactor : 1)
+        let affordable: UInt64 = cost.estimate(dataBytes: dataBytes).rawValue * DigestCheck.costFactor
+        let isDue: Bool = now - lastRoundAt >= Nanoseconds(max(usual, affordable))
         if !isDue && (conflict == nil || !counters.takeDueRound(sinceLast: now - lastRoundAt)) { return false }
         lastRoundAt = now
         return true
@@ -79,8 +84,12 @@ final class DigestCheck {
         requestedVoters = nil
         (lastRoundAt, changesAtLastRound) = (now, machine.changes)
         tally.begin(index: machine.appliedIndex, voters: voters)
-        if record == nil { record = machine.openView() }
+        if record != nil { return }
+        record = machine.openView()
+        if record != nil { cost = PassCost(dataBytes: machine.dataBytes) }
     }
+
+    func noteComputing(_ time: Nanoseconds) { cost.add(time) }
 
     /// Digests about `budgetBytes` of the state. When the digest is complete, returns the arguments of
     /// `InternalCommand.digestComputed`.

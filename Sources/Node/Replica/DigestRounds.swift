@@ -25,14 +25,21 @@ final class DigestRounds: NodeComponent {
     /// On the leader: proposes a round if one is due.
     func requestIfDue() {
         guard replica.canServe, replica.clusterVersion >= .digestChecks, !transport.peers.isEmpty,
-            digests.takeDueRound(now: context.now.instant, changes: replica.changes)
+            digests.takeDueRound(now: context.now.instant, changes: replica.changes, dataBytes: replica.machine.dataBytes)
         else { return }
         let voters: [NodeID] = replica.raft.configuration(at: replica.raft.commitIndex).voters
         proposer.propose(.digestRequested, voters.map { UInt64($0.rawValue) })
     }
 
     func afterProposing() {
-        guard budget.slice > 0, let report = digests.advance(budgetBytes: budget.slice) else { return }
+        guard digests.isComputing else { return }
+        var report: [UInt64]?
+        let time: Nanoseconds = budget.run { bytes in
+            report = digests.advance(budgetBytes: bytes)
+            return digests.isComputing
+        }
+        digests.noteComputing(time)
+        guard let report else { return }
         proposer.propose(.digestComputed, report)
         context.isTurnWanted = true
         installer.actOnDigests()

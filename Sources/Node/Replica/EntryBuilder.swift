@@ -33,7 +33,7 @@ final class EntryBuilder: NodeComponent {
     private var expiryEntry: LogIndex?
     /// The latest timestamp that this node has given to an entry.
     private(set) var lastStamp: WallTime = WallTime(microseconds: 0)
-    /// The next entry is held back, because it could not be sent yet anyway or for the commit delay.
+    /// The next entry is held back, because it could not be sent yet anyway, for the commit delay or by the `WriteThrottle`.
     private(set) var isHeldBack: Bool = false
     private var delay: CommitDelay = CommitDelay()
     private var wantsEmptyEntry: Bool = false
@@ -178,12 +178,15 @@ final class EntryBuilder: NodeComponent {
                 if owner == context.id { addOwn(batch) } else { batch.withView { addForwarded($0, from: owner) } }
                 _ = waitingBatches.popFirst()
             }
+            // The log write of this entry starts a hold, and its completion brings a turn.
+            if context.throttle.isActive { break }
         }
     }
 
     /// While the replication window is full, the entry could not be sent anyway, so it keeps collecting commands.
     private var shouldKeepBatching: Bool {
-        payloadBytes < context.options.limits.entryBytesMax && (replica.isWindowFull || delayEnd != nil)
+        if context.throttle.holdsUntil != nil { return true }
+        return payloadBytes < context.options.limits.entryBytesMax && (replica.isWindowFull || delayEnd != nil)
     }
 
     /// An entry that can't grow is not delayed.
@@ -255,7 +258,7 @@ final class EntryBuilder: NodeComponent {
         return deadline <= context.now.wall
     }
 
-    var activeDeadline: Instant { isHeldBack ? delayEnd ?? .never : expiryDeadline }
+    var activeDeadline: Instant { isHeldBack ? context.throttle.holdsUntil ?? delayEnd ?? .never : expiryDeadline }
 
     /// When the next expiry needs an entry. An entry that is already waiting will advance the time by itself.
     private var expiryDeadline: Instant {

@@ -36,7 +36,7 @@ struct ReplicaComponents {
         transport = PeerTransport(context)
         replica = Replica(context, disk, raft: consensus, machine: recovered.machine)
         digests = DigestCheck(id: context.id, interval: options.digestCheckInterval, now: context.now.instant)
-        budget = BackgroundBudget(options.stateFiles)
+        budget = BackgroundBudget(context)
         accountLimit = AccountLimit(context, replica)
         archive = SnapshotArchive()
         entries = EntryBuilder(context, transport, replica)

@@ -1,32 +1,50 @@
 import Base
 
-/// Limits how fast a node encodes each state file or snapshot part, so that clients are still served (docs/design.md, 7.6).
+/// Decides how much background work a turn may do (docs/internals/background-work.md).
 ///
-/// While the node serves clients, each file is rate-limited to leave them CPU and disk: a log write that queues behind a state
-/// file delays a client. Once the node has been idle for a while, there is no limit. In between, the rate grows with the idle
-/// time, because a short pause often means that another node is waiting for a CPU, and encoding at full speed would delay it
-/// further.
+/// An idle node works without a pause. On a busy one, two token buckets apply: bytes, because a log write that queues behind a
+/// file delays a client, and time, because clients wait for the thread. Both fill faster with the *debt*, which is 0 for work that
+/// is on schedule and 1 for work at its limit.
 struct BackgroundPace {
-    /// The node counts as idle after this long without client work.
-    static let idleAfter = Nanoseconds.milliseconds(50)
-    /// The rate doubles each time the idle time grows by this much.
-    static let doublesAfter = Nanoseconds.milliseconds(10)
-    /// The smallest slice worth encoding, in bytes.
-    static let sliceBytesMin = 4096
-    /// The rate is raised so that a state of any size is encoded in about this many seconds, if the machine is fast enough.
-    static let secondsMax = 60
+    /// What one turn may do.
+    struct Slice {
+        /// For each job; 0 for no work.
+        var bytes: Int = 0
+        /// For all jobs together; nil for no limit.
+        var time: Nanoseconds?
+    }
+
+    /// Each command keeps the node busy for this long, on top of `StateFileOptions.idleDelay` for its turn. A loaded node often
+    /// waits for a disk or a peer, and full speed in those pauses would take their CPU and disk.
+    private static let commandTime: Nanoseconds = .microseconds(20)
+    private static let busyTimeMax: Nanoseconds = .milliseconds(10)
+    /// The time between slices on a busy node without events. On an idle node, slices double in size at this interval.
+    private static let interval: Nanoseconds = .microseconds(500)
+    /// A longer turn earns no longer slice.
+    private static let turnTimeMax: Nanoseconds = .milliseconds(50)
+    private static let sliceBytesMin: Int = 4096
+    /// The rate is raised so that a state of any size is encoded in about this many seconds, if its share of the time allows.
+    private static let secondsMax: Int = 60
+
+    /// The part of a busy thread's time that background work may take. Up to a half, clients' latency at most doubles.
+    static func share(debt: Double) -> Double { 0.2 + 0.3 * min(max(debt, 0), 1) }
 
     private let options: StateFileOptions
-    private var workedAt: Instant?
-    private var filledAt = Instant(nanoseconds: 0)
-    /// The bytes that may be encoded now, as in a token bucket.
-    private var allowance = 0.0
-    private(set) var isBusy = false
-    /// Bytes per second while the node serves clients.
+    /// Whether the time of the work is measured. If not, only its size bounds a slice.
+    private let isTimed: Bool
+    private var idleAt: Instant = Instant(nanoseconds: 0)
+    private var turnAt: Instant = Instant(nanoseconds: 0)
+    private var turnTime: Nanoseconds = Nanoseconds(0)
+    private var filledAt: Instant = Instant(nanoseconds: 0)
+    private var byteCredit: Double = 0
+    /// In nanoseconds. It is negative after a slice that took too long.
+    private var timeCredit: Double = 0
+    /// Bytes per second on a busy node without debt.
     private var rate: Int
 
-    init(_ options: StateFileOptions) {
+    init(_ options: StateFileOptions, isTimed: Bool) {
         self.options = options
+        self.isTimed = isTimed
         rate = options.busyBytesPerSecond
     }
 
@@ -35,33 +53,51 @@ struct BackgroundPace {
 
     private func rate(_ stateBytes: Int) -> Int { max(options.busyBytesPerSecond, stateBytes / BackgroundPace.secondsMax) }
 
-    /// How long encoding about `stateBytes` takes while the node serves clients, if the machine is fast enough.
+    /// How long encoding about `stateBytes` takes on a busy node, if the machine is fast enough.
     func duration(stateBytes: Int) -> Nanoseconds {
         Nanoseconds(UInt64(Double(stateBytes) / Double(rate(stateBytes)) * 1e9))
     }
 
-    /// Call at the end of a turn that did work for clients.
-    mutating func noteWork(_ now: Instant) { workedAt = now }
+    /// Call in every turn, with the number of commands, entries and read requests that it has handled.
+    mutating func noteTurn(work: UInt64, now: Instant) {
+        turnTime = now - turnAt
+        turnAt = now
+        if work == 0 { return }
+        let claimed: Nanoseconds = Nanoseconds(options.idleDelay.rawValue + work * BackgroundPace.commandTime.rawValue)
+        idleAt = min(max(idleAt, now) + claimed, now + max(options.idleDelay, BackgroundPace.busyTimeMax))
+    }
 
-    /// The bytes that each file may encode in this turn; 0 for none.
-    mutating func slice(now: Instant) -> Int {
-        let pause = workedAt.map { now > $0 ? now - $0 : Nanoseconds(0) } ?? BackgroundPace.idleAfter
-        isBusy = pause < BackgroundPace.idleAfter
-        let elapsed = now > filledAt ? (now - filledAt).rawValue : 0
-        filledAt = now
-        guard isBusy else { return options.idleTurnBytes }
-        let factor = 1 << Int(pause.rawValue / BackgroundPace.doublesAfter.rawValue)
-        let most = max(options.busyTurnBytes, min(options.busyTurnBytes * factor, options.idleTurnBytes))
-        // Capping the elapsed time at one second loses nothing, because one second already earns more than a slice.
-        let earned = Double(rate * factor) * Double(min(elapsed, 1_000_000_000)) / 1e9
-        allowance = min(Double(most), allowance + earned)
-        let bytes = Int(allowance)
-        check(bytes >= 0 && bytes <= most, "a slice in a busy turn is within its limit")
-        if bytes < min(BackgroundPace.sliceBytesMin, options.busyTurnBytes) { return 0 }
-        allowance -= Double(bytes)
-        return bytes
+    func isIdle(at now: Instant) -> Bool { now >= idleAt }
+
+    /// Takes the current turn's slice.
+    mutating func slice(debt: Double) -> Slice {
+        let elapsed: Double = Double(min(turnAt - filledAt, .milliseconds(1_000)).rawValue)
+        filledAt = turnAt
+        if isIdle(at: turnAt) {
+            timeCredit = 0
+            // The sooner after a command, the likelier the next one has to wait for this slice.
+            let doublings: UInt64 = min((turnAt - idleAt).rawValue / BackgroundPace.interval.rawValue, 16)
+            return Slice(bytes: min(options.busyTurnBytes << doublings, options.idleTurnBytes))
+        }
+        let factor: Double = Double(1 << Int(8 * min(max(debt, 0), 1)))
+        let bytesPerSecond: Double = Double(rate) * factor
+        let share: Double = BackgroundPace.share(debt: debt)
+        // The buckets hold about what one turn earns, so a slice is long only where clients wait for long turns anyway.
+        let turn: Double = Double(min(max(turnTime, BackgroundPace.interval), BackgroundPace.turnTimeMax).rawValue)
+        let bytesMax: Double = max(Double(options.busyTurnBytes) * factor, isTimed ? bytesPerSecond * turn / 1e9 : 0)
+        byteCredit = min(bytesMax, byteCredit + bytesPerSecond * elapsed / 1e9)
+        timeCredit = min(share * turn, timeCredit + share * elapsed)
+        let bytes: Int = Int(byteCredit)
+        if timeCredit < 0 || bytes < min(BackgroundPace.sliceBytesMin, options.busyTurnBytes) { return Slice() }
+        byteCredit -= Double(bytes)
+        return Slice(bytes: bytes, time: Nanoseconds(UInt64(timeCredit)))
+    }
+
+    /// Takes the time that a job has used. The charge is capped, because the process may have been paused.
+    mutating func charge(_ time: Nanoseconds) {
+        timeCredit = max(timeCredit - Double(time.rawValue), -Double(BackgroundPace.busyTimeMax.rawValue))
     }
 
     /// When the next slice is due if no event comes first.
-    var nextSlice: Instant { isBusy ? filledAt + .microseconds(500) : filledAt }
+    var nextSlice: Instant { max(filledAt, min(idleAt, filledAt + BackgroundPace.interval)) }
 }

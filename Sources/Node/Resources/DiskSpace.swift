@@ -66,14 +66,43 @@ final class DiskSpace: NodeComponent {
             clamping: otherShards?.sum { $0.disk.fileSystem == fileSystem ? Int(clamping: $0.disk.needed) : 0 } ?? 0)
         if lacksSegment && free > own.needed + UInt64(segmentBytes) { checkAt = context.now.instant }
         dropSnapshotPartsForReserve()
+        store.logAllowance = logAllowance
         evaluate()
+    }
+
+    /// The log holds up to three intervals: between the two files, after the newer one, and while the next is written. Each gets half
+    /// the size of the state, or down to a quarter if a snapshot part would not fit otherwise (docs/guides/sizing.md).
+    private var logAllowance: Int {
+        let state: Int = replica.usedMemory
+        let parts: Int = archive.jobs.reduce(archive.partBytes) { $0 + $1.writer.byteCount }
+        let fixed: Int = 6 * context.options.stateFiles.logBytesMin + 3 * context.options.log.segmentBytes
+        let available: Int = spareBytes + disk.log.diskBytes + parts - state - fixed
+        return min(state / 2, max(state / 4, available / 3))
+    }
+
+    /// This node's share of the free space that no reserve needs; negative if that is short.
+    private var spareBytes: Int { (Int(min(own.free, 1 << 60)) - Int(min(deniedToSnapshots, 1 << 60))) / nodesOnDisk }
+
+    private var nodesOnDisk: Int { 1 + transport.peers.count { $0.diskSpace.fileSystem == own.fileSystem } }
+
+    /// Whether the node can afford to keep an old file and its log for a peer until the next file is complete.
+    var hasRoomForTransfers: Bool { own.fileSystem != 0 && spareBytes > 2 * store.logGrowthMax + store.displacedBytes }
+
+    /// Whether new state files would free enough space to be worth writing the whole state.
+    var gainsFromStateFile: Bool {
+        if own.level == .exhausted || store.files.count < 2 || store.mayShrink { return true }
+        let closed: Int = disk.log.closedSegmentBytes
+        return closed > 0 && closed >= min(replica.usedMemory / 8, -spareBytes)
     }
 
     /// The disk space reserved for state files. Two are kept besides the one being written, and the log can't be compacted
     /// without them.
     private var stateFileReserve: Int {
         let state: Int = replica.usedMemory
-        return max(state, state * (3 - min(store.files.count, 2)) - store.writingBytes)
+        if store.files.count < 2 { return max(state, state * (3 - store.files.count) - store.writingBytes) }
+        // The file after the one that is being written gets the space of the oldest.
+        let forNext: Int = max(0, state - store.files[0].byteCount)
+        return min(state, max(0, state - store.writingBytes - store.displacedBytes) + forNext)
     }
 
     /// The sum of the reserves of all nodes on a file system.
@@ -197,7 +226,7 @@ final class DiskSpace: NodeComponent {
     @discardableResult func dropSnapshotPartsForReserve() -> Bool {
         if own.fileSystem == 0 { return true }
         // Nodes that share a disk write their parts at the same time.
-        let writers: Int = 1 + transport.peers.count { $0.diskSpace.fileSystem == own.fileSystem }
+        let writers: Int = nodesOnDisk
         while own.free < deniedToSnapshots + UInt64(archive.space.writtenBytes * writers) {
             guard let (id, bytes) = archive.dropOldestPart() else { return false }
             own.free += UInt64(bytes)

@@ -33,10 +33,17 @@ final class LogWriter: NodeComponent {
         gate = clients.gate
     }
 
-    var deadline: Instant { heldSequence != nil && snapshotHold?.isHolding == false ? context.now.instant : .never }
+    /// Until when Raft is not told of durable writes; nil if it is told at once. The throttle delays no election.
+    private var holdEnd: Instant? {
+        if snapshotHold?.isHolding == true { return .never }
+        guard let end = context.throttle.holdsUntil, let leader = replica.raft.leader, leader != context.id else { return nil }
+        return end
+    }
+
+    var deadline: Instant { heldSequence == nil ? .never : holdEnd ?? context.now.instant }
 
     func prepareTurn() {
-        if snapshotHold?.isHolding == false, let sequence = heldSequence.take() { replica.persisted(sequence) }
+        if heldSequence != nil, holdEnd == nil, let sequence = heldSequence.take() { replica.persisted(sequence) }
     }
 
     func finishTurn() {
@@ -62,7 +69,7 @@ final class LogWriter: NodeComponent {
             switch item {
             case .persist(let group, let sequence):
                 check(group == replica.id, "a write belongs to a group of this node")
-                heldSequence = snapshotHold?.isHolding == true ? sequence : nil
+                heldSequence = holdEnd != nil ? sequence : nil
                 if heldSequence == nil { replica.persisted(sequence) }
             case .incarnation(let started):
                 if rejoin.needsNewIncarnation {

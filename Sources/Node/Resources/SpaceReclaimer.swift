@@ -32,7 +32,7 @@ final class SpaceReclaimer: NodeComponent {
         let now: Instant = context.now.instant
         saver.dropOlderFileIfSaveFailed()
         if space.own.level == .exhausted { saver.saveWithoutDelay() }
-        if store.writing == nil, !store.isPaused,
+        if store.writing == nil, !store.isPaused, space.gainsFromStateFile,
             now - lastSaveRequestAt > Nanoseconds(context.options.stateFiles.retryDelay.rawValue / 5)
         {
             lastSaveRequestAt = now

@@ -121,6 +121,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
             // As on a link within the shard, Raft's messages must precede the markers. An inactive node must send none.
             if context.lifecycle.isActive { raft.drain() }
             snapshots.receiveMessage(frame.payload, from: node.id)
+        case .snapshotProgress: snapshots.receiveProgress(frame.payload, from: node.id, on: link)
         case .healthRequest, .healthReport: health?.take(frame, from: node.peer, on: link, of: links.transport)
         case .clientAddress: node.peer.setClientAddress(frame.payload)
         case .listeners:

@@ -132,10 +132,30 @@ final class SnapshotCoordinator: NodeComponent {
     private func take(_ progress: SnapshotPartWriter.Progress, _ id: SnapshotID) {
         let now: Instant = context.now.instant
         switch progress {
+        case .advanced: announceProgress(id)
         case .stateWritten(let digest, let bytes): update { $0.recordWritten(id, digest: digest, bytes: bytes, now: now) }
         case .stored: update { $0.partStored(id, now: now) }
         case .failed: update { $0.recordFailed(id, now: now) }
         }
+    }
+
+    /// Every node is told, because those that have finished must still wait for the outcome.
+    private func announceProgress(_ id: SnapshotID) {
+        participant.partProgressed(id, on: context.id, now: context.now.instant)
+        guard replica.clusterVersion >= .snapshotProgress else { return }
+        for peer in transport.peers + links.all.map(\.peer) {
+            guard let release = peer.release, release.newest >= .snapshotProgress,
+                let link = transport(to: peer.id).openLink(to: peer.id)
+            else { continue }
+            transport(to: peer.id).send(.snapshotProgress, on: link) { $0.append(integer: id.rawValue) }
+        }
+    }
+
+    func receiveProgress(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
+        guard payload.count == 8 else {
+            return transport(to: peer).close(link, because: "a snapshot progress frame is malformed")
+        }
+        participant.partProgressed(SnapshotID(payload.integer(at: 0, as: UInt64.self)), on: peer, now: context.now.instant)
     }
 
     // MARK: recording

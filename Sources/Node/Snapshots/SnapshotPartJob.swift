@@ -29,6 +29,8 @@ final class SnapshotPartJob {
     var publication: UInt64?
     /// Set once the file is published: reads it back to verify it.
     var readBack: FileReadBack?
+    /// When the other nodes are next told of progress; nil before the first slice.
+    var reportAt: Instant?
     let scratch = ByteBuffer(capacity: 1 << 16)
 
     init(_ id: SnapshotID, _ record: StateView, _ state: LocalState, _ writer: StateFileWriter) {

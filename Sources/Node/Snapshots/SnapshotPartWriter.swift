@@ -9,6 +9,7 @@ import Storage
 /// Like a state file, a part is encoded in slices from a point-in-time view, and counts only after it has been read back.
 final class SnapshotPartWriter {
     enum Progress {
+        case advanced
         case stateWritten(digest: UInt64, bytes: UInt64)
         case stored
         case failed
@@ -16,6 +17,7 @@ final class SnapshotPartWriter {
     typealias Report = (Progress, SnapshotID) -> Void
 
     static let viewsMax: Int = StateMachine.viewsMax
+    private static let reportInterval: Nanoseconds = .milliseconds(1_000)
 
     private let context: NodeContext
     private let disk: Disk
@@ -104,12 +106,23 @@ final class SnapshotPartWriter {
         if isIdle { return }
         verifyManifests()
         for job in archive.jobs where job.record.isAbandoned { fail(job, StateView.abandonedReason, report) }
-        for job in archive.jobs { if let file = job.readBack { disk.readMore(file) } }
-        if budget.slice == 0 { return }
-        for job in archive.jobs where canAdvance(job) {
-            let bytes: Int = budget.slice / archive.jobs.count + 1
-            if let file = job.readBack { verify(file, of: job, bytes, report) } else { encode(job, bytes, report) }
+        if canAdvance {
+            budget.run { bytes in
+                let share: Int = bytes / archive.jobs.count + 1
+                for job in archive.jobs where canAdvance(job) { advance(job, share, report) }
+                return canAdvance
+            }
         }
+        for job in archive.jobs { if let file = job.readBack { disk.readMore(file) } }
+    }
+
+    private func advance(_ job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
+        let now: Instant = context.now.instant
+        if job.reportAt ?? now <= now {
+            if job.reportAt != nil { report(.advanced, job.id) }
+            job.reportAt = now + SnapshotPartWriter.reportInterval
+        }
+        if let file = job.readBack { verify(file, of: job, budgetBytes, report) } else { encode(job, budgetBytes, report) }
     }
 
     private func canAdvance(_ job: SnapshotPartJob) -> Bool {
@@ -140,7 +153,7 @@ final class SnapshotPartWriter {
 
     private func verify(_ file: FileReadBack, of job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
         do throws(StorageError) {
-            guard try file.advance(budgetBytes: budgetBytes) == .complete else { return disk.readMore(file) }
+            guard try file.advance(budgetBytes: budgetBytes) == .complete else { return }
             let found = try file.finish()
             let part = try SnapshotPartFile(
                 file: file.name.text, found.header, state: file.section(.group), found.machine, digest: found.digest,

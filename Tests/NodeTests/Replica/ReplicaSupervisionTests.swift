@@ -48,7 +48,7 @@ import Testing
         }
         func isDue(after milliseconds: UInt64) -> Bool {
             bench.pass(milliseconds: milliseconds)
-            return digests.takeDueRound(now: bench.context.now.instant, changes: machine.changes)
+            return digests.takeDueRound(now: bench.context.now.instant, changes: machine.changes, dataBytes: 0)
         }
         expectEqual([599_999, 1, 0].map(isDue), [false, true, false])
         observe(.digestRequested, [1, 2, 3])

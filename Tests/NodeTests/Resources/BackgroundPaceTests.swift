@@ -4,64 +4,75 @@ import Testing
 @testable import Node
 @testable import TestSupport
 
+/// How much of a thread background work gets, in a model of the event loop.
 @Suite struct BackgroundPaceTests {
-    private func pace(_ rate: Int) -> BackgroundPace {
+    /// Runs for a second. Clients send `commands` every `period`, or as soon as possible, and a turn with them takes `turn`.
+    /// Times are in microseconds, and a byte of background work takes 8 ns.
+    private func run(commands: UInt64, turn: UInt64, period: UInt64 = 0, rate: Int = 1 << 30, debt: Double = 0)
+        -> (percent: Int, longest: Int)
+    {
         var options = StateFileOptions()
         options.busyBytesPerSecond = rate
-        return BackgroundPace(options)
-    }
-
-    /// The bytes granted in one second, with a turn every `microseconds`.
-    private func bytes(_ pace: inout BackgroundPace, every microseconds: UInt64) -> Int {
-        var now = Instant(nanoseconds: 1_000_000_000)
-        let end = now + .milliseconds(1000)
-        var total = 0
-        _ = pace.slice(now: now)
-        while now < end {
-            now = now + .microseconds(microseconds)
-            pace.noteWork(now)
-            total += pace.slice(now: now)
+        var pace = BackgroundPace(options, isTimed: true)
+        var now = Instant(nanoseconds: 0)
+        var arrival: Instant = now
+        var (total, longest): (UInt64, UInt64) = (0, 0)
+        while now.nanoseconds < 1_000_000_000 {
+            let hasCommands: Bool = now >= arrival
+            if hasCommands { (arrival, now) = (now + .microseconds(period), now + .microseconds(turn)) }
+            pace.noteTurn(work: hasCommands ? commands : 0, now: now)
+            let slice: BackgroundPace.Slice = pace.slice(debt: debt)
+            let time: UInt64 = min(UInt64(slice.bytes) * 8, max(slice.time?.rawValue ?? .max, UInt64(options.busyTurnBytes) * 8))
+            pace.charge(Nanoseconds(time))
+            (total, longest) = (total + time, max(longest, time))
+            now = max(now + Nanoseconds(time + 1), min(arrival, pace.nextSlice))
         }
-        return total
+        return (Int(total / 10_000_000), Int(longest / 1000))
     }
 
-    @Test(arguments: [7, 50, 130, 400])
-    func aBusyNodeKeepsToTheConfiguredRate(every microseconds: UInt64) {
-        for rate in [1 << 20, 10_000_000, 32 << 20] {
-            var pace = pace(rate)
-            let total = bytes(&pace, every: microseconds)
-            #expect(total > rate * 97 / 100 && total < rate * 107 / 100, "\(rate): \(total)")
+    @Test func aLightClientLeavesNearlyAllOfTheTimeAtAnyRate() {
+        let (percent, longest) = run(commands: 1, turn: 20, period: 5_000, rate: 65_536)
+        #expect(percent >= 95 && longest <= 1_100)
+    }
+
+    @Test(arguments: [200, 20_000]) func aBusyThreadGivesAShareThatGrowsWithTheDebt(turn: Int) {
+        for (debt, share): (Double, Int) in [(0, 20), (0.5, 35), (1, 50), (9, 50)] {
+            let (percent, longest) = run(commands: 50, turn: UInt64(turn), debt: debt)
+            #expect(abs(percent - share) <= 3 && longest <= turn + 60, "debt \(debt)")
         }
     }
 
-    @Test func aLargeStateRaisesTheRateToBoundTheDuration() {
-        var pace = pace(1 << 20)
-        expectEqual(pace.duration(stateBytes: 5 << 20), .milliseconds(5_000))
-        expectEqual(pace.duration(stateBytes: 1 << 40), .milliseconds(60_000))
-        pace.begin(stateBytes: 600 << 20)
-        let total = bytes(&pace, every: 100)
-        #expect(total > 9 << 20 && total < 11 << 20)
-        pace.begin(stateBytes: 1000)
-        #expect(bytes(&pace, every: 100) < 2 << 20)
+    @Test func theRateAppliesInShortPausesButNotToDebt() {
+        expectEqual(run(commands: 50, turn: 100, period: 1_000, rate: 8 << 20).percent, 6)
+        #expect(run(commands: 50, turn: 100, period: 1_000, rate: 8 << 20, debt: 1).percent >= 40)
     }
 
-    @Test func anIdleNodeTakesLargeSlicesAndABusyOneWaits() {
-        let options = StateFileOptions()
-        var pace = BackgroundPace(options)
-        var now = Instant(nanoseconds: 1_000_000_000)
-        #expect(pace.slice(now: now) == options.idleTurnBytes && pace.nextSlice == now)
-        pace.noteWork(now)
-        now = now + .microseconds(10)
-        #expect(pace.slice(now: now) == 0 && pace.nextSlice > now && pace.isBusy)
-        // A long turn doesn't increase the slice size.
-        now = now + .milliseconds(4)
-        expectEqual(pace.slice(now: now), options.busyTurnBytes)
-        // The slice grows with the idle time, which may be caused by a pause of another node.
-        now = now + .milliseconds(10)
-        #expect(pace.slice(now: now) == 2 * options.busyTurnBytes && pace.isBusy)
-        now = now + .milliseconds(35)
-        #expect(pace.slice(now: now) == options.idleTurnBytes && pace.isBusy)
-        now = now + .milliseconds(1)
-        #expect(pace.slice(now: now) == options.idleTurnBytes && !pace.isBusy)
+    @Test func theThrottleHoldsInProportionToTheLogsGrowthUpToALimit() {
+        var throttle = WriteThrottle()
+        let holds: [UInt64?] = [(7_000, 0), (11_000, 0), (11_000, 1), (1 << 30, 1)].map { (bytes: Int, milliseconds: UInt64) in
+            throttle.limit(logBytes: bytes, now: Instant(nanoseconds: milliseconds * 1_000_000))
+            return throttle.holdsUntil.map { $0.nanoseconds / 1_000_000 }
+        }
+        expectEqual(holds, [nil, 1, nil, 251])
+    }
+
+    @Test func digestRoundsTakeAtMostTwoPercent() {
+        for (dataBytes, measuredSeconds, costSeconds): (Int, UInt64, UInt64) in [(50_000_000_000, 0, 400), (0, 30, 30)] {
+            let start = Instant(nanoseconds: 0)
+            let check = DigestCheck(id: NodeID(1), interval: .milliseconds(600_000), now: start)
+            check.noteComputing(.milliseconds(measuredSeconds * 1000))
+            let isDue: [Bool] = [50, 100].map { (factor: UInt64) in
+                check.takeDueRound(now: start + .milliseconds(factor * costSeconds * 1000), changes: 1, dataBytes: dataBytes)
+            }
+            expectEqual(isDue, [false, true])
+        }
+    }
+
+    @Test func aReplayMayTakeAsLongAsSavingTheState() {
+        var replay = ReplayCost(StateFileOptions())
+        replay.add(.milliseconds(45_000))
+        replay.saved(through: .milliseconds(15_000), cost: PassCost(time: .milliseconds(40_000), dataBytes: 4 << 30))
+        expectEqual([4 << 30, 2 << 30].map { (bytes: Int) in replay.isDue(dataBytes: bytes) }, [false, true])
+        expectEqual([1 << 30, 1 << 20].map { replay.isWorthSavingAtExit(dataBytes: $0) }, [false, true])
     }
 }

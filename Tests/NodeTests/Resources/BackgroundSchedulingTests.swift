@@ -8,21 +8,8 @@ import Testing
 
 /// When a node encodes, verifies and frees data beside its clients' commands.
 @Suite struct BackgroundSchedulingTests {
-    @Test func theAllowanceStartsEmptyAndHoldsAtMostOneSecond() {
-        var options = StateFileOptions()
-        // One byte per nanosecond.
-        (options.busyBytesPerSecond, options.busyTurnBytes) = (1_000_000_000, 2_000_000_000)
-        var pace = BackgroundPace(options)
-        expectEqual(pace.nextSlice.nanoseconds, 0)
-        for (time, bytes): (UInt64, Int) in [(4095, 0), (4095, 0), (4096, 4096), (9096, 5000), (3_000_000_000, 1_000_000_000)] {
-            pace.noteWork(Instant(nanoseconds: time))
-            expectEqual(pace.slice(now: Instant(nanoseconds: time)), bytes)
-            expectEqual(pace.nextSlice.nanoseconds, time + 500_000)
-        }
-    }
-
     @Test func commandsEntriesAndReadsEachSlowDownAJob() throws {
-        let bench = try Bench()
+        let bench = try Bench { $0.stateFiles.idleDelay = .milliseconds(10) }
         let parts: NodeComponents = bench.components
         let (scheduler, budget): (BackgroundScheduler, BackgroundBudget) = (parts.scheduler, parts.replication.budget)
         expectEqual(budget.slice, 0)
@@ -32,7 +19,8 @@ import Testing
         bench.joinCluster()
         parts.replication.store.requestFile()
         parts.files.saver.afterProposing()
-        bench.context.statistics.entriesApplied = 0
+        scheduler.afterProposing()
+        bench.pass(milliseconds: 50)
         scheduler.afterProposing()
         expectEqual(budget.slice, 131_072)
         for work: [UInt64] in [[1, 0, 0], [0, 1, 0], [0, 0, 1], [0, 0, 0], [1, 1, 0], [1, 0, 1]] {
@@ -50,23 +38,23 @@ import Testing
         expectEqual(budget.slice, 10_000)
     }
 
-    @Test(arguments: [false, true]) func droppedKeysAreFreedOnlyInIdleTurnsOrOnRequest(hasCommand: Bool) throws {
+    @Test(arguments: [false, true]) func droppedKeysAreFreedInSlicesOrOnRequest(purges: Bool) throws {
         let bench = try Bench()
         bench.joinCluster()
         try bench.execute("DEBUG POPULATE \(3 * StateMachine.freedPerEntry)")
         try bench.execute("FLUSHALL ASYNC")
         let (machine, freeing): (StateMachine, IdleFreeing) = (bench.replica.machine, bench.components.idleFreeing)
         let used: Int = machine.usedMemory
-        if hasCommand { bench.submit("DEL k") }
-        bench.context.isTurnWanted = !hasCommand
-        freeing.afterProposing()
-        expectEqual(machine.usedMemory, used)
-        expectEqual([machine.hasPendingFrees, bench.takeTurnRequest()], [true, !hasCommand])
+        expectEqual(machine.hasPendingFrees, true)
         expectFields(bench.info("memory"), "mem_not_counted_for_evict:\(used - machine.keyBytes)")
-        if hasCommand {
+        if purges {
             expectEqual(bench.ask("MEMORY PURGE"), "+OK")
         } else {
-            repeat { freeing.afterProposing() } while bench.takeTurnRequest()
+            for _ in 0..<100 where bench.components.scheduler.activeDeadline != .never {
+                bench.pass(milliseconds: 1)
+                bench.components.scheduler.afterProposing()
+                freeing.afterProposing()
+            }
         }
         expectEqual(machine.hasPendingFrees, false)
     }

@@ -159,17 +159,16 @@ import Testing
         expectEqual(console.takeLog().count { $0.hasPrefix("the disk has enough free space again") }, 1)
     }
 
-    @Test func aLowDiskGetsAStateFileEveryTwoSecondsAndASecondOneWithoutWrites() throws {
+    @Test func aLowDiskGetsStateFilesOnlyWhileTheyFreeSpace() throws {
         let console = try Console()
-        console.wait(5000)
+        console.ask("SETRANGE large 500000 a")
         console.report(.diskSpace(free: 1, fileSystem: 1))
-        let written: [UInt64] = (0..<9).map { second in
-            console.cluster.run(milliseconds: 20)
-            if second < 4 { console.ask("DEL k") }
-            defer { console.wait(990) }
+        let written: [UInt64] = ["DEL other", "DEL other", "DEL large", "DEL other"].map { command in
+            console.ask(command)
+            for _ in 0..<30 { console.wait(505) }
             return console.node.stateFilesWritten
         }
-        expectEqual(written, [1, 1, 2, 2, 3, 3, 3, 3, 4])
+        expectEqual(written, [2, 2, 4, 4])
     }
 
     @Test func theOlderStateFileMakesRoomOnlyIfTheDiskRefusedTheLastOne() throws {
@@ -229,19 +228,5 @@ import Testing
             return log.writtenBytes > before
         }
         expectEqual(grew, [false, true, false])
-    }
-
-    @Test func backgroundWorkSpeedsUpWithIdleTime() {
-        var options = StateFileOptions()
-        options.idleTurnBytes = 1 << 20
-        func slice(rate: Int, idle milliseconds: UInt64) -> Int {
-            options.busyBytesPerSecond = rate
-            var pace = BackgroundPace(options)
-            pace.noteWork(Instant(nanoseconds: 5_000_000_000))
-            return pace.slice(now: Instant(nanoseconds: 5_000_000_000) + .milliseconds(milliseconds))
-        }
-        expectEqual([4095, 4096].map { slice(rate: $0, idle: 0) }, [0, 4096])
-        expectEqual([9, 10, 20, 49, 50].map { slice(rate: 5000, idle: $0) }, [5000, 10_000, 20_000, 80_000, 1 << 20])
-        expectEqual([9, 10, 49].map { slice(rate: 1 << 30, idle: $0) }, [16_384, 32_768, 262_144])
     }
 }

@@ -30,6 +30,11 @@ final class LogCompactor: NodeComponent {
         }
     }
 
+    func diskCompleted(_ operation: UInt64) -> Bool {
+        store.noteCompleted(operation)
+        return false
+    }
+
     func trim(throughNewestFile: Bool = false) {
         // DEBUG RELOAD reads the log after its state file.
         if verifier.isRunning { return }
@@ -43,7 +48,9 @@ final class LogCompactor: NodeComponent {
         through = min(through, files.count >= kept ? files[files.count - kept].index : raft.log.baseIndex)
         through = min(through, min(raft.appliedIndex, raft.durableIndex))
         // A peer that is fetching a file needs the entries after it next.
-        if let sent = sender.recentlySentIndex, disk.log.bytes(after: sent, of: replica.id) < 4 * store.logBytesMax {
+        if let sent = sender.recentlySentIndex,
+            space.hasRoomForTransfers || disk.log.bytes(after: sent, of: replica.id) < 4 * store.logBytesMax
+        {
             through = min(through, sent)
         }
         guard through > raft.log.baseIndex, let term = raft.term(at: through) else { return }

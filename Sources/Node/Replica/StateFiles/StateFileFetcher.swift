@@ -19,6 +19,7 @@ final class StateFileFetcher: NodeComponent {
     private var retryAt: Instant = Instant(nanoseconds: 0)
     private var rebuildAt: Instant = Instant(nanoseconds: 0)
     private var transferAt: Instant = Instant(nanoseconds: 0)
+    private var reportAt: Instant = Instant(nanoseconds: 0)
 
     init(_ context: NodeContext, _ replication: ReplicaComponents, _ saver: StateFileSaver, _ installer: StateInstaller) {
         self.context = context
@@ -206,6 +207,7 @@ final class StateFileFetcher: NodeComponent {
         fetching.operationsInFlight.remove(at: position)
         if fetching.publication == operation, let writer = fetching.writer {
             fetching.readBack = disk.readBack(writer, buildsState: true)
+            reportAt = nextReport
         }
         context.isTurnWanted = true
         return true
@@ -220,6 +222,7 @@ final class StateFileFetcher: NodeComponent {
     /// Loads the next slice of the fetched file from this node's disk. No client is served until that is done, so it runs at full speed, with
     /// turns in between for heartbeats.
     private func load(_ file: FileReadBack, of fetching: IncomingStateFile) {
+        if file.canAdvance || file.requestedBytes == 0 { reportProgress(of: fetching) }
         guard installer.freeCurrentState(), installer.canInstall(through: fetching.coveredIndex ?? fetching.index) else { return }
         do throws(StorageError) {
             if try file.advance(budgetBytes: context.options.stateFiles.idleTurnBytes) == .complete {
@@ -231,6 +234,15 @@ final class StateFileFetcher: NodeComponent {
             if file.isContentInvalid, let link = transport.openLink(to: fetching.from) { reportDamage(fetching, on: link) }
             fail(disk.noteFailure(of: file, error), retriesAtOnce: false)
         }
+    }
+
+    private var nextReport: Instant { context.now.instant + Nanoseconds(context.options.stateFiles.retryDelay.rawValue / 4) }
+
+    /// Loading can take minutes. A request beyond the end of the file makes the sender keep the log that this node needs next.
+    private func reportProgress(of fetching: IncomingStateFile) {
+        guard context.now.instant >= reportAt, let link = transport.openLink(to: fetching.from) else { return }
+        reportAt = nextReport
+        request(fetching, offset: fetching.byteCount, count: LogOptions.blockBytes, on: link)
     }
 
     private func fail(_ reason: String, retriesAtOnce: Bool) {

@@ -48,7 +48,15 @@ final class StateFileSaver: NodeComponent {
             return
         }
         if job.record.isAbandoned { return fail(StateView.abandonedReason, isCorrupt: false) }
-        if let file = job.readBack { verify(file, of: job) } else { encode(job) }
+        if canAdvance {
+            let time: Nanoseconds = budget.run { bytes in
+                if let file = job.readBack { verify(file, of: job, bytes) } else { encode(job, bytes) }
+                return canAdvance
+            }
+            job.cost.add(time)
+        }
+        if store.writing == nil { return }
+        if let file = job.readBack { disk.readMore(file) } else { publishIfReady(job) }
     }
 
     var activeDeadline: Instant {
@@ -103,14 +111,13 @@ final class StateFileSaver: NodeComponent {
     // MARK: writing
 
     private var isDue: Bool {
-        if (context.lifecycle.isStopping && !store.isStateOnlyInMemory) || store.fetching?.isComplete == true
-            || store.isPaused
-        {
-            return false
-        }
+        let savesBeforeExit: Bool = context.lifecycle.isStopping && store.savesBeforeExit
+        if context.lifecycle.isStopping && !store.isStateOnlyInMemory && !savesBeforeExit { return false }
+        if store.fetching?.isComplete == true || store.isPaused { return false }
         let isNeeded: Bool =
             store.isWanted || store.lacksFileForLog || compactor.needsFileForRepair
             || disk.log.writtenBytes - store.logMark > store.logBytesMax + arrivedBytes
+            || savesBeforeExit || store.replay.isDue(dataBytes: replica.machine.dataBytes) && arrivedBytes == 0
         guard isNeeded, store.hasUnsavedEntries, !replica.holdsBackReads else { return false }
         return !store.isDiscardPending(from: replica.appliedIndex) && !store.wouldReplaceOnlyFile
     }
@@ -147,14 +154,15 @@ final class StateFileSaver: NodeComponent {
         !job.isEncoded && job.operationsInFlight.count < context.options.stateFiles.operationsMax
     }
 
-    private func encode(_ job: StateFileJob) {
-        if budget.slice > 0 && canEncode(job) {
-            job.scratch.removeAll(keeping: 1 << 20)
-            job.isEncoded = job.record.encode(into: job.scratch, budgetBytes: budget.slice)
-            job.writer.append(job.scratch.view, to: .database)
-            if job.isEncoded { job.writer.finish() }
-            job.operationsInFlight += disk.emit(job.writer.takeOperations())
-        }
+    private func encode(_ job: StateFileJob, _ budgetBytes: Int) {
+        job.scratch.removeAll(keeping: 1 << 20)
+        job.isEncoded = job.record.encode(into: job.scratch, budgetBytes: budgetBytes)
+        job.writer.append(job.scratch.view, to: .database)
+        if job.isEncoded { job.writer.finish() }
+        job.operationsInFlight += disk.emit(job.writer.takeOperations())
+    }
+
+    private func publishIfReady(_ job: StateFileJob) {
         // The file's entries must be durable in this node's log first, so that the log and the state files never contradict each other.
         if job.isEncoded, job.publication == nil, replica.raft.durableIndex >= job.record.appliedIndex {
             let operation: UInt64 = disk.emit(job.writer.publish)
@@ -180,16 +188,15 @@ final class StateFileSaver: NodeComponent {
         return true
     }
 
-    private func verify(_ file: FileReadBack, of job: StateFileJob) {
+    private func verify(_ file: FileReadBack, of job: StateFileJob, _ budgetBytes: Int) {
         do throws(StorageError) {
-            if budget.slice > 0, try file.advance(budgetBytes: budget.slice) == .complete {
+            if try file.advance(budgetBytes: budgetBytes) == .complete {
                 let found = try file.finish()
                 guard found.header == job.writer.header, found.digest == job.record.digest else {
                     throw file.invalidContent("its contents differ from the recorded state")
                 }
-                return succeed(job)
+                succeed(job)
             }
-            disk.readMore(file)
         } catch {
             fail(disk.noteFailure(of: file, error), isCorrupt: true)
         }

@@ -32,12 +32,20 @@ final class StateFileStore {
     private(set) var isWanted: Bool = false
     /// No file of this node's own state is begun before this instant.
     private(set) var retryAt: Instant = Instant(nanoseconds: 0)
+    private(set) var replay: ReplayCost
+    /// The log that one file's interval may take on top of a fixed amount. `DiskSpace` sets it with each measurement.
+    var logAllowance: Int?
+    /// The size of the data in the last two files that this incarnation has written.
+    private var savedDataBytes: [Int] = []
+    /// The file that the newest one has displaced, until its removal has completed.
+    private var displaced: (file: StateFile, removal: UInt64?)?
 
     init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ proposer: Proposer) {
         self.context = context
         self.disk = disk
         self.replica = replica
         self.proposer = proposer
+        replay = ReplayCost(context.options.stateFiles)
     }
 
     /// Takes over the files that recovery found.
@@ -81,9 +89,41 @@ final class StateFileStore {
 
     /// How much the log may grow after the newest file. It differs a little between nodes, so that they don't all write at once.
     var logBytesMax: Int {
-        let usual: Int = max(context.options.stateFiles.logBytesMin, newest?.byteCount ?? 0)
+        let scaled: Int = min(newest?.byteCount ?? 0, (logAllowance ?? .max) / 11 * 8)
+        let usual: Int = max(context.options.stateFiles.logBytesMin, scaled)
         return usual + usual / 8 * Int(context.id.rawValue % 4)
     }
+
+    /// How much the log may grow while a file is written and verified.
+    var logGrowthMax: Int { 2 * context.options.stateFiles.logBytesMin + (logAllowance ?? replica.usedMemory / 2) }
+
+    /// How far the file that is being written lags behind the log. Above 1, writers are slowed down.
+    var logDebt: Double {
+        guard let writing else { return 0 }
+        return writing.debt(used: Double(disk.log.writtenBytes - writing.logMark) / Double(logGrowthMax))
+    }
+
+    /// The same for the time that the new entries would take to replay.
+    var replayDebt: Double {
+        guard let writing else { return 0 }
+        let limit: Nanoseconds = replay.limit(dataBytes: writing.cost.dataBytes)
+        return writing.debt(used: Double(replay.time.rawValue - writing.replayMark.rawValue) / Double(limit.rawValue))
+    }
+
+    /// Whether a stopping node should write a file to spare its next start the replay.
+    var savesBeforeExit: Bool {
+        hasUnsavedEntries && !isPaused && !replica.holdsBackReads
+            && replay.isWorthSavingAtExit(dataBytes: replica.machine.dataBytes)
+    }
+
+    /// False if it is known that two new files would not be notably smaller than the kept ones.
+    var mayShrink: Bool {
+        let data: Int = replica.machine.dataBytes
+        return savedDataBytes.count < 2 || savedDataBytes.contains { $0 > data + data / 16 }
+    }
+
+    /// The space that is about to be free, because the file in it was displaced.
+    var displacedBytes: Int { displaced?.file.byteCount ?? 0 }
 
     /// Whether a file that ends at `index` or later is still to be removed. A new file could get its name.
     func isDiscardPending(from index: LogIndex) -> Bool {
@@ -108,6 +148,8 @@ final class StateFileStore {
 
     // MARK: changes
 
+    func noteApplying(_ time: Nanoseconds) { replay.add(time) }
+
     /// A header for a new file: a state file, or the part or manifest of a snapshot.
     func header(index: LogIndex, term: Term, time: WallTime, configuration: Configuration, snapshot: UInt64? = nil)
         -> StateFileHeader
@@ -123,6 +165,8 @@ final class StateFileStore {
     func beginWriting(_ job: StateFileJob) {
         check(writing == nil, "one state file is written at a time")
         writing = job
+        job.replayMark = replay.time
+        job.cost.dataBytes = replica.machine.dataBytes
         isWanted = false
     }
 
@@ -147,6 +191,9 @@ final class StateFileStore {
         check(newest.map { $0.index < job.file.index } ?? true, "a new state file has a higher index than the last")
         logMark = job.logMark
         changesAtSave = job.changes
+        replay.saved(through: job.replayMark, cost: job.cost)
+        savedDataBytes = savedDataBytes.suffix(1) + [job.cost.dataBytes]
+        if files.count == 2 { displaced = (files[0], nil) }
         files.append(job.file)
         while files.count > 2 { discardOldest() }
         discardUnusable(except: job.file.name)
@@ -161,6 +208,8 @@ final class StateFileStore {
         // A resyncing node may have much log after the file already.
         logMark = disk.log.writtenBytes - disk.log.bytes(after: file.index, of: replica.id)
         changesAtSave = replica.changes
+        replay.saved(through: replay.time, cost: nil)
+        savedDataBytes = []
     }
 
     private func discardUnusable(except name: FileName) {
@@ -175,9 +224,14 @@ final class StateFileStore {
     func removeDiscarded(unless isRead: (FileName) -> Bool) {
         toDiscard.removeAll { name in
             if isRead(name) { return false }
-            disk.emit(.discard(name: name))
+            let operation: UInt64 = disk.emit(.discard(name: name))
+            if displaced?.file.name == name { displaced?.removal = operation }
             return true
         }
+    }
+
+    func noteCompleted(_ operation: UInt64) {
+        if displaced?.removal == operation { displaced = nil }
     }
 
     // MARK: damage

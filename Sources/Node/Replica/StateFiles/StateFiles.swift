@@ -5,14 +5,16 @@ import Storage
 
 /// When state files are written, and how fast. In bytes unless the name says otherwise.
 package struct StateFileOptions: Sendable {
-    /// A new state file is started when the log after the newest one exceeds both this and the size of that file.
+    /// A new state file is started when the log after the newest one exceeds at least this (`StateFileStore.logBytesMax`).
     package var logBytesMin = 64 << 20
     /// The amount of log that compaction keeps for nodes that lag slightly.
     package var tailBytes = 32 << 20
-    /// The amount of state encoded per turn: in a turn with other work, and in an idle one.
+    /// The amount of state encoded in one step: on a busy node, and on an idle one.
     package var busyTurnBytes = 16 << 10
     package var idleTurnBytes = 128 << 10
-    /// The encoding rate while the node is serving clients.
+    /// How long a turn with work for clients keeps the node busy (`BackgroundPace`).
+    package var idleDelay: Nanoseconds = .microseconds(100)
+    /// The encoding rate of a busy node that is on schedule.
     package var busyBytesPerSecond = 8 << 20
     /// The size of a chunk on disk.
     package var chunkBytes = StateFileFormat.chunkBytes
@@ -71,6 +73,9 @@ final class StateFileJob {
     let logMark: Int
     let changes: UInt64
     let began: Instant
+    /// `ReplayCost.time` when the file was begun.
+    var replayMark: Nanoseconds = Nanoseconds(0)
+    var cost: PassCost = PassCost()
 
     init(_ record: StateView, _ writer: StateFileWriter, logMark: Int, changes: UInt64, began: Instant) {
         self.record = record
@@ -81,4 +86,13 @@ final class StateFileJob {
     }
 
     var file: StateFile { StateFile(writer) }
+
+    /// From 0 to 1. Writing and reading back are half of it each.
+    private var progress: Double {
+        let bytes: Int = max(isEncoded ? 0 : cost.dataBytes, writer.byteCount, 1)
+        return Double(writer.byteCount + (readBack?.requestedBytes ?? 0)) / Double(2 * bytes)
+    }
+
+    /// The debt (`BackgroundPace`) if this part of an allowance is used. A quarter is available at once, and the rest with progress.
+    func debt(used: Double) -> Double { max(0, 4 * used - 3 * progress) }
 }

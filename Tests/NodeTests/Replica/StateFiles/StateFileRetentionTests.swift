@@ -179,6 +179,34 @@ import Testing
         #expect(away.lines.count { $0.contains("fetching a state file") } == 2 && away.node?.stateFilesInstalled == 1)
     }
 
+    @Test func aTransferOutlastsNewerFilesIfTheDiskHasRoom() throws {
+        let (cluster, leader, away) = try fetching { $0.stateFiles.retryDelay = .milliseconds(5_000) }
+        leader.node?.components.replication.space.measured(free: 1 << 40, fileSystem: 1)
+        for _ in 0..<3 {
+            write(1, leader, cluster)
+            try save(leader, cluster)
+        }
+        cluster.holds = { _, _ in false }
+        cluster.run(milliseconds: 300)
+        expectEqual([away.lines.count { $0.contains("fetching a state file") }, leader.stateFiles.count], [1, 2])
+        expectEqual(away.node?.machine.appliedIndex, leader.node?.machine.appliedIndex)
+        expectEqual(leader.node?.components.files.sender.recentlySentIndex, nil)
+    }
+
+    @Test func theLogIsKeptWhileTheFollowerLoadsTheFile() throws {
+        let (cluster, leader, away) = try fetching()
+        let served: LogIndex = try #require(leader.node?.components.files.sender.recentlySentIndex)
+        for chunk in 1...5 {
+            cluster.holds = { machine, action in
+                if case .read(_, let offset, _) = action { machine === away && offset >= chunk * 4096 } else { false }
+            }
+            cluster.run(milliseconds: 200)
+        }
+        expectEqual(leader.node?.components.files.sender.recentlySentIndex, served)
+        cluster.run(milliseconds: 500)
+        expectEqual(leader.node?.components.files.sender.recentlySentIndex, nil, "the follower has stalled")
+    }
+
     @Test func aFileIsNotRemovedWhileDebugReloadReadsIt() throws {
         let cluster = try cluster(1)
         try #require(cluster.elect() == 0)
