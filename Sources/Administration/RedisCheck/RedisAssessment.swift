@@ -45,7 +45,7 @@ package struct RedisAssessment {
 
     /// The rules of docs/guides/sizing.md, with Redis's `used_memory` as the estimate of Coracle's.
     package var memoryBytes: Int { 2 * usedBytes + 256 << 20 }
-    package var diskBytes: Int { 8 * usedBytes + 1 << 30 }
+    package var diskBytes: Int { 5 * usedBytes + 1 << 30 }
     package var problemCount: Int { findings.count(where: \.isProblem) }
 
     package init(_ survey: RedisSurvey) {
