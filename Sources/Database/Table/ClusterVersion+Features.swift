@@ -119,6 +119,10 @@ extension ClusterVersion {
     @inlinable package static var stableKeyVersions: Self { seventh }
     /// XINFO STREAM, DUMP, SCAN, the charges of scripts and the order of blocked clients don't depend on a replica's history.
     @inlinable package static var historyIndependence: Self { seventh }
+    /// Expiry follows the write rate, precedes eviction and `OOM`, and is batched while no read sees it.
+    @inlinable package static var pacedExpiry: Self { seventh }
+    /// A move sends changed keys again during its first walk, if their names take much memory.
+    @inlinable package static var earlyCatchUp: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }

@@ -7,9 +7,9 @@ import Database
 /// where commits are fast, steps are short, and they take a similar share of the time on any disk.
 struct MovePacer {
     private static let intervalMin: Nanoseconds = .milliseconds(1)
-    /// The time that must pass for each key that a step looks at. Removing a key costs more than copying it.
-    private static let copyingNanoseconds: UInt64 = 2_000
-    private static let cleaningNanoseconds: UInt64 = 5_000
+    /// The nominal cost of each key that a step looks at. Removing a key costs more than copying it.
+    private static let copyingNanoseconds: Double = 400
+    private static let cleaningNanoseconds: Double = 1_000
     /// With a rate limit, a step waits until it may send `bytes`, but for at most `time`.
     private static let limitedStep: (bytes: UInt64, time: Nanoseconds) = (4096, .milliseconds(50))
     private static let messagesInFlightMax: UInt64 = 8
@@ -20,6 +20,8 @@ struct MovePacer {
         let bytes: UInt64
     }
 
+    /// The part of the thread that steps may take.
+    var share: Double = BackgroundPace.share(debt: 0)
     private let limit: MoveBudget
     /// The last move that this shard has sent. Only a move's source makes its id unique.
     private var id: UInt64 = 0
@@ -30,6 +32,11 @@ struct MovePacer {
     private var paidUntil: Instant = Instant(nanoseconds: 0)
     /// For the last few steps, oldest first.
     private var recent: [Progress] = []
+
+    /// The large key in transit, with its size and the move's `byteCount` when this leader first saw it.
+    private var largeKey: (name: [UInt8], bytes: UInt64, start: UInt64)?
+    /// How often the pace has doubled for that key.
+    private var doublings: UInt64 = 0
 
     init(limit: MoveBudget) { self.limit = limit }
 
@@ -51,29 +58,46 @@ struct MovePacer {
     }
 
     private func time(toSend bytes: UInt64, in move: SlotMove) -> Nanoseconds {
-        Nanoseconds(move.rate > 0 ? min(bytes, 1 << 32) * 1_000_000_000 / move.rate : 0)
+        Nanoseconds(move.rate > 0 ? min(bytes, 1 << 32) * 1_000_000_000 / rate(of: move) : 0)
     }
+
+    private func rate(of move: SlotMove) -> UInt64 { min(min(move.rate, 1 << 40) << doublings, 1 << 40) }
 
     private func timeForLastStep(of move: SlotMove) -> Nanoseconds {
         time(toSend: move.byteCount - (recent.last?.bytes ?? move.byteCount), in: move)
     }
 
     /// Returns the budget of a step that is proposed now.
-    mutating func step(_ move: SlotMove, now: Instant) -> MoveBudget {
+    mutating func step(_ move: SlotMove, sending key: KeyInTransit? = nil, now: Instant) -> MoveBudget {
         if move.phase == .copying { noteProgress(of: move, now: now) }
         noteStep(now: now)
+        follow(key, in: move)
         var budget: MoveBudget = limit
+        budget.visits <<= min(doublings, 4)
+        budget.bytes <<= min(doublings, 2)
         // These keys are busy. Once one has gone in fragments, only its changes follow.
         if move.phase == .catchingUp { budget.wholeBytesMax = limit.wholeBytesMax.map { $0 / 16 } }
         // The later phases must outrun the clients' writes.
         if move.phase != .copying && move.phase != .cleaning { return budget }
-        let perKey: UInt64 = move.phase == .copying ? MovePacer.copyingNanoseconds : MovePacer.cleaningNanoseconds
-        budget.visits = min(budget.visits, Int(interval.rawValue / perKey))
+        let perKey: Double = move.phase == .copying ? MovePacer.copyingNanoseconds : MovePacer.cleaningNanoseconds
+        budget.visits = min(budget.visits, visits(costing: perKey) << min(doublings, 4))
         if move.phase == .copying && move.rate > 0 {
             let microseconds: UInt64 = min((now - paidUntil).rawValue / 1000, 1_000_000)
-            budget.bytes = min(budget.bytes, Int(min(move.rate, 1 << 40) * microseconds / 1_000_000))
+            budget.bytes = min(budget.bytes, Int(rate(of: move) * microseconds / 1_000_000))
         }
         return budget
+    }
+
+    /// Clients may add to a key faster than it is copied. Once its original size has been sent, the rest stems from their writes,
+    /// which the rate limit does not cover. So the pace doubles then, and again with each further quarter of that size.
+    private mutating func follow(_ key: KeyInTransit?, in move: SlotMove) {
+        doublings = 0
+        guard let key, let known = largeKey, known.name == key.name, known.start <= move.byteCount else {
+            largeKey = key.map { ($0.name, UInt64(max($0.memoryBytes, 1)), move.byteCount) }
+            return
+        }
+        let quarters: UInt64 = 4 * (move.byteCount - known.start) / known.bytes
+        if key.isBusy && quarters >= 4 { doublings = min(quarters - 3, 20) }
     }
 
     /// For `MoveBudget.checkBytes`. Only digests travel, so the rate limit does not apply.
@@ -85,8 +109,10 @@ struct MovePacer {
     /// Returns the number of keys for such a step that is proposed now.
     mutating func check(now: Instant) -> Int {
         noteStep(now: now)
-        return min(limit.visits, Int(interval.rawValue / MovePacer.copyingNanoseconds))
+        return min(limit.visits, visits(costing: MovePacer.copyingNanoseconds))
     }
+
+    private func visits(costing nanoseconds: Double) -> Int { Int(interval.rawValue / UInt64((nanoseconds / share).rounded())) }
 
     private mutating func noteStep(now: Instant) {
         let elapsed: Nanoseconds = max(now - exchange(&lastStep, with: now), MovePacer.intervalMin)

@@ -43,7 +43,7 @@ final class ShardComponents {
         forwarder = Forwarder(context, replication, clients, replies)
         host = GuestHost(context, replication, clients, directory)
         outbox = OutboxSender(context, replication, clients, directory)
-        mover = SlotMover(context, replication.replica, replication.proposer, directory, clients.endpoints)
+        mover = SlotMover(context, replication.replica, replication.proposer, directory, clients.endpoints, replication.budget)
         let rounds: ShardRounds = ShardRounds(context, clients.table, clients.responder, clients.endpoints)
         clusterWide = ClusterWideCommands(context, replication, clients, rounds)
         channels = SubscriptionRequests(context, replication, clients)

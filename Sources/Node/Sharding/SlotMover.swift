@@ -9,28 +9,32 @@ final class SlotMover: NodeComponent {
     private let proposer: Proposer
     private let directory: ShardDirectory
     private let endpoints: ShardEndpoints
+    private let background: BackgroundBudget
     private var pacer: MovePacer
     private var lastProposal: UInt64 = 0
 
     init(
-        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ directory: ShardDirectory, _ endpoints: ShardEndpoints
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ directory: ShardDirectory,
+        _ endpoints: ShardEndpoints, _ background: BackgroundBudget
     ) {
         self.context = context
         self.replica = replica
         self.proposer = proposer
         self.directory = directory
         self.endpoints = endpoints
+        self.background = background
         pacer = MovePacer(limit: context.options.moveStep)
     }
 
     func beforeProposing() {
         guard activeDeadline <= context.now.instant, let move = replica.machine.shard?.moves.move else { return }
+        pacer.share = background.share(debt: replica.machine.moveDebt)
         if isChecking {
             proposer.propose(.ruleStep, [replica.machine.execution.ruleChange.id, UInt64(pacer.check(now: context.now.instant))])
         } else if let reason = obstacle(to: move) {
             proposer.propose(words: ShardRequest.abort(id: move.id, reason: reason).words)
         } else {
-            let budget: MoveBudget = pacer.step(move, now: context.now.instant)
+            let budget: MoveBudget = pacer.step(move, sending: replica.machine.keyInTransit, now: context.now.instant)
             var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
             if let wholeBytes = budget.wholeBytesMax, commonVersion(with: move.peer) ?? .shards >= .largeKeyMoves {
                 numbers.append(UInt64(wholeBytes))

@@ -12,6 +12,7 @@ import Testing
         var move = SlotMove(phase: .copying, isSource: true, id: 7, lastMessage: 1)
         var now = Instant(nanoseconds: 0) + .milliseconds(1000)
         var keyBytes = 100
+        var largeKey: KeyInTransit?
         var commitTime = Nanoseconds.milliseconds(1)
 
         /// Returns nil if it must wait for the target.
@@ -19,7 +20,7 @@ import Testing
             let due = pacer.nextStep(of: move, applied: applied ?? move.lastMessage, now: now)
             if due == .never { return nil }
             now = max(now, due)
-            let budget = pacer.step(move, now: now)
+            let budget = pacer.step(move, sending: largeKey, now: now)
             move.byteCount += UInt64(min(budget.visits, budget.bytes / keyBytes + 1) * keyBytes)
             move.lastMessage += 1
             now = now + commitTime
@@ -87,5 +88,30 @@ import Testing
         _ = source.step()
         source.move.phase = .catchingUp
         #expect(source.step(applied: 1) == nil && source.step() != nil)
+    }
+
+    /// The key has 2 MB, which take 10 s at the rate limit.
+    @Test(arguments: [0, 300_000, 5_000_000] as [UInt64], [1, 100] as [UInt64])
+    func theCopyOvertakesAGrowingKey(bytesPerSecond: UInt64, commitMilliseconds: UInt64) {
+        var source = Source(commitTime: Nanoseconds(commitMilliseconds * 1_000_000))
+        source.largeKey = KeyInTransit(name: [0], memoryBytes: 2_000_000, isBusy: bytesPerSecond > 0)
+        source.move.rate = 200_000
+        let start = source.now
+        var milliseconds: UInt64 = 0
+        while milliseconds < 60_000 && source.move.byteCount < 2_000_000 + bytesPerSecond / 1000 * milliseconds {
+            _ = source.step()
+            milliseconds = (source.now - start).rawValue / 1_000_000
+        }
+        #expect((9_500..<30_000).contains(milliseconds))
+        source.largeKey = nil
+        let next = source.step()?.bytes ?? .max
+        #expect(next <= 40_000, "the next key has the limit again")
+    }
+
+    @Test func stepsFollowTheShareOfTheThread() {
+        var source = Source()
+        source.pacer.share = 0.5
+        _ = source.step()
+        expectEqual(source.step()?.visits, 1250)
     }
 }

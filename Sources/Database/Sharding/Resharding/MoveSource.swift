@@ -50,20 +50,13 @@ final class MoveSource {
         if isVoid { return }
         let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
         large.sendEdits(execution)
+        if isWalking && execution.clusterVersion >= .earlyCatchUp && changed.byteCount > changedBytesMax(execution) / 2 {
+            guard send(catchUpEarly(budget, execution), execution) else { return }
+        }
         // The keys of the first walk are verified after it, which covers the edits until then. Later passes wait for each check.
         if isWalking || !large.hasUnverified { fill(chunk, execution) }
         if !isWalking { large.verify(into: chunk.edits, budget, execution) }
-        execution.endCommand()
-        if let failure = chunk.failure { return abort(failure, execution) }
-        if let excess = execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) {
-            return abort(excess, execution)
-        }
-        if !chunk.values.isEmpty {
-            store.send(.keys, payload: withExtendedLifetime(chunk) { chunk.values.view.array }, execution)
-        }
-        if !chunk.edits.isEmpty { store.send(.edits, payload: withExtendedLifetime(chunk) { chunk.edits.view.array }, execution) }
-        store.move.keyCount += chunk.keyCount
-        store.move.byteCount += UInt64(chunk.byteCount)
+        guard send(chunk, execution) else { return }
         if !large.hasWork {
             if store.move.phase == .copying && store.move.cursor == .end
                 && MovingIDs(execution: execution).nextPage(of: store.move) == nil
@@ -76,6 +69,42 @@ final class MoveSource {
             }
         }
         store.save(execution)
+    }
+
+    /// Returns false after aborting the move.
+    private func send(_ chunk: MoveChunk, _ execution: Execution) -> Bool {
+        execution.endCommand()
+        if let failure = chunk.failure ?? execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) {
+            abort(failure, execution)
+            return false
+        }
+        if !chunk.values.isEmpty {
+            store.send(.keys, payload: withExtendedLifetime(chunk) { chunk.values.view.array }, execution)
+        }
+        if !chunk.edits.isEmpty { store.send(.edits, payload: withExtendedLifetime(chunk) { chunk.edits.view.array }, execution) }
+        store.move.keyCount += chunk.keyCount
+        store.move.byteCount += UInt64(chunk.byteCount)
+        return true
+    }
+
+    func changedBytesMax(_ execution: Execution) -> Int { min(MoveSource.changedBytesMax, execution.share(of: .move)) }
+
+    /// A long walk sees more changed keys than their names have room. They get a budget of their own, so the walk still advances.
+    /// Large keys and KV.ONCE replies wait for its end.
+    private func catchUpEarly(_ budget: MoveBudget, _ execution: Execution) -> MoveChunk {
+        let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
+        while !chunk.isFull {
+            let next: [UInt8]? = changed.take(after: store.move.lastChangedKey, execution)
+            store.move.lastChangedKey = next ?? []
+            guard let name = next.map({ KeyName(bytes: $0) }) else { break }
+            name.withKey { key in
+                let isUserKey: Bool = name.database < Execution.databases
+                if isUserKey { chunk.add(key, execution.keyspaces[name.database].find(key), in: name.database) }
+                if !isUserKey || !chunk.takeLargeKeys().isEmpty { changed.insert(key, in: name.database) }
+            }
+            chunk.noteVisit()
+        }
+        return chunk
     }
 
     private var isWalking: Bool { store.move.phase == .copying && store.move.cursor != .end }
@@ -101,6 +130,8 @@ final class MoveSource {
             }
             return chunk.noteVisit()
         }
+        // `MovingIDs` takes this field over from `catchUpEarly`.
+        if cursor == .end && isWalking { store.move.lastChangedKey = [] }
         store.move.cursor = cursor
         if cursor == .end { MovingIDs(execution: execution).copy(&store.move, into: chunk) }
     }
@@ -141,7 +172,7 @@ final class MoveSource {
     func advance(_ execution: Execution) {
         large.sendEdits(execution)
         if exchange(&isVoid, with: false) { abort("a database was flushed or swapped", execution) }
-        let changedBytesMax: Int = min(MoveSource.changedBytesMax, execution.share(of: .move))
+        let changedBytesMax: Int = changedBytesMax(execution)
         if changed.byteCount > changedBytesMax {
             abort("the names of the changed keys take more than \(changedBytesMax) bytes; raise the rate", execution)
         }

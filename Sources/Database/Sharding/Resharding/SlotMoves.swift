@@ -148,6 +148,14 @@ extension StateMachine {
     /// Whether the leader should propose `InternalCommand.moveStep`.
     package var wantsMoveStep: Bool { shard?.moves.wantsStep(execution) ?? false }
 
+    /// How close the names of a move's changed keys are to their limit, from 0 to 1.
+    package var moveDebt: Double {
+        guard let moves = shard?.moves else { return 0 }
+        return Double(moves.changed.byteCount) / Double(moves.source.changedBytesMax(execution))
+    }
+
+    package var keyInTransit: KeyInTransit? { shard?.moves.sender.keyInTransit(execution) }
+
     /// Prepares a stored state for reading its keys: removes those that it does not own. The state can't be restored afterwards.
     ///
     /// - Parameter slots: the newest owners that any shard of the cut knows. A target has all keys before the source gives them up.

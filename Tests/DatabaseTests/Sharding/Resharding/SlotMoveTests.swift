@@ -323,4 +323,24 @@ import Testing
         }
         #expect((5...35).contains(loads))
     }
+
+    /// The names of changed keys may take 4 MiB, which 35 of these exceed.
+    @Test func aLongWalkSendsChangedKeysBeforeTheirNamesFillTheMemory() {
+        let cluster = ThreeShards(reloads: false)
+        let source = cluster[2]
+        source.execution.budget.nodeLimitBytes = 128 << 20
+        for number in 0..<100 { for command in ["set {a}\(number) 1", "move {a}\(number) 1"] { source.run(command) } }
+        ask(.move(slots, to: .first, rate: 0, pauseLimit: 1_000), source)
+        func step(visits: UInt64) {
+            for shard in cluster.shards { shard.tell(.moveStep, shard.state.moves.move.id, visits, 1 << 20) }
+            cluster.settle()
+        }
+        for number in 0..<45 {
+            step(visits: 2)
+            source.run("set {a}\(number)" + String(repeating: "x", count: 60_000) + " 1")
+        }
+        expectEqual(source.state.moves.move.phase, .copying)
+        for _ in 0..<20 { step(visits: 1_000) }
+        expectEqual([cluster[0].machine.keyCount(0), cluster[0].machine.keyCount(1), source.machine.keyCount(0)], [45, 100, 0])
+    }
 }

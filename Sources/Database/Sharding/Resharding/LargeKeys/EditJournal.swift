@@ -22,6 +22,8 @@ final class EditJournal: ValueJournal {
     var version: UInt64
     /// It has missed a change, or its move is over.
     private(set) var isBroken: Bool = false
+    /// Whether this replica has seen the key change. It only guides the leader's pace.
+    private(set) var isBusy: Bool = false
     private let batch: Batch
     private var isInBatch: Bool = false
     private var edits: ByteBuffer?
@@ -35,7 +37,10 @@ final class EditJournal: ValueJournal {
         self.batch = batch
     }
 
-    func noteChange() { if !isBroken && !exchange(&isInBatch, with: true) { batch.journals.append(self) } }
+    func noteChange() {
+        isBusy = true
+        if !isBroken && !exchange(&isInBatch, with: true) { batch.journals.append(self) }
+    }
 
     /// Has the key sent again from its start.
     func giveUp() {

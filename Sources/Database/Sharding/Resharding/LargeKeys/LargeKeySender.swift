@@ -31,6 +31,13 @@ final class LargeKeySender {
 
     func journal(of key: ByteView, in database: Int) -> EditJournal? { isEmpty ? nil : journals[KeyName(key, in: database)] }
 
+    func keyInTransit(_ execution: Execution) -> KeyInTransit? {
+        guard let journal = unfinished.first.flatMap({ journals[$0] }), let entry = entry(journal.name, execution) else {
+            return nil
+        }
+        return KeyInTransit(name: journal.name.bytes, memoryBytes: entry.memoryBytes, isBusy: journal.isBusy)
+    }
+
     private func entry(_ name: KeyName, _ execution: Execution) -> StoredKey? {
         name.withKey { execution.keyspaces[name.database].find($0) }
     }
@@ -229,6 +236,14 @@ final class LargeKeySender {
             setCheck(check, of: index(KeyName(bytes: name.array), done, execution))
         }
     }
+}
+
+/// The large key that a move is sending, as one replica sees it.
+package struct KeyInTransit {
+    package let name: [UInt8]
+    package let memoryBytes: Int
+    /// Whether it has changed since its first fragment.
+    package let isBusy: Bool
 }
 
 struct LargeKeySystemTable: SystemTable {
