@@ -185,10 +185,16 @@ package final class Node {
     package var needsNewIncarnation: Bool { components.replication.rejoin.needsNewIncarnation }
     package var wantsDiskMeasurement: Bool { components.snapshots.parts.wantsDiskMeasurement }
 
-    /// The driver's callback, if it can send busy keepalives (`BusyKeepalive`). Called at most once within a `turnEnded`.
+    /// The driver's callback, if it can send busy keepalives (`BusyKeepalive`).
     package var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? {
         get { components.replication.busyKeepalive.begin }
         set { components.replication.busyKeepalive.begin = newValue }
+    }
+
+    /// Follows each such call within the same event. It returns whether the driver has sent any.
+    package var endBusyKeepalives: (() -> Bool)? {
+        get { components.replication.busyKeepalive.end }
+        set { components.replication.busyKeepalive.end = newValue }
     }
 
     /// Whether the driver may defer polling clients until a peer or the disk has an event. This holds if all recent client

@@ -107,7 +107,12 @@ extension Server {
         guard let socket = peers[link.rawValue], let buffer = handler.output(of: link) else { return }
         var outcome = SendOutcome.sent
         if let ahead = outputAhead[link] { outcome = backend.send(socket, from: ahead) }
-        if case .sent = outcome { outcome = backend.send(socket, from: buffer) }
+        if case .sent = outcome {
+            if !outputAhead.isEmpty { outputAhead[link] = nil }
+            outcome = backend.send(socket, from: buffer)
+        }
+        if !blockedLinks.isEmpty { blockedLinks.removeAll { $0 == link } }
+        if case .blocked = outcome { blockedLinks.append(link) }
         if case .broken(let reason) = outcome {
             logger.log(.debug, "peer link \(link.rawValue) closed: \(reason)")
             setOwner(of: socket, .none)

@@ -62,11 +62,15 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// The subset of `awaitingAcknowledgement` whose output is sent but not yet acknowledged.
     var unacknowledged: Set<ConnectionID> = []
     var dialler: Dialler
-    /// Sends busy keepalives. Created for the first script (`Server+BusyKeepalives`).
+    /// Sends busy keepalives. Created for the first command (`Server+BusyKeepalives`).
     var busyKeepaliveTimer: BusyKeepaliveTimer?
     /// The last turn took so long that busy keepalives were sent.
     var didSendBusyKeepalives = false
-    /// Bytes to send on a link before the node's own output: what was unsent when the keepalives began, and the keepalives.
+    var busyKeepalive: BusyKeepaliveRequest = BusyKeepaliveRequest(frame: [], links: [])
+    /// The links whose socket did not take all output. It may have stopped within a frame.
+    var blockedLinks: [PeerLinkID] = []
+    /// Bytes to send on a link before the node's own output: what a blocked link had left when the keepalives began, and the
+    /// keepalives.
     var outputAhead: [PeerLinkID: ByteBuffer] = [:]
     /// The number of SIGTERM and SIGINT signals received. The second one stops the node immediately.
     var signalsSeen = 0
@@ -77,7 +81,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var lastRefusalReport: Instant?
     private var isFirstTurn = true
     /// When the sockets were last polled.
-    private var polledAt: Instant = Instant(nanoseconds: 0)
+    private(set) var polledAt: Instant = Instant(nanoseconds: 0)
     /// Consecutive turns that neither waited nor had any event or background work.
     private var emptyTurns = 0
     private var backgroundSlices: UInt64 = 0
@@ -114,6 +118,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         // The first turn accepts clients before it executes any effects.
         if let settings = effects.settings { apply(settings) }
         handler.beginBusyKeepalives = { [unowned self] in beginBusyKeepalives($0) }
+        handler.endBusyKeepalives = { [unowned self] in endBusyKeepalives() }
         secure?.didRejectPeer = { [unowned self] in deferredEvents.append(.peerRejected(address: $0, reason: $1)) }
         try backend.watch(disk.descriptor, purpose: Purpose.disk)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }

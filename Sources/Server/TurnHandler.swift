@@ -15,9 +15,10 @@ package protocol TurnHandler: AnyObject {
     var wantsDiskMeasurement: Bool { get }
     /// The number of shards in the cluster, which raises the limit for peer connections.
     var shardCount: Int { get }
-    /// Set by the server. The handler calls it at most once within `turnEnded`, before work that may take long, to start busy
-    /// keepalives.
+    /// Set by the server. The handler calls these in pairs within one event, around work that may take long. The second returns
+    /// whether any busy keepalive was sent.
     var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? { get set }
+    var endBusyKeepalives: (() -> Bool)? { get set }
     /// A client's unsent output; nil for an unknown client.
     func output(of connection: ConnectionID) -> ByteBuffer?
     /// A peer link's unsent output; nil for an unknown link.

@@ -27,6 +27,7 @@ final class EchoHandler: TurnHandler {
     var closesHalfClosed = true
     var wantsTurns = false
     var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)?
+    var endBusyKeepalives: (() -> Bool)?
     var canDeferClientPolling = false
     /// The body of HTTP responses. If nil, the request's path is returned.
     var webBody: String?

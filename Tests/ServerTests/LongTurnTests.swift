@@ -8,7 +8,7 @@ import Testing
 @testable import Server
 @testable import TestSupport
 
-/// Periods in which the event loop doesn't poll its sockets: deferred client polling, and turns blocked by a script.
+/// Periods in which the event loop doesn't poll its sockets: deferred client polling, and turns blocked by a command.
 @Suite struct LongTurnTests {
     /// A server with one client and one peer. Both have sent data.
     private func start(_ mode: NetworkMode, _ options: ServerOptions = ServerOptions()) throws -> (
@@ -25,13 +25,18 @@ import Testing
         return (harness, client, peer)
     }
 
-    /// Makes the next turn request busy keepalives, then block until `isOver` or for `milliseconds`.
-    private func holdUp(_ harness: Harness, milliseconds: Int, until isOver: @escaping () -> Bool = { false }) throws {
+    /// Makes the next turn request busy keepalives, then work until `isOver` or for `milliseconds`.
+    private func holdUp(
+        _ harness: Harness, milliseconds: Int, hangs: Bool = false, until isOver: @escaping () -> Bool = { false }
+    ) throws {
         harness.wish { effects in
             harness.handler.beginBusyKeepalives?(BusyKeepaliveRequest(frame: Array("p".utf8), links: [PeerLinkID(1)]))
             harness.handler.linkOutputs[1]?.buffer.append("!")
             effects.peerOutput.append(PeerLinkID(1))
-            for _ in 0..<milliseconds where !isOver() { usleep(1000) }
+            let end = SystemClock.instant() + .milliseconds(UInt64(milliseconds))
+            if hangs { usleep(UInt32(milliseconds) * 1000) }
+            while SystemClock.instant() < end && !isOver() {}
+            _ = harness.handler.endBusyKeepalives?()
         }
         try harness.turns(1)
     }
@@ -91,6 +96,15 @@ import Testing
         }
         try readToMark(harness, peer)
         expectEqual(peer.received.withView { $0.firstIndex(of: UInt8(ascii: isRead ? "p" : "!")) }, 12 << 20)
+    }
+
+    /// A working loop would send 20.
+    @Test func busyKeepalivesStopWhileTheLoopUsesNoCPU() throws {
+        let (harness, _, peer) = try start(.auto)
+        try holdUp(harness, milliseconds: 500, hangs: true)
+        try readToMark(harness, peer)
+        let count = peer.received.count
+        #expect(count <= 5)
     }
 
     @Test func busyKeepalivesStopWhenATurnHangs() throws {

@@ -10,6 +10,7 @@ final class LocalCommands: ScriptNode {
     private let files: FileComponents
     private let archive: SnapshotArchive
     private let replica: Replica
+    private let busy: BusyKeepalive
     private let raft: RaftDriver
     private let store: StateFileStore
     private let budget: BackgroundBudget
@@ -31,6 +32,7 @@ final class LocalCommands: ScriptNode {
         self.view = view
         archive = replication.archive
         replica = replication.replica
+        busy = replication.busyKeepalive
         self.raft = raft
         store = replication.store
         budget = replication.budget
@@ -49,6 +51,9 @@ final class LocalCommands: ScriptNode {
             return clients.table.replyError(connection, "ERR wrong number of arguments for '\(command.fullName)' command")
         }
         let call = LocalCall(arguments: arguments, connection: connection, node: view)
+        let mayBeSlow: Bool = !command.flags.contains(.fast)
+        if mayBeSlow { busy.enter() }
+        defer { if mayBeSlow { busy.leave() } }
         switch local {
         case .multi, .exec, .discard: clients.table.replyError(connection, "ERR \(command.fullName.uppercased()) without MULTI")
         case .command, .commandCount, .commandInfo, .commandDocs, .commandList, .commandGetKeys, .commandGetKeysAndFlags,

@@ -23,7 +23,7 @@ package enum PeerFrameType: UInt8, Sendable {
     case message = 8
     /// Tells the receiver that it was removed from the cluster. Carries the cluster id and the node id (`Membership`).
     case removal = 9
-    /// The sender is busy running a script (`BusyKeepalive`). Since cluster version 3.
+    /// The sender is busy running a command or script (`BusyKeepalive`). Since cluster version 3.
     case busyKeepalive = 10
     /// Keys that the sender's clients have read (`KeyUsage`). Since cluster version 4.
     case keyUsage = 11

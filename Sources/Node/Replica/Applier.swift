@@ -11,6 +11,7 @@ final class Applier: NodeComponent {
     private let entries: EntryBuilder
     private let proposer: Proposer
     private let scripts: ScriptSupervisor
+    private let busy: BusyKeepalive
     private let digests: DigestCheck
     private let budget: BackgroundBudget
     private let store: StateFileStore
@@ -29,6 +30,7 @@ final class Applier: NodeComponent {
         entries = replication.entries
         proposer = replication.proposer
         scripts = replication.scripts
+        busy = replication.busyKeepalive
         digests = replication.digests
         budget = replication.budget
         store = replication.store
@@ -62,6 +64,8 @@ final class Applier: NodeComponent {
         scripts.forgetFinishedScript()
         if machine.isSuspended && replica.sink.resumeRead() { return }
         if committed.isEmpty || replica.isOutdated || replica.resync != nil { return }
+        busy.enter()
+        defer { busy.leave() }
         machine.scanForScriptDecisions(among: committed)
         var batch: [Entry] = []
         swap(&batch, &committed)

@@ -160,8 +160,8 @@ import Testing
                 w.byte(0).u64(0, 0, 0), w.byte(1).u32(3), w.u64(1_700_000_000_000_000, 1_000_000_000, 0)
             )
             expectEqual(takeBytes(on: link), frame(6, w.u64(term, index).raw(disk).raw(links).raw(clocks)))
-            bench.components.replication.busyKeepalive.prepareTurn()
-            bench.components.replication.busyKeepalive.startOncePerTurn()
+            bench.components.replication.busyKeepalive.enter()
+            bench.components.replication.busyKeepalive.leave()
             expectEqual(busy, frame(10, w.u64(term).byte(leads)))
         }
     }
