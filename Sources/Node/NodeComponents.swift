@@ -99,6 +99,7 @@ final class NodeComponents {
         visitor.visit(idleFreeing)
         visitor.visit(clients.tracker)
         visitor.visit(memory)
+        visitor.visit(replication.expiry)
         visitor.visit(raft)
         visitor.visit(replication.disk)
         visitor.visit(replication.space)

@@ -9,6 +9,7 @@ import shutil
 import signal
 import socket
 import ssl
+import time
 from pathlib import Path
 
 import pytest
@@ -363,7 +364,7 @@ def test_both_logs_say_why_there_is_no_link(new_nodes):
 
 
 @pytest.mark.parametrize("uses_tls", [True, False])
-def test_a_script_that_cannot_pause_costs_no_election(new_nodes, uses_tls):
+def test_a_script_or_command_that_cannot_pause_costs_no_election(new_nodes, uses_tls):
     nodes = new_nodes(3)
     for node in nodes:
         # Commands wait for a node that is still running the script, instead of getting BUSY.
@@ -376,6 +377,16 @@ def test_a_script_that_cannot_pause_costs_no_election(new_nodes, uses_tls):
     until("all have cluster version 3", lambda: min(after_a_write("cluster_version")) >= 3)
     terms = after_a_write("raft_term")
     assert clients[0].eval("return type(loadstring('local x=0 ' .. string.rep('x=x+1 ', 2000000)))", 0) == b"function"
+    assert after_a_write("raft_term") == terms
+    # Matching takes the product of the two lengths. Each node gets a read of about a second.
+    clients[0].set("a" * 200_000, 1)
+    length, seconds = 8, 0
+    while seconds < 0.7 and length < 50_000:
+        length, start = 2 * length, time.monotonic()
+        assert clients[0].keys("*" + "?" * length + "b") == []
+        seconds = time.monotonic() - start
+    for client in clients[1:]:
+        assert client.keys("*" + "?" * length + "b") == []
     assert after_a_write("raft_term") == terms
 
 

@@ -156,14 +156,23 @@ final class ReadRuleChecker {
                 "node \(machine.id) serves reads at index \(service.appliedIndex), but \(known.index) was committed when they arrived"
             )
         }
-        guard service.readsKeys, earlier.version >= .distinctCommandTimes, let due = service.nextExpiryTime,
-            service.logTime < due,
-            due.microseconds < service.wall.microseconds - Self.expiryTolerance, let slack = world.wallSlack
+        guard service.readsKeys, earlier.version >= .distinctCommandTimes, let due = service.nextExpiryTime else { return }
+        try check(service, after: due, tolerance: Self.expiryTolerance)
+        // While the leader batches expiries, a read must wait for its own key.
+        guard earlier.version >= .pacedExpiry, service.expiryObservedUntil <= service.wall, let own = service.keyExpiryTime,
+            own >= due.milliseconds, own <= service.wall.milliseconds
         else { return }
+        try check(service, after: WallTime(microseconds: own * 1000), tolerance: 0)
+    }
+
+    private func check(_ service: ReadEvent.Service, after due: WallTime, tolerance: Int64) throws(Violation) {
+        guard service.logTime < due, due.microseconds < service.wall.microseconds - tolerance, let slack = world.wallSlack else {
+            return
+        }
         // The monotonic clock may be 5 % slow.
         let age: Int64 = Int64(((now - service.since).rawValue / 19 * 20 + slack.rawValue) / 1000)
         let lateness: Int64 = machine.clock.now(at: world.time).wall.microseconds - age - due.microseconds
-        if lateness <= Self.expiryTolerance + 2_000 { return }
+        if lateness <= tolerance + 2_000 { return }
         throw Violation(
             .expiry, "node \(machine.id) serves reads that arrived \(lateness) µs after an expiry which its log has not reached")
     }

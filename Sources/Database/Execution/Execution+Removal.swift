@@ -9,6 +9,7 @@ extension Execution {
         statistics.expiredKeys += 1
         deliveries.withoutClient { noteChange(key, in: keyspace) }
         if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
+        if clusterVersion >= .pacedExpiry, let entry = keyspace.find(key) { credit(entry.expiryCreditBytes) }
         let removed = keyspace.remove(key)
         check(removed, "an expiring key exists")
     }
@@ -24,6 +25,7 @@ extension Execution {
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
         check(removed > 0, "at least one field has reached its expiry time")
         statistics.expiredFields += UInt64(removed)
+        if clusterVersion >= .pacedExpiry { credit(removed * MemoryBudget.overheadBytes) }
         if hash.storedCount == 0 { return expire(key, in: keyspace) }
         changeTracker.countChange()
         // Don't invalidate watches: a watch compares only visible fields, and the expired fields were already hidden.
@@ -46,4 +48,9 @@ extension Execution {
         notify(.evicted, "evicted", key, in: keyspace)
         keyspace.remove(key)
     }
+}
+
+extension StoredKey {
+    /// The bytes credited to the budget when the key expires. Unlike `creditBytes` it is never 0, so every step makes room.
+    var expiryCreditBytes: Int { isString ? creditBytes : key.count + MemoryBudget.overheadBytes }
 }

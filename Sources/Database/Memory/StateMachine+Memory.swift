@@ -28,6 +28,10 @@ extension StateMachine {
         guard arguments.count == 3, arguments[1].count == 8, isCurrent(term: arguments[1].integer(at: 0, as: UInt64.self)),
             arguments[2].count % EvictedKey.byteCount == 0, execution.memory.evicts
         else { return }
+        // Keys that have expired since the leader chose these go in their place.
+        let charged: Int = execution.budget.charged
+        guard reclaim(untilFree: .max) else { return }
+        var sparedBytes: Int = charged - execution.budget.charged
         let keys: ByteView = arguments[2]
         for offset in stride(from: 0, to: keys.count, by: EvictedKey.byteCount) {
             let key = EvictedKey(
@@ -35,6 +39,10 @@ extension StateMachine {
                 version: keys.integer(at: offset + 9, as: UInt64.self))
             guard let entry = key.find(in: execution), entry.hasExpiry || !execution.memory.policy.isVolatile else { continue }
             if !execution.mayEvict(entry.key) { continue }
+            if sparedBytes > 0 {
+                sparedBytes -= entry.expiryCreditBytes
+                continue
+            }
             execution.evict(entry, in: execution.keyspaces[key.database])
         }
         execution.endCommand()

@@ -56,8 +56,10 @@ import RESP
         var isAtLastItem: Bool { itemsLeft == 1 && reader.isInLastBatch }
     }
 
-    /// The maximum number of expired keys removed at the end of an entry.
+    /// The expired keys that any entry may remove at its end. `ExpiryQuota` adds more.
     package static let expiredKeysPerEntry = 128
+    /// The most steps that `InternalCommand.expiryStep` adds to an entry.
+    package static let expiryStepsMax: Int = 16_384
     /// The maximum number of keys freed from the lazy-free queue at the end of an entry.
     package static let freedPerEntry = 2048
 
@@ -84,6 +86,12 @@ import RESP
     /// Incarnations that first appeared in the open entry. The clients of their predecessors have yet to be cleaned up.
     private var newIncarnations: [(owner: NodeID, incarnation: Incarnation)] = []
     var fragments = FragmentTable()
+    var expiryQuota: ExpiryQuota = ExpiryQuota()
+    /// Whether the last entry used up its `ExpiryQuota` and left expired keys. Like the next field, it only guides proposals, and
+    /// is not stored.
+    package internal(set) var isExpiryBehind: Bool = false
+    /// Until this time, reads rely on the leader to propose an entry at each expiry time (`InternalCommand.expiryObserved`).
+    package internal(set) var expiryObservedUntil: WallTime = WallTime(microseconds: 0)
 
     /// The item that `nextItem` found.
     @inlinable @inline(__always) package var current: Item { execution.origin.item }
@@ -143,6 +151,7 @@ import RESP
         if execution.isSharded, let mark = CausalMark.time(in: payload) { causalMark = max(causalMark, mark) }
         execution.origin.beginEntry(index, format: payload[0], time: time)
         execution.scripting.quota.entryBegins(index)
+        expiryQuota = ExpiryQuota(changes: execution.changes, charged: execution.budget.charged)
         execution.random = RandomGenerator(seed: header.seed)
         (open, cursor) = (OpenEntry(index: index, term: term), Cursor(reader: EntryReader(payload)))
         lookahead = KeyLookahead(cursor.reader)
@@ -268,6 +277,7 @@ import RESP
         check(open != nil && cursor.itemIsOpen, "an item is executed once")
         cursor.itemIsOpen = false
         execution.blocking.beginItem()
+        if execution.budget.isExhausted { reclaimForItem() }
         switch execution.item.kind {
         case .command: executeCommand(reply)
         case .internalCommand: executeInternalCommand(reply)
@@ -309,7 +319,7 @@ import RESP
             unreachable("only an open entry is ended")
         }
         check(!cursor.itemIsOpen && cursor.reader.isAtEnd, "an entry ends when all its items are done")
-        removeExpiredAndSettle()
+        expireAtEndOfEntry()
         execution.trimHistory()
         execution.indexes.unconfirmedReplies.endEntry(execution)
         execution.trimOnceRecords()

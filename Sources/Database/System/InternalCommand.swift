@@ -21,6 +21,10 @@ package enum InternalCommand: UInt8, Sendable {
     /// A connection of the sender's current incarnation dropped its watches. Argument: its id (UInt64). In a shard, a second
     /// argument makes its next transaction abort instead.
     case unwatched = 32
+    /// Lets its entry remove more expired keys. Argument: the number of steps (UInt64). Since version 7, like the next case.
+    case expiryStep = 33
+    /// The sender's reads use keys that are due, so the leader must not batch expiries for a while.
+    case expiryObserved = 34
     /// Reads missed some keys (for `keymiss` events). Arguments: the database (one byte) and the keys.
     case keysMissed = 48
     /// Whether the sender has clients with client-side caching (1 or 0), and so must learn of every commit at once.
@@ -226,6 +230,11 @@ extension StateMachine {
         case .clusterVersion where numbers.count == 2 && clusterVersion < .accessControl:
             raiseVersion(to: numbers[0])
             execution.access.parameters.isProtected = clusterVersion >= .accessControl && numbers[1] == 1
+        case .expiryStep:
+            guard numbers.count == 1 else { return }
+            expiryQuota.requestedSteps = max(
+                expiryQuota.requestedSteps, min(Int(clamping: numbers[0]), StateMachine.expiryStepsMax))
+        case .expiryObserved: expiryObservedUntil.microseconds = time.microseconds &+ StateMachine.expiryObservedMicroseconds
         case .memoryBudget: applyMemoryBudget(numbers)
         case .replyAllowance: if numbers.count == 1 { execution.setReplyAllowance(numbers[0]) }
         case .incarnationEnds: clientsClosing(of: item.owner, before: Incarnation(item.incarnation.rawValue + 1))

@@ -38,6 +38,7 @@ final class ReadServer: NodeComponent {
     private let replica: Replica
     private let proposer: Proposer
     private let scripts: ScriptSupervisor
+    private let busy: BusyKeepalive
     private let space: DiskSpace
     private let snapshots: SnapshotCoordinator
     private let clients: ClientTable
@@ -64,6 +65,7 @@ final class ReadServer: NodeComponent {
         replica = replication.replica
         proposer = replication.proposer
         scripts = replication.scripts
+        busy = replication.busyKeepalive
         space = replication.space
         self.snapshots = snapshots.coordinator
         self.clients = clients.table
@@ -98,7 +100,9 @@ final class ReadServer: NodeComponent {
     @inline(never)
     private func serveRun(of batch: ReadQueue.Batch, for connection: ClientConnection, _ machine: StateMachine) {
         repeat {
-            if batch.served % StateMachine.prefetchStep == 0, batch.reads.count > 1 { prefetchKeys(of: batch, machine) }
+            if batch.served % StateMachine.prefetchStep == 0, batch.reads.count > 1 {
+                batch.prefetchKeys(before: batch.served, machine)
+            }
             let read: ReadQueue.Read = batch.reads[batch.served]
             batch.served += 1
             batch.select(read, into: arguments)
@@ -108,14 +112,6 @@ final class ReadServer: NodeComponent {
                 execute(read, for: connection, of: batch, machine)
             }
         } while batch.served < batch.reads.count && batch.reads[batch.served].connection == connection.id && !machine.isSuspended
-    }
-
-    private func prefetchKeys(of batch: ReadQueue.Batch, _ machine: StateMachine) {
-        let (reads, views): ([ReadQueue.Read], Arguments.Views) = (batch.reads, batch.arguments.views)
-        machine.prefetchKeys(before: batch.served, of: reads.count) { index in
-            let read: ReadQueue.Read = reads[index]
-            return (read.database, views[read.first &+ min(1, read.argumentCount &- 1)])
-        }
     }
 
     /// Executes the read in `arguments`.
@@ -284,6 +280,8 @@ final class ReadServer: NodeComponent {
     /// Serves postponed reads until the client is a slow reader again.
     func servePostponed(_ connection: ClientConnection) {
         guard let waiting = connection.reads.postponed else { return }
+        busy.enter()
+        defer { busy.leave() }
         while waiting.served < waiting.reads.count && !connection.flow.isSlowReader {
             let read: ReadQueue.Read = waiting.reads[waiting.served]
             let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads

@@ -4,8 +4,8 @@ import Database
 /// Makes the leader's memory decisions: the budget for writes, and which keys to evict (docs/internals/memory.md). The decisions
 /// go through the log one round at a time, so that each round sees the effect of the previous one.
 struct MemoryGovernor {
-    /// The most keys evicted in one round. Choosing them takes a few milliseconds.
-    private static let evictionsMax: Int = 4096
+    /// The limit for the keys of one round. Choosing the lower number takes a few milliseconds.
+    private static let evictionLimits: ClosedRange<Int> = 4096...32_768
     /// System keys may take the node's limit divided by this from its reserve. It is more than the largest `Execution.share(of:)`.
     private static let systemDivisor: Int = 8
     /// The part of the reserve that they never take. The minimums for replies, a script's overdraft and the log cache don't shrink
@@ -13,6 +13,8 @@ struct MemoryGovernor {
     private static let keptReserveBytes: Int = 6 << 20
 
     private var pool: EvictionPool = EvictionPool()
+    /// The size of the data before the last round and that round's limit, if it chose at least half as many keys.
+    private var lastFullRound: (data: Int, limit: Int)?
     /// The number of the last proposed internal command.
     var proposedThrough: UInt64 = 0
 
@@ -76,14 +78,32 @@ struct MemoryGovernor {
         from machine: StateMachine, data: Int, limitingNode: MemoryReport?, at time: WallTime, random: inout RandomGenerator,
         into output: ByteBuffer
     ) {
+        let target: Int = evictionTarget(of: machine, limitingNode: limitingNode)
+        let last: (data: Int, limit: Int)? = lastFullRound.take()
+        if data <= target { return }
+        // A round takes one commit, so its size must rise while the writers outrun it.
+        let limits: ClosedRange<Int> = MemoryGovernor.evictionLimits
+        let limit: Int = last.map { min(data > $0.data ? 2 * $0.limit : $0.limit, limits.upperBound) } ?? limits.lowerBound
+        // Evict a little more than needed, so that not every write causes an eviction entry.
+        let bytes: Int = data - target + min(target / 256, 256 << 10)
+        let start: Int = output.count
+        pool.choose(bytes: bytes, countMax: limit, from: machine.execution, at: time, random: &random, into: output)
+        if (output.count - start) / EvictedKey.byteCount >= limit / 2 { lastFullRound = (data, limit) }
+    }
+
+    /// The size of the keys above which they are evicted.
+    private func evictionTarget(of machine: StateMachine, limitingNode: MemoryReport?) -> Int {
         // A spike in buffer memory must not evict all keys. Eviction stops at a quarter of the node's limit, and writes are
         // refused instead.
         let capacity: Int = limitingNode.map { max($0.dataLimitBytes / 10 * 9, $0.limitBytes / 4) } ?? .max
-        let target: Int = min(machine.execution.memory.limit, capacity)
-        if !machine.execution.memory.evicts || data <= target { return }
-        // Evict a little more than needed, so that not every write causes an eviction entry.
-        let bytes: Int = data - target + min(target / 256, 256 << 10)
-        pool.choose(
-            bytes: bytes, countMax: MemoryGovernor.evictionsMax, from: machine.execution, at: time, random: &random, into: output)
+        return machine.execution.memory.evicts ? min(machine.execution.memory.limit, capacity) : .max
+    }
+
+    /// Whether keys are to be evicted, or a large write could be refused.
+    func isShortOfMemory(_ machine: StateMachine, limitingNode: MemoryReport?) -> Bool {
+        let budget: MemoryBudget = machine.execution.budget
+        return machine.keyBytes > evictionTarget(of: machine, limitingNode: limitingNode)
+            || budget.maxmemoryRemaining < machine.execution.memory.limit / 16
+            || budget.nodeRemaining < budget.nodeLimitBytes / 16
     }
 }

@@ -215,6 +215,12 @@ final class MemoryManager: NodeComponent {
             proposer.propose(.memoryBudget, [term, UInt64(parameters.limit), UInt64(parameters.policy.rawValue)] + budget.grant)
             governor.proposedThrough = proposer.lastNumber
         }
+        // Expired keys go before any live one, and without pacing.
+        if machine.isExpiryBehind && governor.isShortOfMemory(machine, limitingNode: limitingNode?.report) {
+            proposer.propose(.expiryStep, UInt64(StateMachine.expiryStepsMax))
+            governor.proposedThrough = proposer.lastNumber
+            return
+        }
         // CLIENT PAUSE doesn't stop eviction, because the other nodes' clients keep writing.
         guard parameters.evicts else { return }
         internalCommand.append(byte: InternalCommand.evict.rawValue)

@@ -29,8 +29,7 @@ final class EntryBuilder: NodeComponent {
     private var proposedAt: RingBuffer<(index: LogIndex, instant: Instant)> = RingBuffer()
     /// For each node, its highest command number in an entry of this term.
     private(set) var proposedThrough: [(node: NodeID, incarnation: Incarnation, number: UInt64)] = []
-    /// The entry that advances the log's time to a due expiry, until it is applied.
-    private var expiryEntry: LogIndex?
+    private var expiry: ExpiryTimer = ExpiryTimer()
     /// The latest timestamp that this node has given to an entry.
     private(set) var lastStamp: WallTime = WallTime(microseconds: 0)
     /// The next entry is held back, because it could not be sent yet anyway, for the commit delay or by the `WriteThrottle`.
@@ -56,7 +55,7 @@ final class EntryBuilder: NodeComponent {
         dropBatches()
         proposedThrough.removeAll()
         proposedFor.removeAll()
-        expiryEntry = nil
+        expiry = ExpiryTimer()
         proposedAt.removeAll()
     }
 
@@ -209,7 +208,7 @@ final class EntryBuilder: NodeComponent {
             lastStamp = stamp
             if replica.machine.keepsCausalTime { context.causalClock.raise(to: mark ?? stamp) }
             delay.proposed(at: context.now.instant)
-            if isExpiryDue { expiryEntry = index }
+            if replica.canServe { expiry.proposed(index, for: replica.machine, now: context.now) }
             for node in payloadOwners { proposedFor.append((index, node)) }
             payloadOwners.clear()
             context.statistics.queueTime.record(context.now.instant - payloadSince)
@@ -242,33 +241,26 @@ final class EntryBuilder: NodeComponent {
             context.statistics.replicationTime.record(context.now.instant - oldest.instant)
             _ = proposedAt.popFirst()
         }
-        if let expiry = expiryEntry, expiry <= index { expiryEntry = nil }
+        expiry.applied(through: index)
     }
 
     func stateFileInstalled(through index: LogIndex) {
-        expiryEntry = nil
+        expiry = ExpiryTimer()
         while let oldest = proposedAt.first, oldest.index <= index { _ = proposedAt.popFirst() }
     }
 
     // MARK: expiry (docs/design.md, 4.7)
 
-    /// Whether an expiry time has passed, and no entry that advances the log's time is in flight.
-    private var isExpiryDue: Bool {
-        guard replica.canServe, expiryEntry == nil, let deadline = replica.machine.nextExpiryTime else { return false }
-        return deadline <= context.now.wall
-    }
+    private var isExpiryDue: Bool { expiryDeadline <= context.now.instant }
+
+    /// Whether an entry is about to be proposed, so that a further command costs no sync.
+    var isEntryDue: Bool { payloadBytes > 0 || isExpiryDue }
 
     var activeDeadline: Instant { isHeldBack ? context.throttle.holdsUntil ?? delayEnd ?? .never : expiryDeadline }
 
     /// When the next expiry needs an entry. An entry that is already waiting will advance the time by itself.
     private var expiryDeadline: Instant {
-        guard replica.canServe, expiryEntry == nil, payloadBytes == 0, let deadline = replica.machine.nextExpiryTime else {
-            return .never
-        }
-        let now: Now = context.now
-        if deadline <= now.wall { return now.instant }
-        // A distant expiry time would overflow a duration, so check again after an hour.
-        return now.instant + .microseconds(UInt64(min(deadline.microseconds - now.wall.microseconds, 3_600_000_000)))
+        replica.canServe && payloadBytes == 0 ? expiry.deadline(for: replica.machine, now: context.now) : .never
     }
 
     var leak: String? {

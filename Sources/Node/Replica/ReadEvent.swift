@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 
 /// A step on the read path. A node records these only for the simulator, which checks the rules for reads with them.
 package enum ReadEvent {
@@ -13,6 +14,9 @@ package enum ReadEvent {
         package let appliedIndex: LogIndex
         package let logTime: WallTime
         package let nextExpiryTime: WallTime?
+        /// The earliest expiry time after `logTime` among the keys of the single-key reads, in milliseconds.
+        package let keyExpiryTime: Int64?
+        package let expiryObservedUntil: WallTime
     }
 
     case received(Message)
@@ -44,7 +48,8 @@ package final class ReadEventLog {
     @inline(never) func note(serving batch: ReadQueue.Batch, from replica: Replica) {
         let service: ReadEvent.Service = ReadEvent.Service(
             since: batch.since, wall: batch.wall, readsKeys: !batch.reads.isEmpty, appliedIndex: replica.machine.appliedIndex,
-            logTime: replica.machine.time, nextExpiryTime: replica.machine.nextExpiryTime)
+            logTime: replica.machine.time, nextExpiryTime: replica.machine.nextExpiryTime,
+            keyExpiryTime: batch.firstExpiryTime(in: replica.machine), expiryObservedUntil: replica.machine.expiryObservedUntil)
         events.append(.served(service))
     }
 
@@ -53,5 +58,13 @@ package final class ReadEventLog {
         guard case .append(var append) = message.body else { return message }
         append.entries = []
         return Message(from: message.from, to: message.to, term: message.term, body: .append(append))
+    }
+}
+
+extension ReadQueue.Batch {
+    fileprivate func firstExpiryTime(in machine: StateMachine) -> Int64? {
+        reads[served...].filter { $0.command?.takeUnretainedValue().placement == .firstKey }
+            .compactMap { machine.entry(of: arguments[$0.first + 1], $0.database)?.expiryTime }
+            .filter { $0 > machine.time.milliseconds }.min()
     }
 }

@@ -32,13 +32,16 @@ final class ReadIndexQueue: NodeComponent {
     private var freshness: Freshness = Freshness()
     private var lastRefreshID: UInt64 = ReadIndexQueue.firstRefreshID
 
-    init(_ context: NodeContext, _ disk: Disk, _ replica: Replica, _ proposer: Proposer, _ scripts: ScriptSupervisor) {
+    init(
+        _ context: NodeContext, _ disk: Disk, _ replica: Replica, _ proposer: Proposer, _ scripts: ScriptSupervisor,
+        _ busy: BusyKeepalive
+    ) {
         self.context = context
         self.disk = disk
         self.replica = replica
         expiry = ExpiryBarrier(context, replica, proposer)
-        confirmedLane = ReadLane(context, replica, scripts, expiry, firstID: 0)
-        localLane = ReadLane(context, replica, scripts, expiry, firstID: ReadIndexQueue.firstLocalID)
+        confirmedLane = ReadLane(context, replica, scripts, expiry, busy, firstID: 0)
+        localLane = ReadLane(context, replica, scripts, expiry, busy, firstID: ReadIndexQueue.firstLocalID)
     }
 
     /// The batch of this turn's reads that need the leader, if there is one.
@@ -194,7 +197,7 @@ final class ReadIndexQueue: NodeComponent {
     /// A refresh is complete when a linearizable read that arrived with its request would be served.
     private func completeRefresh() {
         freshness.noteApplied(through: replica.appliedIndex) { wall, since in
-            !replica.holdsBackReads && expiry.admits(at: wall, since: since)
+            !replica.holdsBackReads && expiry.admits(nil, at: wall, since: since)
         }
     }
 

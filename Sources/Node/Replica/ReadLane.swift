@@ -9,15 +9,20 @@ final class ReadLane {
     private let replica: Replica
     private let scripts: ScriptSupervisor
     private let expiry: ExpiryBarrier
+    private let busy: BusyKeepalive
     /// Added to the ids of this lane's requests, so that they differ from those of other lanes.
     private let firstID: UInt64
     private var queue: ReadQueue
 
-    init(_ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ expiry: ExpiryBarrier, firstID: UInt64) {
+    init(
+        _ context: NodeContext, _ replica: Replica, _ scripts: ScriptSupervisor, _ expiry: ExpiryBarrier, _ busy: BusyKeepalive,
+        firstID: UInt64
+    ) {
         self.context = context
         self.replica = replica
         self.scripts = scripts
         self.expiry = expiry
+        self.busy = busy
         self.firstID = firstID
         queue = ReadQueue(account: context.account)
     }
@@ -95,6 +100,8 @@ final class ReadLane {
             let applied: LogIndex = replica.appliedIndex
             if needed > applied { return markCoverage("readBeforeApply") }
             if awaitsExpiry(batch) { return }
+            busy.enter()
+            defer { busy.leave() }
             batch.runTasks(.confirmed(batch.wall))
             if !replica.sink.serve(batch) { return }
             queue.removeNext()
@@ -106,7 +113,7 @@ final class ReadLane {
     /// Logins and probes read no key. For local reads, the refresh has passed the barrier.
     @inline(__always) private func awaitsExpiry(_ batch: ReadQueue.Batch) -> Bool {
         batch.consistency != .local && (!batch.reads.isEmpty || !batch.tasks.isEmpty)
-            && !expiry.admits(at: batch.wall, since: batch.since)
+            && !expiry.admits(batch, at: batch.wall, since: batch.since)
     }
 
     // MARK: refusing

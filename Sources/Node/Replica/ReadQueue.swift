@@ -55,6 +55,8 @@ struct ReadQueue {
         var logins: [ConnectionID] = []
         /// Reads that have no connection here (`GuestReads`). Each is called once.
         var tasks: [(Outcome) -> Void] = []
+        /// The encoded reads that those tasks will execute.
+        var guestItems: [[UInt8]] = []
         /// The number of reads that are already served.
         var served = 0
         /// The error reply for rejected reads.
@@ -92,6 +94,14 @@ struct ReadQueue {
         @inline(__always)
         func runTasks(_ outcome: @autoclosure () -> Outcome) {
             if !tasks.isEmpty { for task in exchange(&tasks, with: []) { task(outcome()) } }
+        }
+
+        func prefetchKeys(before position: Int, _ machine: StateMachine) {
+            let (reads, views): ([Read], Arguments.Views) = (reads, arguments.views)
+            machine.prefetchKeys(before: position, of: reads.count) { index in
+                let read: Read = reads[index]
+                return (read.database, views[read.first &+ min(1, read.argumentCount &- 1)])
+            }
         }
 
         /// Points `target` at the arguments of a read.
@@ -197,6 +207,7 @@ struct ReadQueue {
         batch.index = nil
         batch.probe = nil
         if !batch.logins.isEmpty { batch.logins = [] }
+        if !batch.guestItems.isEmpty { batch.guestItems.removeAll(keepingCapacity: true) }
         batch.served = 0
         if pool.count < 8 { pool.append(batch) }
     }

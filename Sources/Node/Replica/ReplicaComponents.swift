@@ -12,6 +12,7 @@ struct ReplicaComponents {
     let archive: SnapshotArchive
     let entries: EntryBuilder
     let proposer: Proposer
+    let expiry: ExpiryPacer
     let busyKeepalive: BusyKeepalive
     let time: ClusterTime
     let rejoin: RejoinGuard
@@ -41,13 +42,14 @@ struct ReplicaComponents {
         archive = SnapshotArchive()
         entries = EntryBuilder(context, transport, replica)
         proposer = Proposer(context, transport, replica, entries)
+        expiry = ExpiryPacer(context, replica, entries, proposer, budget)
         busyKeepalive = BusyKeepalive(context, transport, replica)
         time = ClusterTime(context, transport, replica, entries)
         rejoin = RejoinGuard(context, disk, transport, replica, recovered: recovered.raftState)
         shardLinks = ShardLinks(context, replica)
         placement = LeaderPlacement(context, transport, replica, shardLinks)
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
-        readIndex = ReadIndexQueue(context, disk, replica, proposer, scripts)
+        readIndex = ReadIndexQueue(context, disk, replica, proposer, scripts, busyKeepalive)
         upgrader = ClusterUpgrader(context, transport, replica, proposer)
         absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex, guests: shardLinks)
         membership = Membership(context, disk, transport, replica, absentNodes)

@@ -95,7 +95,7 @@ final class GuestReads: NodeComponent {
         if backlog.requests.count == 1 && !replica.holdsBackReads && have(.stampOnly, request) {
             serveFirstRequest(of: backlog, .confirmed(context.now.wall))
         } else if !backlog.isPaused {
-            awaitReadIndex(for: backlog)
+            awaitReadIndex(for: backlog, from: backlog.requests.count - 1)
         }
     }
 
@@ -110,9 +110,11 @@ final class GuestReads: NodeComponent {
         }
     }
 
-    private func awaitReadIndex(for backlog: Backlog) {
+    /// - Parameter first: the first request that is not in an earlier batch.
+    private func awaitReadIndex(for backlog: Backlog, from first: Int) {
         let end: Int = backlog.finished + backlog.requests.count
         let batch: ReadQueue.Batch = backlog.finished < backlog.needsRoundUntil ? queue.open() : queue.openForLease()
+        for index in first..<backlog.requests.count { batch.guestItems.append(backlog.requests[index].items) }
         batch.tasks.append { [unowned self] outcome in
             while backlog.finished < end && !backlog.isPaused { serveFirstRequest(of: backlog, outcome) }
         }
@@ -148,7 +150,7 @@ final class GuestReads: NodeComponent {
     func beforeProposing() {
         for backlog in backlogs where backlog.isPaused && backlog.requests[0].unsentBytes() ?? 0 < windowBytes / 2 {
             backlog.isPaused = false
-            awaitReadIndex(for: backlog)
+            awaitReadIndex(for: backlog, from: 0)
         }
     }
 

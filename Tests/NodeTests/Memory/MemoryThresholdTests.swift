@@ -108,4 +108,17 @@ import Testing
         }
         expectEqual(sizes, [0, max(1, sizes[1]), 4096 * sizes[1]])
     }
+
+    @Test func evictionRoundsGrowWhileWritersOutrunThem() throws {
+        try bench.execute("DEBUG POPULATE 20000")
+        try bench.execute("KV.SET-PARAMETER maxmemory 255 maxmemory-policy allkeys-random")
+        var governor: MemoryGovernor = MemoryGovernor()
+        let areLarger: [Bool] = [1 << 30, 1 << 29, 1 << 30, 0, 1 << 31].map { (data: Int) in
+            encodedBytes {
+                governor.chooseEvictions(
+                    from: machine, data: data, limitingNode: nil, at: machine.time, random: &bench.context.random, into: $0)
+            }.count > 4096 * EvictedKey.byteCount
+        }
+        expectEqual(areLarger, [false, false, true, false, false])
+    }
 }

@@ -5,7 +5,7 @@ import Testing
 @testable import Node
 @testable import TestSupport
 
-/// Busy keepalives: a node's driver sends them while a script can't be suspended. Tests when they start and how peers react.
+/// Busy keepalives: a node's driver sends them while a command or script runs. Tests when they start and how peers react.
 @Suite struct BusyKeepaliveTests {
     private let cluster: MiniCluster
     private let leader: Int
@@ -36,15 +36,28 @@ import Testing
 
     private var leaders: [Int] { cluster.machines.indices.filter { cluster.machines[$0].node?.raft.role == .leader } }
 
-    @Test func onlyScriptsRequestBusyKeepalives() {
-        #expect(pulses(of: "SET a 1").isEmpty)
+    @Test func everyNodeThatExecutesACommandRequestsBusyKeepalives() {
+        #expect(pulses(of: "PING").isEmpty)
         let known = "EVALSHA e0e1f9fabfc9d4800c877a703b823ac0578ff8db 0"
         let library = ##"FUNCTION LOAD "#!lua name=a\nredis.register_function('f', function() end)""##
-        for command in ["SCRIPT LOAD 'return 1'", known, known, "EVAL 'return 2' 0", library, "FCALL f 0"] {
+        for command in ["SCRIPT LOAD 'return 1'", known, known, "EVAL 'return 2' 0", library, "FCALL f 0", "SUNIONSTORE a b"] {
             expectEqual(pulses(of: command).mapValues(\.links.count), [0: 2, 1: 2, 2: 2], "\(command)")
         }
-        expectEqual(Array(pulses(of: "EVAL_RO 'return 1' 0").keys), [leader])
-        #expect(pulses(of: "SET a 1").isEmpty)
+        for command in ["EVAL_RO 'return 1' 0", "KEYS *", "HGETALL h", "CLIENT LIST"] {
+            expectEqual(Array(pulses(of: command).keys), [leader], "\(command)")
+        }
+    }
+
+    @Test func busyKeepalivesEndWithTheCommands() {
+        var calls = ""
+        let machine = cluster.machines[(leader + 1) % 3]
+        machine.node?.beginBusyKeepalives = { _ in calls += "(" }
+        machine.node?.endBusyKeepalives = {
+            calls += ")"
+            return false
+        }
+        for command in ["KEYS *", "EVAL 'return 1' 0", "MULTI\r\nINFO\r\nSET a 1\r\nEXEC"] { _ = cluster.ask(command, machine) }
+        expectEqual(calls, String(repeating: "()", count: max(3, calls.count / 2)))
     }
 
     /// Only a long frame delays heartbeats. Regression: fragments of short frames kept followers attached to a former leader.
