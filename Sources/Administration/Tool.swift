@@ -139,7 +139,8 @@ package enum Tool {
         help: "Log level of the nodes. An existing cluster keeps its stored level, or uses this one for this start only.")
     static let wait = Option(
         "wait", default: 60, placeholder: "seconds",
-        help: "Time limit for each wait, such as for a leader, a node or a change of rules. It does not limit a slot move.",
+        help: "Time limit for each wait, such as for a leader, a node or a change of rules. It starts again while nodes "
+            + "advance in loading or checking their data, and does not limit a slot move.",
         problem: { (seconds: Int) in seconds < 1 || seconds > 86_400 ? "1 to 86400 seconds" : nil })
     static let serverOptions = RestOfLine(
         "kvd-options",
@@ -155,7 +156,7 @@ package enum Tool {
     // Options for the member commands.
     static let memberAddress = Argument<Address>("address", help: "Peer address of the new node, as host:port.")
     static let voterWait = Option<Int>(
-        "wait", placeholder: "seconds", help: "Wait this long for the new node to become a voter, and show its progress.",
+        "wait", placeholder: "seconds", help: "Wait until the new node is a voter, or has not advanced for this long.",
         problem: { (seconds: Int) in seconds < 0 || seconds > 86_400 ? "0 to 86400 seconds" : nil })
 
     // Options for `log inspect`.

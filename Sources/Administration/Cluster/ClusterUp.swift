@@ -211,7 +211,9 @@ struct ClusterUp {
     ///
     /// An existing cluster tolerates a minority of nodes that fail to start. A new cluster needs all of them.
     private mutating func waitForLeader(seconds: Int) throws(Failure) -> ClusterStatus? {
-        let deadline = monotonicNow() + .milliseconds(UInt64(seconds) * 1000)
+        var patience: Patience = Patience(seconds: seconds)
+        var bar: ProgressBar = ProgressBar("node", isWanted: true)
+        defer { bar.clear() }
         while true {
             if takesStopSignal(within: .milliseconds(30)) { return nil }
             for node in cluster.nodes {
@@ -233,7 +235,9 @@ struct ClusterUp {
                 Console.error("the nodes are running but denied access to their status. \(first)\n")
                 return status
             }
-            let isPastDeadline = deadline < monotonicNow()
+            let loading: [String] = status.nodes.compactMap { node in node.loadingProgress.map { "\(node.id) \($0)" } }
+            if let first = loading.first { bar.show(status: first) }
+            let isPastDeadline: Bool = patience.isExhausted { loading }
             let leaderless: ShardID? = cluster.settledShards.first { !hasLeader($0, status, needsAllNodes: !isPastDeadline) }
             let problem: String? = leaderless == nil ? routingProblem(status, needsAllNodes: !isPastDeadline) : nil
             if leaderless == nil && problem == nil { return status }

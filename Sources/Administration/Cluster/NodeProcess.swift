@@ -105,7 +105,7 @@ extension ClusterDirectory {
     func running(_ nodes: [ClusterFile.Node]) throws(Failure) -> [(node: ClusterFile.Node, process: NodeProcess)] {
         // Allow a grace period: the kernel marks a killed process with a delay, and a node exits shortly after its last reply.
         let graceEnd = monotonicNow() + .milliseconds(250)
-        let limit = monotonicNow() + .milliseconds(30_000)
+        let limit = monotonicNow() + ClusterCommands.teardownTimeout
         while true {
             var found: [(node: ClusterFile.Node, process: NodeProcess)] = []
             for node in nodes { if let process = try pidFileProcess(of: node) { found.append((node, process)) } }

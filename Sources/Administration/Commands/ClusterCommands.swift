@@ -6,8 +6,10 @@ import Glibc
 
 /// `kvctl cluster …`: a cluster of `kvd` processes on this machine.
 enum ClusterCommands {
-    /// How long a node may take to exit after SIGTERM.
-    static let stopTimeout = Nanoseconds.milliseconds(10_000)
+    /// How long a node may take to exit after SIGTERM: more than its own limit for a graceful shutdown.
+    static let stopTimeout = Nanoseconds.milliseconds(15_000)
+    /// How much longer the kernel may take to free the memory of a process that has exited or was killed.
+    static let teardownTimeout: Nanoseconds = .milliseconds(60_000)
 
     /// The node selected by the `<node>` argument.
     private static func node(_ values: Values, _ cluster: ClusterFile) throws(Failure) -> ClusterFile.Node {
@@ -59,7 +61,6 @@ enum ClusterCommands {
                 if id <= 0 { break }
                 codes[id] = status
             }
-            let late = !(monotonicNow() < deadline)
             left = left.filter { node, process in
                 if process.state == .stopped {
                     let ending = codes[process.id].map { ProcessExit(status: $0) }
@@ -68,6 +69,9 @@ enum ClusterCommands {
                     if isShown { Console.output("node \(node.id) (pid \(process.id)) \(how)\n") }
                     return false
                 }
+                let late: Bool =
+                    monotonicNow()
+                    >= (process.state == .running || process.state == .paused ? deadline : deadline + teardownTimeout)
                 if late {
                     process.signal(SIGKILL)
                     allGood = false
@@ -109,7 +113,7 @@ enum ClusterCommands {
         process.signal(number)
         let deadline = monotonicNow() + .milliseconds(5000)
         while !reached(process.state) {
-            if deadline < monotonicNow() {
+            if deadline + (number == SIGKILL ? teardownTimeout : Nanoseconds(0)) < monotonicNow() {
                 throw Failure("node \(node.id) (pid \(process.id)) is still \(process.state.rawValue)")
             }
             poll(nil, 0, 5)
@@ -135,7 +139,9 @@ enum ClusterCommands {
         }
         try cluster.requireFreeListeners(of: node)
         let process = try directory.start(node, in: cluster, server: try ClusterDirectory.serverPath())
-        let deadline = monotonicNow() + .milliseconds(UInt64(values[Tool.wait]) * 1000)
+        var patience: Patience = Patience(seconds: values[Tool.wait])
+        var bar: ProgressBar = ProgressBar("node \(node.id)", isWanted: true)
+        defer { bar.clear() }
         while true {
             var status = NodeStatus(id: node.id, client: node.client, peer: node.peer, process: process.id, state: .running)
             status.ask(timeout: .milliseconds(500))
@@ -144,12 +150,14 @@ enum ClusterCommands {
             if waitpid(process.id, &code, WNOHANG) == process.id {
                 throw Failure("node \(node.id) \(ProcessExit(status: code).text); \(directory.logTail(of: node))")
             }
-            if deadline < monotonicNow() {
+            if let progress = status.loadingProgress { bar.show(status: progress) }
+            if patience.isExhausted(progress: { [status].compactMap(\.loadingProgress) }) {
                 throw Failure(
                     "node \(node.id) (pid \(process.id)) is running but not responding yet; \(directory.logTail(of: node))")
             }
             poll(nil, 0, 20)
         }
+        bar.clear()
         Console.output("node \(node.id) started (pid \(process.id))\n")
         return 0
     }

@@ -129,7 +129,9 @@ enum Servers {
             if text.hasPrefix("NOPERM") {
                 throw Failure("this user may not run KV.STATUS to check the cluster ID; pass --server \(address)")
             }
-            if text.hasPrefix("NOAUTH") || text.hasSuffix("requires TLS") { throw Failure("\(address): \(text)") }
+            if text.hasPrefix("NOAUTH") || text.hasPrefix("LOADING") || text.hasSuffix("requires TLS") {
+                throw Failure("\(address): \(text)")
+            }
         }
         do throws(Failure) { try status.take(reply) } catch {
             throw Failure("the server at \(address) is not a kvd; to use it anyway, pass --server \(address)")

@@ -223,9 +223,10 @@ struct MemberService {
         }
     }
 
-    /// Waits until a node is a voter, showing its progress. Returns false on timeout.
+    /// Waits until a node is a voter, showing its progress. Returns false if it has not advanced for `seconds`.
     mutating func waitUntilVoter(of id: Int, seconds: Int, isShown: Bool) throws(Failure) -> Bool {
-        let deadline = monotonicNow() + .milliseconds(UInt64(seconds) * 1000)
+        var patience: Patience = Patience(seconds: seconds)
+        var (lastLag, gains): (Int, Int) = (0, 0)
         var bar = ProgressBar("node \(id)", isWanted: isShown)
         defer { bar.clear() }
         while true {
@@ -236,7 +237,16 @@ struct MemberService {
             bar.show(
                 status: member.isLinked
                     ? "is catching up, \(counted(member.lag ?? 0, "entry", "entries")) to go" : "has not connected yet")
-            if monotonicNow() >= deadline { return false }
+            let isExhausted: Bool = patience.isExhausted {
+                // The lag shrinks only after the node has installed a state file.
+                if let lag = member.lag.map({ Int($0) }) {
+                    if lag < lastLag { gains += 1 }
+                    lastLag = lag
+                }
+                let loading: String? = member.client.flatMap { NodeStatus.loadingProgress(at: $0) }
+                return [loading, gains > 0 ? "\(gains)" : nil].compactMap { $0 }
+            }
+            if isExhausted { return false }
             poll(nil, 0, 50)
         }
     }

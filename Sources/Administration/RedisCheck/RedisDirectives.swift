@@ -36,7 +36,7 @@ enum RedisDirectives {
             ["lazyfree-", "activerehashing", "active-expire-", "maxmemory-eviction-", "hz", "dynamic-hz"],
             "Coracle frees, rehashes, expires and evicts in bounded steps"
         ),
-        (["activedefrag", "active-defrag-", "jemalloc-"], "Coracle doesn't use jemalloc or defragment memory"),
+        (["activedefrag", "active-defrag-", "jemalloc-"], "Coracle doesn't use jemalloc, and defragments memory by itself"),
         (["io-threads"], "a node serves its clients on one thread"),
         (["list-compress-depth"], "lists are not compressed"),
         (["sanitize-dump-payload"], "RESTORE always validates its payload"),

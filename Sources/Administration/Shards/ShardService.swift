@@ -10,6 +10,8 @@ final class ShardService {
     private(set) var cluster: ClusterFile
     /// How long a shard may be without a leader, or take to confirm a change.
     let patience: Nanoseconds
+    /// False for a command with a time limit of its own, which only reports.
+    private let waitsForLoading: Bool
     /// Whether the nodes were found through `--data`.
     let isLocal: Bool
     /// Shards that are down, and that the command doesn't need.
@@ -22,6 +24,7 @@ final class ShardService {
     init(_ values: Values, patience: Nanoseconds? = nil) throws(Failure) {
         cluster = try ClusterFile.chosen(values)
         self.patience = patience ?? .milliseconds(UInt64(values[Tool.wait]) * 1000)
+        waitsForLoading = patience == nil
         isLocal = values[ifGiven: Tool.server] == nil
     }
 
@@ -125,12 +128,15 @@ final class ShardService {
         try ShardListing.all(in: try ask(firstShard, ["KV.SHARDS"]))
     }
 
-    /// Calls `look` until it returns a value, for at most `patience`.
+    /// Calls `look` until it returns a value, for at most `patience` after any node has last advanced in loading its data.
     func wait<Value>(orFail message: @autoclosure () -> String, _ look: () throws(Failure) -> Value?) throws(Failure) -> Value {
-        let deadline: Instant = monotonicNow() + patience
+        var limit: Patience = Patience(patience)
         while true {
             if let value = try look() { return value }
-            if monotonicNow() >= deadline { throw Failure(message()) }
+            let isExhausted: Bool = limit.isExhausted {
+                waitsForLoading ? cluster.nodes.compactMap { NodeStatus.loadingProgress(at: $0.client) } : []
+            }
+            if isExhausted { throw Failure(message()) }
             poll(nil, 0, 50)
         }
     }

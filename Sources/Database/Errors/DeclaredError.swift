@@ -51,8 +51,8 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .loading:
             Facts(
                 .loading, executed: .no,
-                cause: "The node is resyncing after it lost data or diverged, or it has not received the cluster's users yet. "
-                    + "A new shard, or a snapshot, also waits until it reaches all shards.",
+                cause: "The node is loading its data at start-up, or resyncing after it lost data or diverged, or it has not "
+                    + "received the cluster's users yet. A new shard, or a snapshot, also waits until it reaches all shards.",
                 advice: "Retry on another node.")
         case .ownDiskFull:
             Facts(

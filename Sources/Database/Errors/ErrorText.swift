@@ -92,6 +92,11 @@ package enum ErrorText {
 
     // MARK: LOADING and DISKFULL
 
+    /// kvctl finds the progress between "loading" and the semicolon.
+    package static func starting(progress: String) -> String {
+        text(.loading, "this node is loading its data, \(progress); the command was not executed")
+    }
+
     package static var diverged: String {
         text(.loading, "this node's data diverged from the majority and it is resyncing; the command was not executed")
     }

@@ -54,7 +54,7 @@ struct PlacementCommands: LocalCommandFamily {
     private func list() {
         let (rules, change): ([PlacementRule], RuleChange) = (machine.execution.rules.all, machine.execution.ruleChange)
         let writer: ReplyWriter = connection.writer
-        writer.map(4)
+        writer.map(5)
         writer.bulk(text: "rules")
         writer.array(rules.count)
         for rule in rules {
@@ -65,5 +65,6 @@ struct PlacementCommands: LocalCommandFamily {
         writer.bulk(text: "change-id")
         writer.integer(Int(change.id))
         for text in ["change-phase", "\(change.phase)", "change-failure", change.failure] { writer.bulk(text: text) }
+        for text in ["change-cursor", "\(change.position)"] { writer.bulk(text: text) }
     }
 }

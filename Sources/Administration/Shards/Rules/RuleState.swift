@@ -10,6 +10,8 @@ struct RuleState {
     let changeID: Int
     let phase: String
     let failure: String
+    /// How far the shard has walked its keys; nil from an earlier release.
+    let cursor: String?
 
     var isIdle: Bool { changeID == 0 || phase == "finished" }
 
@@ -19,6 +21,7 @@ struct RuleState {
         else { throw Failure("unexpected reply to KV.SHARD RULES; the server may run another kvd version") }
         self.rules = rules
         changeID = id
+        cursor = reply.value(named: "change-cursor")?.text
         self.phase = printable(phase)
         self.failure = printable(failure)
     }

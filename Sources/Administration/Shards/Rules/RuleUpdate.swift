@@ -72,7 +72,8 @@ struct RuleUpdate {
     private func finish(_ id: Int) throws(Failure) -> PlacementRules? {
         var bar: ProgressBar = ProgressBar("rules", isWanted: isShown)
         defer { bar.clear() }
-        var deadline: Instant = monotonicNow() + service.patience
+        var patience: Patience = Patience(service.patience)
+        var deadline: Instant = .never
         var abortReason: String?
         while true {
             guard let state = try service.rules() else { throw RuleUpdate.unsupported }
@@ -82,7 +83,7 @@ struct RuleUpdate {
                 let remedy: String = state.failure.hasPrefix("the key ") ? ".\n" + RuleUpdate.remedyForExistingKeys : ""
                 throw Failure("the rules were not changed: \(abortReason ?? state.failure + remedy)")
             }
-            if abortReason == nil && (stop.isPending || monotonicNow() >= deadline) {
+            if abortReason == nil && (stop.isPending || patience.isExhausted(progress: cursors)) {
                 abortReason =
                     stop.isPending
                     ? "kvctl was interrupted"
@@ -96,6 +97,17 @@ struct RuleUpdate {
             }
             bar.show(status: "the shards are \(state.phase)")
             poll(nil, 0, 25)
+        }
+    }
+
+    /// How far the shards have got that are still checking their keys. Any node of a shard can tell, so this waits for no leader.
+    private func cursors() -> [String] {
+        service.cluster.shards.compactMap { shard in
+            for node in service.cluster.nodes(in: shard) {
+                guard let state = try? RuleState(service.ask(node: node.id, ["KV.SHARD", "RULES"])) else { continue }
+                return state.phase == "checking" ? state.cursor : nil
+            }
+            return nil
         }
     }
 

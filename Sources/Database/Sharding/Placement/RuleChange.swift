@@ -29,6 +29,8 @@ package struct RuleChange: Equatable {
     /// Empty unless it has failed.
     package var failure: String = ""
 
+    /// Changes while the shard walks its keys.
+    package var position: UInt64 { cursor.number }
     var holdsKeys: Bool { phase == .draining || phase == .holding }
 
     func append(to buffer: ByteBuffer) {

@@ -51,6 +51,9 @@ extension InfoSection {
             .gauge("log_first_index", "First log index that has not been compacted.") {
                 Int($0.raft.log.baseIndex.next.rawValue)
             },
+            .text("state_file_fetch", "Progress of the state file that this node is fetching from another, if any.") {
+                $0.files.fetching?.progressText ?? ""
+            },
             .counter("state_files_installed", "State files received from other nodes and installed.") {
                 $0.statistics.stateFilesInstalled
             },

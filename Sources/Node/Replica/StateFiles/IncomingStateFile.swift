@@ -35,6 +35,9 @@ final class IncomingStateFile {
         reader = StateFileReader(file: "the state file of node \(from)", clusterID: clusterID, nodeID: nil)
     }
 
+    var progressText: String {
+        "\(received >> 20) of \(byteCount >> 20) MiB received, \((readBack?.requestedBytes ?? 0) >> 20) MiB loaded"
+    }
     /// Whether the whole file has arrived.
     var isComplete: Bool { reader.isComplete }
     /// The last entry that the file covers; nil until its first chunk has arrived.
