@@ -122,13 +122,22 @@ import Base
     }
 
     /// Calls `body` with every blob that the leaf refers to.
-    package func forEachBlob(_ body: (Page) -> Void) {
+    package func forEachBlob(_ body: (Page) -> Void) { forEachBlobElement { body(KeyedLeaf.blob($0)) } }
+
+    /// Updates the address of each blob. The caller handles reference counts.
+    func replaceBlobs(_ body: (Page) -> Page) {
+        forEachBlobElement {
+            $0.storeBytes(of: body(KeyedLeaf.blob($0)).start, toByteOffset: 1, as: UnsafeMutableRawPointer.self)
+        }
+    }
+
+    private func forEachBlobElement(_ body: (UnsafeMutableRawPointer) -> Void) {
         for index in 0..<count {
             let pointer = entry(index)
-            if pointer.load(as: UInt8.self) == 255 { body(KeyedLeaf.blob(pointer)) }
+            if pointer.load(as: UInt8.self) == 255 { body(pointer) }
             if hasValues {
                 let value = pointer + KeyedLeaf.elementBytes(pointer)
-                if value.load(as: UInt8.self) == 255 { body(KeyedLeaf.blob(value)) }
+                if value.load(as: UInt8.self) == 255 { body(value) }
             }
         }
     }

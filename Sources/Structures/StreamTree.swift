@@ -13,6 +13,8 @@ import RESP
     /// The allocated size of the nodes, including allocator overhead.
     package private(set) var bytes = 0
 
+    mutating func movePages(by mover: any BlockMover, ranks: Range<Int>) { tree.root = tree.root.moved(by: mover, ranks: ranks) }
+
     /// An empty tree.
     init() { tree = CountedTree(root: StreamNode.empty().page) }
 

@@ -9,6 +9,7 @@ final class AllocationHistory {
     private static let valueBytesMax: Int = 32 << 10
 
     private var random: RandomGenerator
+    private var defragmenter: Defragmenter = Defragmenter()
     private weak var state: StateMachine?
     /// While a copy exists, a write to its collection must allocate new pages.
     private var copies: [CollectionValue] = []
@@ -24,6 +25,8 @@ final class AllocationHistory {
         // The keys of a move change by code of their own, and only for a few entries.
         let isAll: Bool = random.chance(1, in: 64)
         guard isAll || state.shard?.moves.move.phase == .receiving && random.chance(1, in: 2) else { return }
+        if defragmenter.isFinished { defragmenter = Defragmenter() }
+        for _ in 0..<48 { _ = defragmenter.step(in: state, with: EagerMover()) }
         copies.removeAll()
         for keyspace in state.execution.databases where keyspace.count > 0 {
             var strings: [[UInt8]] = []
@@ -48,5 +51,33 @@ final class AllocationHistory {
         thresholds.smallCollectionBytes = random.choice(of: [0, 300, thresholds.smallCollectionBytes])
         thresholds.pendingBytesMax = random.choice(of: [0, 200, thresholds.pendingBytesMax])
         return thresholds
+    }
+}
+
+/// Moves every allocation, and spoils the old one, so that a reference that was not updated shows.
+private final class EagerMover: BlockMover {
+    /// A slab is offered once for each of its keys.
+    private var remainingBytes: Int = 64 << 10
+    private var lastBytes: Int = 0
+
+    func shouldMove(_ block: UnsafeMutableRawPointer, bytes: Int) -> Bool { bytes <= remainingBytes }
+
+    func copy(_ block: UnsafeMutableRawPointer, bytes: Int) -> UnsafeMutableRawPointer? {
+        let fresh: UnsafeMutableRawPointer = .allocate(byteCount: bytes, alignment: 16)
+        fresh.copyMemory(from: block, byteCount: bytes)
+        remainingBytes -= bytes
+        lastBytes = bytes
+        return fresh
+    }
+
+    func retire(_ block: UnsafeMutableRawPointer) {
+        spoil(block)
+        block.deallocate()
+    }
+
+    /// The compiler would remove a store that it can see is followed by `deallocate`.
+    @inline(never)
+    private func spoil(_ block: UnsafeMutableRawPointer) {
+        block.initializeMemory(as: UInt8.self, repeating: 0xDB, count: lastBytes)
     }
 }

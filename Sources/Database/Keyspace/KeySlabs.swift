@@ -84,10 +84,44 @@ final class KeySlabs {
         slab.pointee.owner._withUnsafeGuaranteedRef { $0.free(block, bytes: bytes, in: slab) }
     }
 
-    /// Whether moving this block helps to empty a slab: its own is less than three quarters full, and is not the one being filled.
+    /// Whether moving this block helps to empty a slab: its own is less than seven eighths full, and is not the one being filled.
     func isWorthMoving(_ block: UnsafeMutableRawPointer, bytes: Int) -> Bool {
         let slab: Slab = KeySlabs.slab(of: block, bytes: bytes)
-        return slab.pointee.used * 4 < slab.pointee.capacity * 3 && firsts[bytes >> 3] != slab
+        return slab.pointee.used * 8 < slab.pointee.capacity * 7 && firsts[bytes >> 3] != slab
+    }
+
+    /// The start and the size of the slab that has this block.
+    static func allocation(of block: UnsafeMutableRawPointer, bytes: Int) -> (UnsafeMutableRawPointer, Int) {
+        let slab: Slab = slab(of: block, bytes: bytes)
+        return (UnsafeMutableRawPointer(slab), MemoryLayout<Header>.stride + Int(slab.pointee.capacity) * bytes)
+    }
+
+    static func usedBlocks(in start: UnsafeMutableRawPointer, bytes: Int) -> [UnsafeMutableRawPointer] {
+        let slab: Slab = start.assumingMemoryBound(to: Header.self)
+        var isFree: [Bool] = Array(repeating: false, count: Int(slab.pointee.capacity))
+        var next: UnsafeMutableRawPointer? = slab.pointee.free
+        while let block = next {
+            isFree[Int(block.load(fromByteOffset: positionOffset, as: UInt8.self))] = true
+            next = block.load(fromByteOffset: linkOffset, as: UnsafeMutableRawPointer?.self)
+        }
+        let positions: [Int] = isFree.indices.filter { !isFree[$0] }
+        return positions.prefix(Int(slab.pointee.used)).map { UnsafeMutableRawPointer(slab + 1) + $0 * bytes }
+    }
+
+    /// Puts the exact copy of a slab in its place. The caller frees the old one.
+    static func replace(_ old: UnsafeMutableRawPointer, with copy: UnsafeMutableRawPointer, bytes: Int) {
+        let slab: Slab = copy.bindMemory(to: Header.self, capacity: 1)
+        var next: UnsafeMutableRawPointer? = slab.pointee.free.map { copy + ($0 - old) }
+        slab.pointee.free = next
+        while let block = next {
+            next = block.load(fromByteOffset: linkOffset, as: UnsafeMutableRawPointer?.self).map { copy + ($0 - old) }
+            block.storeBytes(of: next, toByteOffset: linkOffset, as: UnsafeMutableRawPointer?.self)
+        }
+        // A full slab is in no list.
+        if slab.pointee.used == slab.pointee.capacity { return }
+        slab.pointee.next?.pointee.previous = slab
+        slab.pointee.previous?.pointee.next = slab
+        if slab.pointee.previous == nil { slab.pointee.owner.takeUnretainedValue().firsts[bytes >> 3] = slab }
     }
 
     @inline(__always)

@@ -118,6 +118,16 @@ extension Keyspace {
         directoryDepth += 1
     }
 
+    /// Offers the subtable of `hash` to `mover`, and returns it.
+    func moveSubtable(at hash: UInt64, by mover: any BlockMover) -> Subtable {
+        let subtable: Subtable = Subtable(pointer: mover.moved(locate(hash).subtable.pointer, bytes: Subtable.byteCount))
+        let (first, span): (Int, Int) = (
+            firstDirectoryIndex(of: hash, depth: subtable.depth), 1 << (directoryDepth - subtable.depth)
+        )
+        for position in first..<first + span { directory[position] = Keyspace.word(subtable, depth: subtable.depth) }
+        return subtable
+    }
+
     // MARK: merging
 
     /// Merges the subtable of `hash` with its sibling if both are nearly empty.

@@ -348,12 +348,18 @@ extension Keyspace {
     /// `relocate` for an entry whose slot is known. No view may be reading it.
     func relocate(_ old: StoredKey, in subtable: Subtable, slot: Int, capacity: Int) -> StoredKey {
         let entry: StoredKey = rebuilt(old, key: old.key, flags: old.flags, capacity: capacity)
+        redirect(old, to: entry, in: subtable, slot: slot)
+        old.deallocate()
+        return entry
+    }
+
+    /// Makes the table, the expiry heap and the views refer to the copy of an entry.
+    @inline(__always)
+    func redirect(_ old: StoredKey, to entry: StoredKey, in subtable: Subtable, slot: Int) {
         if old.hasExpiry { heap.replace(old, with: entry) }
         if old.version <= viewVersion { openViews.relocated(old, to: entry) }
         entryBytes += entry.allocationBytes - old.allocationBytes
         subtable.replace(at: slot, with: entry)
-        old.deallocate()
-        return entry
     }
 
     // MARK: copy-on-write for open views

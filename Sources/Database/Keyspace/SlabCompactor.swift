@@ -16,10 +16,10 @@ final class SlabCompactor {
 
     init(_ slabs: KeySlabs) { self.slabs = slabs }
 
-    /// A pass leaves at most a quarter of the slabs' memory free, and the next one starts at a third.
+    /// A pass leaves at most an eighth of the slabs' memory free, and the next one starts at a fifth.
     @inline(__always)
     var hasWork: Bool {
-        cursor != nil || slabs.freeBytes > max(slabs.usedBytes >> 1, remainingBytes) &+ toleratedBytes
+        cursor != nil || slabs.freeBytes > max(slabs.usedBytes >> 2, remainingBytes) &+ toleratedBytes
     }
 
     /// Visits about `budget` keys, if a pass is due.

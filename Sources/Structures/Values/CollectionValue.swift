@@ -79,6 +79,9 @@ import Base
         unreachable("a collection subclass overrides `sharesContent`")
     }
 
+    /// Offers the pages of the elements at `ranks` to `mover`. The content does not change.
+    package func movePages(by mover: any BlockMover, ranks: Range<Int>) {}
+
     /// Frees up to `budget` elements of an unused value and subtracts the work from `budget`. Returns true when the rest can be
     /// freed at once. Types that can be large override it, so that deleting a million elements does not stall the node.
     package func discard(budget: inout Int) -> Bool {

@@ -92,6 +92,11 @@ import Base
         return other.expiryTimes.map { expiryTimes.sharesContent(with: $0) } ?? false
     }
 
+    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+        page = page.moved(by: mover, ranks: ranks)
+        expiryTimes?.order.movePages(by: mover, ranks: ranks)
+    }
+
     package override func digest(seed: UInt64) -> Digest {
         var sum = Digest()
         forEachStored { field, value in

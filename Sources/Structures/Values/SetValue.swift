@@ -104,6 +104,10 @@ import Base
         return page.isSame(other.page)
     }
 
+    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+        page = page.moved(by: mover, ranks: ranks)
+    }
+
     package override func digest(seed: UInt64) -> Digest {
         var sum = Digest()
         forEach { member in

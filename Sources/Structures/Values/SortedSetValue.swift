@@ -101,6 +101,11 @@ import Base
         return page.isSame(other.page) && indexPage.start == other.indexPage.start
     }
 
+    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+        page = page.moved(by: mover, ranks: ranks)
+        indexPage = indexPage.moved(by: mover, ranks: ranks)
+    }
+
     package override func digest(seed: UInt64) -> Digest {
         var sum = Digest()
         forEach { member, score in

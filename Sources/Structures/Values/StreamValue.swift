@@ -104,6 +104,10 @@ import RESP
         return entries.tree.root.isSame(other.entries.tree.root) && groups.isSame(as: other.groups) && position == other.position
     }
 
+    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+        entries.movePages(by: mover, ranks: ranks)
+    }
+
     // MARK: Entries
 
     /// Appends an entry whose fields and values are the arguments from `first` on. `id` must be greater than the last ID.
