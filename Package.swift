@@ -153,7 +153,7 @@ let package = Package(
         .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
         library(
             "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
-        library("Server", ["Base", "CLinux", "HTTP", "Storage", "Node", "Posix"]),
+        library("Server", ["Base", "CLinux", "RESP", "HTTP", "Database", "Storage", "Node", "Posix"]),
         server(),
 
         .systemLibrary(name: "CZstd", path: "Sources/CZstd"),

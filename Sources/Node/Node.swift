@@ -183,6 +183,11 @@ package final class Node {
     package var isRefusingCommands: Bool { components.replication.replica.isRefusingCommands }
     /// The node exits because it needs a higher incarnation number.
     package var needsNewIncarnation: Bool { components.replication.rejoin.needsNewIncarnation }
+    package var heapUsage: HeapUsage { components.memory.heapUsage }
+    /// The state whose allocations the driver may move between turns; nil while it is being replaced.
+    package var movableState: StateMachine? {
+        components.replication.replica.resync == nil ? components.replication.replica.machine : nil
+    }
     package var wantsDiskMeasurement: Bool { components.snapshots.parts.wantsDiskMeasurement }
 
     /// The driver's callback, if it can send busy keepalives (`BusyKeepalive`).

@@ -37,7 +37,7 @@ package enum StreamSocket {
 }
 
 /// A socket that is bound but not yet listening. It is bound before recovery, so that a port conflict is found immediately, and
-/// listens after it, so that clients don't wait for a node that can't answer.
+/// listens only when the node can answer.
 package final class BoundSocket {
     /// The bound address, with the actual port if port 0 was requested.
     package let address: SocketAddress
@@ -60,6 +60,16 @@ package final class BoundSocket {
         }
         self.descriptor = descriptor
         self.address = SocketAddress.local(of: descriptor)
+    }
+
+    /// A second descriptor for the same socket. Once either has listened, connections queue up until both are closed.
+    ///
+    /// - Throws: `listen`.
+    package init(sharing other: BoundSocket) throws(PosixError) {
+        let descriptor: Int32 = fcntl(other.descriptor, F_DUPFD_CLOEXEC, 0)
+        if descriptor < 0 { throw .listen(address: other.address.text, code: coracle_errno()) }
+        self.descriptor = descriptor
+        address = other.address
     }
 
     /// Binds all local addresses of a host name to the same port.

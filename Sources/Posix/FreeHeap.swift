@@ -7,7 +7,7 @@ package enum FreeHeap {
     /// The memory limit is probed in this many blocks.
     private static let blockCount: Int = 64
     /// Here the threshold for mappings reaches the allocator's own 32 MiB.
-    private static let largeLimitBytes: Int = 4 << 30
+    static let largeLimitBytes: Int = 4 << 30
 
     /// Gives every large block a mapping of its own, which returns to the system when it is freed. By default the allocator soon
     /// puts blocks of up to 32 MiB into the heap, where their gaps can take half of a small node's memory.
@@ -21,17 +21,31 @@ package enum FreeHeap {
     }
 
     /// Allocates blocks until one lies outside the present heap, and frees them all. Their pages are not touched.
-    package static func reusableBytes(memoryLimit: Int) -> Int {
+    ///
+    /// - Parameter isTrimmed: a `HeapTrimmer` runs. The pages that it has returned already count as the system's free memory.
+    package static func reusableBytes(memoryLimit: Int, isTrimmed: Bool = false) -> Int {
         let (blockBytes, heapEnd): (Int, Int) = (max(1 << 20, memoryLimit / blockCount), Int(bitPattern: sbrk(0)))
         var blocks: [UnsafeMutableRawPointer] = []
         blocks.reserveCapacity(blockCount)
         defer { for block in blocks { free(block) } }
+        var reusable: Int = 0
         while blocks.count < blockCount, let block = malloc(blockBytes) {
             blocks.append(block)
             // A block that has a mapping of its own is far from the heap.
             let distance: Int = heapEnd - Int(bitPattern: block)
-            if distance < blockBytes || distance > memoryLimit { return (blocks.count - 1) * blockBytes }
+            if distance < blockBytes || distance > memoryLimit { break }
+            reusable += isTrimmed ? residentBytes(of: block, bytes: blockBytes) : blockBytes
         }
-        return blocks.count * blockBytes
+        return reusable
+    }
+
+    /// An estimate from one page in each quarter.
+    private static func residentBytes(of block: UnsafeMutableRawPointer, bytes: Int) -> Int {
+        let quarters: Int = [1, 3, 5, 7].count { (eighth: Int) -> Bool in
+            let page: Int = (Int(bitPattern: block) + bytes / 8 * eighth) & -HeapPass.pageBytes
+            var state: UInt8 = 0
+            return mincore(UnsafeMutableRawPointer(bitPattern: page), 1, &state) == 0 && state & 1 != 0
+        }
+        return bytes / 4 * quarters
     }
 }

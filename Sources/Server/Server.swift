@@ -8,6 +8,7 @@
 // `SecureBackend`.
 
 import Base
+import Database
 import Node
 import Posix
 import Storage
@@ -91,6 +92,12 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private var nextDiskSpaceUpdate: Instant
     private var nextMemoryUpdate: Instant = Instant(nanoseconds: 0)
     private let memoryLimits: MemoryLimits
+    /// Nil if freed memory stays in the process.
+    package var trimmer: HeapTrimmer?
+    private var defragmenter: Defragmenter = Defragmenter()
+    /// When `trimHeap` is next due, and the number of socket reads when it last ran.
+    private var nextTrim: Instant = .never
+    private var readsAtTrim: UInt64 = 0
 
     /// Creates a server that is not listening yet.
     ///
@@ -189,13 +196,30 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
             throw .diskFailed(error)
         }
         statistics.turnTime.record(SystemClock.instant() - start)
+        if now.instant >= nextTrim { trimHeap() }
+    }
+
+    private func trimHeap() {
+        guard let trimmer else { return }
+        if now.instant >= trimmer.nextSlice {
+            trimmer.advance(isBusy: statistics.reads != readsAtTrim) { mover, isFirst in
+                if isFirst { defragmenter = Defragmenter() }
+                guard let state = handler.movableState, !defragmenter.isFinished else { return .finished }
+                return defragmenter.step(in: state, with: mover) ? .advanced : .blocked
+            }
+            readsAtTrim = statistics.reads
+            emptyTurns = 0
+        }
+        if trimmer.awaitsMeasurement { nextMemoryUpdate = now.instant }
+        // An idle node must wake up for the measurements too.
+        nextTrim = min(trimmer.nextSlice, now.instant + .milliseconds(trimmer.awaitsMeasurement ? 1 : 1000))
     }
 
     /// The latest time at which the next turn must start.
     private var wakeTime: Instant {
         // The first turn executes the effects of recovery immediately.
         if isFirstTurn || !deferredEvents.isEmpty || disk.hasFinished { return now.instant }
-        var wake = min(handler.nextDeadline, shutdownDeadline)
+        var wake = min(min(handler.nextDeadline, shutdownDeadline), nextTrim)
         if !dialler.dials.isEmpty { wake = min(wake, dialler.nextDeadline) }
         if !closing.isEmpty { wake = closing.values.reduce(wake, min) }
         if !web.isEmpty { wake = web.values.reduce(wake) { min($0, $1.deadline) } }
@@ -286,15 +310,20 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         sample.privateFreeBytes = measured.privateFreeBytes.map { $0 - marginBytes }
         sample.sharedFreeBytes = measured.sharedFreeBytes.map { $0 - marginBytes }
         if let limit = measured.limitBytes, measured.residentBytes > limit / 4 {
-            sample.reusableBytes = FreeHeap.reusableBytes(memoryLimit: limit)
+            sample.reusableBytes = FreeHeap.reusableBytes(memoryLimit: limit, isTrimmed: trimmer != nil)
         }
         deliver(.memory(sample))
+        guard let trimmer else { return }
+        trimmer.measured(
+            residentBytes: measured.residentBytes, limitBytes: measured.limitBytes, handler.heapUsage, now: now.instant)
+        nextTrim = now.instant
     }
 
     /// Takes the periodic measurements and handles timeouts of closing clients, HTTP requests, DNS lookups and the shutdown.
     private func expire() {
         if now.instant >= nextProcessUpdate {
             ProcessInformation.update(statistics)
+            secure?.releaseIdleBuffers()
             if disk.isDirectoryRemoved {
                 logger.log(
                     .error,

@@ -1,4 +1,5 @@
 import Base
+import Database
 import Node
 
 /// The object that the server drives: `Node`, or a small substitute in tests. A generic parameter, never an existential.
@@ -13,6 +14,9 @@ package protocol TurnHandler: AnyObject {
     var hasEntriesToApply: Bool { get }
     /// Whether the free disk space must be measured before this turn ends.
     var wantsDiskMeasurement: Bool { get }
+    /// The memory in use at the last `NodeEvent.memory`, and the state whose allocations may be moved between turns.
+    var heapUsage: HeapUsage { get }
+    var movableState: StateMachine? { get }
     /// The number of shards in the cluster, which raises the limit for peer connections.
     var shardCount: Int { get }
     /// Set by the server. The handler calls these in pairs within one event, around work that may take long. The second returns
@@ -28,5 +32,7 @@ package protocol TurnHandler: AnyObject {
 extension TurnHandler {
     package var hasEntriesToApply: Bool { false }
     package var wantsDiskMeasurement: Bool { false }
+    package var heapUsage: HeapUsage { HeapUsage() }
+    package var movableState: StateMachine? { nil }
     package var shardCount: Int { 1 }
 }

@@ -13,6 +13,7 @@ struct Startup {
     private var memoryLimit: Int?
     private var applyMarker: ApplyMarker?
     private var unixSocketFile: UnixSocketFile?
+    private var loading: LoadingServer?
 
     /// Exit code when the node could not start.
     static let failed: Int32 = 1
@@ -23,7 +24,11 @@ struct Startup {
 
     init(_ options: Options) {
         self.options = options
-        logger = Logger(
+        logger = Startup.makeLogger(options)
+    }
+
+    private static func makeLogger(_ options: Options) -> Logger {
+        Logger(
             level: options.logLevel, node: "node \(options.node.id)",
             format: options.logFormat == .json ? .json(options.node.id) : .text)
     }
@@ -35,6 +40,7 @@ struct Startup {
         do {
             let server = try start()
             TimerSlack.shorten()
+            ServiceManager.notify("READY=1\nSTATUS=")
             return code(of: server.runNode())
         } catch let error as StorageError {
             logger.log(.error, "can't start: \(error); \(advice(on: error))")
@@ -53,6 +59,7 @@ struct Startup {
             options.node.scaleBuffers(toMemoryLimit: memoryLimit)
             FreeHeap.mapLargeBlocks(memoryLimit: memoryLimit)
         }
+        let trimmer: HeapTrimmer? = HeapTrimmer(memoryLimit: memoryLimit)
         let credentials = try Credentials(options.security)
         let clients = try bind(options.clientAddress)
         let peers = try bind(options.peerAddress)
@@ -71,8 +78,18 @@ struct Startup {
         describeListeners(cluster: cluster.first, sentinel: sentinel.first, web: web.first, peers: peers[0], plain: plain)
 
         applyMarker = openApplyMarker(in: directory)
+        // The peer and Sentinel ports stay closed: a refused connection is what makes their users try another node.
+        var listeners: LoadingServer.Listeners = LoadingServer.Listeners()
+        listeners.clients = clients + cluster
+        listeners.plainClients = plain + (unix.map { [$0] } ?? [])
+        listeners.web = web
+        try beginLoading(listeners, credentials, signals)
+        defer { endLoading() }
         var effects = NodeEffects()
         let node = try recoverOrRepair(identity, from: directory, into: &effects)
+        // Never released: freeing every key would make the exit take as long as the data is large.
+        _ = Unmanaged.passRetained(node)
+        endLoading()
         directory.endRecovery()
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
         if given.ids.count == 1 && node.raft.configuration.members.count > 1 {
@@ -91,6 +108,7 @@ struct Startup {
         let server = try NodeServer(
             options: options.server, backend: backend, handler: node, disk: disk, signals: signals, logger: logger,
             statistics: statistics, effects: effects)
+        server.trimmer = trimmer
         for socket in peers { try server.listenForPeers(on: socket) }
         for socket in clients { try server.listenForClients(on: socket) }
         for socket in plain { try backend.listenForPlainClients(on: socket) }
@@ -115,6 +133,26 @@ struct Startup {
         }
         warnOfOpenPeerPort(peers)
         return server
+    }
+
+    private mutating func beginLoading(_ listeners: LoadingServer.Listeners, _ credentials: Credentials, _ signals: SignalInbox)
+        throws(PosixError)
+    {
+        // A logger belongs to one thread.
+        let (logger, file): (Logger, UnixSocketFile?) = (Startup.makeLogger(options), unixSocketFile)
+        loading = try LoadingServer(
+            listeners, security: options.security, credentials: credentials, descriptorCeiling: socketCeiling, signals: signals
+        ) {
+            // Recovery survives a crash at any point, so there is nothing to finish.
+            file?.remove()
+            logger.log(.notice, "stopped while loading its data")
+            ProcessInformation.abandon(0)
+        }
+    }
+
+    private mutating func endLoading() {
+        if let error = loading?.finish() { logger.log(.warning, "could not answer clients while loading: \(error)") }
+        loading = nil
     }
 
     private func warnOfOpenPeerPort(_ sockets: [BoundSocket]) {
@@ -232,9 +270,9 @@ struct Startup {
     private func recover(
         _ identity: NodeIdentity, from directory: DataDirectory, into effects: inout NodeEffects
     ) throws(StorageError) -> Node {
-        let syncing = RecoveryProgress("synced", logger: logger, start: SystemClock.instant())
+        let syncing = RecoveryProgress("synced", logger: logger, server: loading, start: SystemClock.instant())
         try directory.sync { done, total in syncing.report(done: done, total: total, now: SystemClock.instant()) }
-        let progress = RecoveryProgress("read", logger: logger, start: SystemClock.instant())
+        let progress = RecoveryProgress("read", logger: logger, server: loading, start: SystemClock.instant())
         return try Node(
             options: options.node, identity: identity, recovering: directory, now: SystemClock.now(),
             entropy: SystemClock.entropy(), into: &effects, applyMarker: applyMarker,
@@ -277,23 +315,28 @@ struct Startup {
     }
 }
 
-/// Logs the progress of recovery once a second.
+/// Passes the progress of recovery on to clients and, once a second, to the log and to systemd.
 final class RecoveryProgress {
     private let step: String
     private let logger: Logger
+    private let server: LoadingServer?
     private var nextLine: Instant
 
     /// - Parameter step: the verb for the log line, such as "read".
-    init(_ step: String, logger: Logger, start: Instant) {
+    init(_ step: String, logger: Logger, server: LoadingServer?, start: Instant) {
+        self.server = server
         self.step = step
         self.logger = logger
         nextLine = start + .milliseconds(1000)
     }
 
     func report(done: Int, total: Int, now: Instant) {
+        let progress: LoadingProgress = LoadingProgress(step, done: done, total: total, at: now)
+        server?.report(progress)
         if now < nextLine { return }
         nextLine = now + .milliseconds(1000)
-        let percent = total > 0 ? done * 100 / total : 100
-        logger.log(.info, "recovering: \(done >> 20) of \(total >> 20) MiB \(step) (\(percent) %)")
+        logger.log(.info, "recovering: \(progress.text)")
+        ServiceManager.notify(
+            "STATUS=Loading: \(progress.text)\nEXTEND_TIMEOUT_USEC=\(LoadingProgress.stallTime.rawValue / 1000)")
     }
 }

@@ -202,7 +202,7 @@ def test_operator_guides_work_with_systemd(boot, tmp_path):
     until("the service has a backup", lambda: "verified, 3 parts" in third.run("journalctl -u coracle-backup"), every=0.5)
     third.run("systemd-analyze verify --man=no coracle-backup.service; systemctl disable --now coracle-backup")
 
-    third.run("echo 'htpp 10.0.0.3:7401' >>/etc/coracle/kvd.conf; systemctl restart coracle")
+    third.run("echo 'htpp 10.0.0.3:7401' >>/etc/coracle/kvd.conf; ! systemctl restart coracle")
     until("the service has failed", lambda: third.run("systemctl is-active coracle", check=False) == "failed", every=0.5)
     until("the journal says why", lambda: "Did you mean 'http'?" in third.run("journalctl -t kvd"), every=0.5)
 

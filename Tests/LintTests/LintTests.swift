@@ -29,7 +29,9 @@ import Testing
         "Compression": ["Base", "CZstd", "Storage"],
         "ArgumentParsing": [],
         "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],
-        "Server": ["Base", "CLinux", "Consensus", "Glibc", "HTTP", "Node", "Posix", "Storage", "Synchronization"],
+        "Server": [
+            "Base", "CLinux", "Consensus", "Database", "Glibc", "HTTP", "Node", "Posix", "RESP", "Storage", "Synchronization",
+        ],
         "kvd": [
             "ArgumentParsing", "Base", "CLinux", "Database", "Commands", "Consensus", "Glibc", "Node", "Posix", "Server",
             "Storage",
@@ -91,6 +93,7 @@ import Testing
         "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Coverage.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
         "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift", "Sources/Consensus/SharedPayload.swift",
+        "Sources/Server/Loading/LoadingServer.swift",
     ]
 
     static func violations(_ file: SourceFile, _ rules: [(pattern: String, reason: String)]) -> [String] {

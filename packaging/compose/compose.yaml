@@ -13,7 +13,8 @@ x-node: &node
     test: [CMD, kvctl, --server, "127.0.0.1:7001", dbsize]
     interval: 10s
     timeout: 10s
-    start_period: 60s
+    # Time to load the data. The first success ends it.
+    start_period: 1h
 
 x-environment: &environment
   KVD_CLUSTER_ID: ${CLUSTER_ID:?put CLUSTER_ID into the file .env}

@@ -60,7 +60,7 @@ spec:
             - { name: client, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
             - { name: https, containerPort: 7401 }
-          # The node opens its ports after it has loaded its data. This allows an hour for that.
+          # A node that loads its data passes /health for as long as it advances. The hour is for releases up to 0.5.0, which don't.
           startupProbe:
             httpGet: { scheme: HTTPS, port: https, path: /health }
             periodSeconds: 2

@@ -114,7 +114,7 @@ enum Servers {
         guard values[ifGiven: Tool.server] == nil, let cluster = try? directory.file(),
             let node = cluster.nodes.first(where: { $0.client == address })
         else { return }
-        let deadline = monotonicNow() + ClusterCommands.stopTimeout
+        let deadline = monotonicNow() + ClusterCommands.stopTimeout + ClusterCommands.teardownTimeout
         while directory.process(of: node) != nil && monotonicNow() < deadline { poll(nil, 0, 5) }
     }
 

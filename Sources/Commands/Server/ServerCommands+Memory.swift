@@ -21,8 +21,8 @@ extension ServerCommands {
                     tips: ["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
                 CommandDefinition(
                     "purge", arity: 2, [], group: .server, since: "4.0.0",
-                    complexity: "O(N) for N deleted entries, at most 200,000",
-                    summary: "Frees the memory of deleted data now instead of incrementally.",
+                    complexity: "O(N) for N deleted entries, at most 20,000",
+                    summary: "Starts to return the memory of deleted data to the system now.",
                     tips: ["request_policy:all_shards", "response_policy:all_succeeded"]),
                 CommandDefinition(
                     "stats", arity: 2, [], group: .server, since: "4.0.0",

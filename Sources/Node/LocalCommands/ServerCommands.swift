@@ -79,19 +79,20 @@ struct ServerCommands: LocalCommandFamily {
             + lines.joined()
     }
 
-    /// The most entries that one MEMORY PURGE frees, so that it does not delay heartbeats.
-    private static let purgedMax = 200_000
+    /// The most entries that MEMORY PURGE frees itself, so that it does not stall other clients.
+    private static let purgedMax = 20_000
 
-    /// MEMORY PURGE: frees deleted data now instead of gradually.
+    /// MEMORY PURGE: has the driver return free pages to the system without its usual delay.
     private func memoryPurge() {
         machine.freePending(budget: Self.purgedMax)
+        node.context.statistics.memoryPurges += 1
         connection.writer.ok()
     }
 
     static let memoryHelp = [
         "DOCTOR", "    Report memory problems, if there are any.",
         "MALLOC-STATS", "    Reply that allocator statistics are not available.",
-        "PURGE", "    Free the memory of deleted data now instead of incrementally.",
+        "PURGE", "    Start to return the memory of deleted data to the system now.",
         "STATS", "    Return a breakdown of this node's memory usage.",
         "USAGE <key> [SAMPLES <count>]", "    Return the size of a key and its value in memory, in bytes.",
     ]

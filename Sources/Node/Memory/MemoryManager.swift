@@ -6,6 +6,8 @@ import Database
 final class MemoryManager: NodeComponent {
     /// How long reads are collected before they are reported to the peers.
     private static let readReportInterval: Nanoseconds = .milliseconds(5)
+    /// A client that has sent no command for this long gives the spare capacity of its buffers back.
+    private static let idleTime: Nanoseconds = .milliseconds(2000)
 
     private let context: NodeContext
     private let transport: PeerTransport
@@ -28,6 +30,9 @@ final class MemoryManager: NodeComponent {
     /// The number of the last confirmation of replies that this node has proposed.
     private var confirmedThrough: UInt64 = 0
     private var releasedAt: Instant = Instant(nanoseconds: 0)
+    private var idleCheckAt: Instant = Instant(nanoseconds: 0)
+    /// As of the last measurement.
+    private(set) var heapUsage: HeapUsage = HeapUsage()
     private var governor: MemoryGovernor = MemoryGovernor()
     /// The node that limits the data (`MemoryGovernor.limitingNode`).
     private var limitingNode: (node: NodeID, report: MemoryReport)?
@@ -65,6 +70,7 @@ final class MemoryManager: NodeComponent {
         let machine: StateMachine = replica.machine
         let linked: [Peer] = transport.connectedPeers
         if isLow || account.usedBytes > account.limitBytes / 8 { releaseSpareCapacity() }
+        if context.now.instant >= idleCheckAt { releaseIdleBuffers() }
         if report.limitBytes > 0 { context.payloads.unusedBytesMax = min(PayloadPool.unusedBytesCeiling, report.limitBytes / 64) }
         // The others have limits of their own, which follow from the node's size.
         var buffers: Int = account.usedBytes - machine.bytesChargedForViews
@@ -81,6 +87,10 @@ final class MemoryManager: NodeComponent {
         let excess: Int = sample.residentBytes == 0 ? 0 : buffers + machine.usedMemory - sample.residentBytes
         let countedTwice: Int = max(0, min(excess, machine.bytesHeldForViews - machine.bytesChargedForViews))
         gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data - countedTwice, nodesInPool: nodesInPool)
+        heapUsage.dataBytes = data
+        heapUsage.accountedBytes = buffers + machine.usedMemory - countedTwice
+        heapUsage.isFreeing = machine.hasPendingFrees
+        heapUsage.purges = context.statistics.memoryPurges
         let own: MemoryReport = gauge.report
         accountLimit.measured(own, data: data)
         heldBytes = machine.usedMemory - data
@@ -127,6 +137,18 @@ final class MemoryManager: NodeComponent {
         for link in transport.links.values + (sharding?.links.transport.links.values ?? []) {
             link.input.shrink()
             link.output.buffer.shrink()
+        }
+    }
+
+    private func releaseIdleBuffers() {
+        let now: Instant = context.now.instant
+        idleCheckAt = now + MemoryManager.idleTime
+        for client in clients.all where client.output.isEmpty && now - client.activity.lastCommandAt >= MemoryManager.idleTime {
+            client.output.shrink()
+        }
+        // A link is never idle, and growing again costs little at this interval.
+        for link in transport.links.values + (sharding?.links.transport.links.values ?? []) {
+            for buffer in [link.input, link.output.buffer] where buffer.isEmpty && buffer.capacity > 1 << 20 { buffer.shrink() }
         }
     }
 

@@ -16,6 +16,7 @@ struct NodeStatistics {
     var clientsClosedForUnknownOutcome: UInt64 = 0
     /// State files from other nodes that replaced this node's state.
     var stateFilesInstalled: UInt64 = 0
+    var memoryPurges: UInt64 = 0
     /// Files that were read back exactly as written but can't be loaded. Each one is a bug.
     var invalidFilesWritten: UInt64 = 0
     var bytesIn: UInt64 = 0

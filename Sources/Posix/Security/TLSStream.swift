@@ -16,6 +16,8 @@ package final class TLSStream {
     package var isBlocked = false
     /// The end of the input has been reported to the owner.
     package var isEndReported = false
+    /// The position of `output` at the last `shrinkIfIdle`.
+    private var checkedPosition: Int = 0
 
     /// The most plaintext that is encrypted ahead of the socket. With the records' overhead it fits a 64 KiB buffer.
     private static let sealedBytesMax = 3 * tlsRecordBytesMax
@@ -39,6 +41,11 @@ package final class TLSStream {
             sealedBytes += count
             records.append((count, output.passed + output.count))
         }
+    }
+
+    package func shrinkIfIdle() {
+        if output.isEmpty && output.passed == checkedPosition { output.shrink() }
+        checkedPosition = output.passed
     }
 
     /// The plaintext length of the records that were sent since the last call. The owner must consume that many bytes.

@@ -16,6 +16,8 @@ protocol SecureNetwork: AnyObject {
     func handshakeCount(on purpose: SocketPurpose) -> Int
     /// Reloads certificates and secrets, for new connections.
     func reload()
+    /// Frees the record buffers of connections that have sent nothing since the last call.
+    func releaseIdleBuffers()
 }
 
 /// TLS and peer authentication, as a layer over any backend. Sockets keep their ids.
@@ -79,6 +81,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             logger.log(.notice, "SIGHUP: reloaded certificates and secrets\(expiryText)")
         } catch { logger.log(.error, "SIGHUP: reload failed, keeping the old certificates and secrets: \(error)") }
     }
+
+    func releaseIdleBuffers() { for entry in streams { entry?.stream.shrinkIfIdle() } }
 
     func stream(of socket: SocketID) -> TLSStream? {
         guard isActive, Int(socket.index) < streams.count, let entry = streams[Int(socket.index)], entry.socket == socket

@@ -37,14 +37,33 @@ class SmallDisk:
         self.resize((status.f_blocks - status.f_bfree) * status.f_frsize / (1 << 20) + megabytes)
 
 
+def preloadable(name, directory):
+    """Compiles a C file of the harness for LD_PRELOAD."""
+    library = directory / f"{name}.so"
+    if not library.exists():
+        compiler = require("clang", "it is part of the Swift toolchain")
+        run(compiler, "-shared", "-fPIC", Path(__file__).with_name(f"{name}.c"), "-o", library)
+    return library
+
+
+class SlowReads:
+    """Delays each large file read of the processes that have `environment`."""
+
+    def __init__(self, directory, milliseconds):
+        self.file = directory / "read-delay"
+        self.environment = {"LD_PRELOAD": str(preloadable("slow_reads", directory)), "READ_DELAY": str(self.file)}
+        self.set_delay(milliseconds)
+
+    def set_delay(self, milliseconds):
+        with self.file.open("a") as file:
+            file.truncate(milliseconds)
+
+
 class WrongClock:
     """The wall clock of a node. Create it before the node starts."""
 
     def __init__(self, node):
-        library = node.cluster.directory / "wrong_clock.so"
-        if not library.exists():
-            compiler = require("clang", "it is part of the Swift toolchain")
-            run(compiler, "-shared", "-fPIC", Path(__file__).with_name("wrong_clock.c"), "-o", library)
+        library = preloadable("wrong_clock", node.cluster.directory)
         self.file = node.cluster.directory / f"clock-{node.id}"
         node.environment |= {"LD_PRELOAD": str(library), "CLOCK_AHEAD": str(self.file)}
 

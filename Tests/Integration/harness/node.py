@@ -7,7 +7,7 @@ import re
 import signal
 from pathlib import Path
 
-from .connection import Endpoint
+from .connection import Endpoint, ReplyError
 from .ports import STRIDE
 from .processes import Process, has_exited, tail
 from .programs import built, run
@@ -154,14 +154,21 @@ class Node(Endpoint):
         self.signal(signal.SIGCONT)
         self.is_paused = False
 
+    def resident_bytes(self):
+        return int(Path(f"/proc/{self.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+
     def log(self):
         """Its output across all starts. `process.output()` and `process.wait_for(text)` see only the latest start."""
         return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
 
     def status(self):
-        """INFO's section `coracle`. It is empty if the node doesn't answer promptly."""
+        """INFO's section `coracle`. It is empty if the node doesn't answer promptly, or is loading its data."""
         with contextlib.suppress(OSError):
-            return self.info("coracle", timeout=2)
+            try:
+                return self.info("coracle", timeout=2)
+            except ReplyError as error:
+                if not str(error).startswith("LOADING"):
+                    raise
         return {}
 
     def check_no_crash(self):
