@@ -14,16 +14,14 @@ final class ScriptEngine {
         let unit: Engine.Unit
         let header: ScriptHeader
         let routingFlags: ScriptFlags
-        let mayAddData: Bool
         let hash: [UInt8]
         /// The SHA-1 in hexadecimal.
         let digits: [UInt8]
         /// Whether it is known to be within `newSourceLimits`.
         var meetsNewSourceLimits = false
 
-        init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8], source: ByteView, _ table: CommandTable) {
-            routingFlags = ScriptCallFinder.routingFlags(of: source, header, table)
-            mayAddData = ScriptCallFinder.mayAddData(source, table)
+        init(_ unit: Engine.Unit, _ header: ScriptHeader, _ hash: [UInt8], routingFlags: ScriptFlags) {
+            self.routingFlags = routingFlags
             self.unit = unit
             self.header = header
             self.hash = hash
@@ -129,7 +127,8 @@ final class ScriptEngine {
         do throws(Engine.CompileError) {
             let unit = try engine.compile(source.dropFirst(header.byteCount), name: ByteView("@user_script"))
             if compiledBytes + unit.bytes > ScriptEngine.compiledBytesMax { removeAllScripts() }
-            let script = Script(unit, header, hash, source: source, execution.table)
+            let script = Script(
+                unit, header, hash, routingFlags: ScriptCallFinder.routingFlags(of: source, header, execution.table))
             script.meetsNewSourceLimits = isNew
             compiled[hash] = script
             compiledBytes += unit.bytes
@@ -172,7 +171,7 @@ final class ScriptEngine {
     /// Runs a script. Its keys, then its other arguments, start at the command's argument 3.
     func run(_ script: Script, keys: Int, isReadOnly: Bool) {
         let execution = host.execution
-        let mayAddData: Bool = execution.budget.isExhausted && script.mayAddData
+        let mayAddData: Bool = execution.budget.isExhausted && execution.scriptMayAddData(script.hash)
         if !execution.admitsScript(declaring: script.header.byteCount == 0 ? nil : script.header.flags, mayAddData: mayAddData) {
             return
         }

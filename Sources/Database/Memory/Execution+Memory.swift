@@ -133,7 +133,7 @@ extension Execution {
     /// Admits a script, or replies `OOM`. As in Redis, a script that declares flags is refused before it starts, and any other script at
     /// its first write. In a transaction, the budget at the transaction's start decides.
     ///
-    /// - Parameter mayAddData: `ScriptCallFinder.mayAddData`. It matters only while the budget is exhausted.
+    /// - Parameter mayAddData: `scriptMayAddData`. It matters only while the budget is exhausted.
     package func admitsScript(declaring flags: ScriptFlags?, mayAddData: Bool = false) -> Bool {
         if !admitsReplyOfScript() { return false }
         let isAdmitted: Bool = scripting.memory.isTransactionAdmitted && item.kind == .transaction
@@ -175,6 +175,13 @@ extension Execution {
         if command.drains && clusterVersion >= .drainingAtMemoryLimit && mayDrain(command, cost: cost) { return true }
         if cost <= scriptGrowthRemaining { return true }
         return !refuse(ErrorText.scriptGrowth(budget), reply)
+    }
+
+    /// Whether the source of the script that is about to run names a command that a full store refuses. The answer depends on the
+    /// cluster version, so it can't be kept with the compiled script.
+    package func scriptMayAddData(_ hash: [UInt8]) -> Bool {
+        // EVAL stores its script only after the run.
+        admitsWholeReplies && ScriptCallFinder.mayAddData(script(hash) ?? arguments[1], table)
     }
 
     /// Scripts that begin by removing data may add data until they are a twentieth of the node's limit above its ceiling.

@@ -23,7 +23,7 @@ package enum ScriptCallFinder {
 
     /// False only if each `call` in the source is followed by the quoted name of a command that a full shard accepts. Unlike
     /// `routingFlags`, this decides a vote, so a change needs a new `ClusterVersion`.
-    package static func mayAddData(_ source: ByteView, _ table: CommandTable) -> Bool {
+    static func mayAddData(_ source: ByteView, _ table: CommandTable) -> Bool {
         var offset: Int = 0
         while let found = source.firstIndex(of: UInt8(ascii: "c"), from: offset) {
             offset = found + 1
