@@ -67,13 +67,11 @@ struct BackgroundPace {
         idleAt = min(max(idleAt, now) + claimed, now + max(options.idleDelay, BackgroundPace.busyTimeMax))
     }
 
-    func isIdle(at now: Instant) -> Bool { now >= idleAt }
-
     /// Takes the current turn's slice.
     mutating func slice(debt: Double) -> Slice {
         let elapsed: Double = Double(min(turnAt - filledAt, .milliseconds(1_000)).rawValue)
         filledAt = turnAt
-        if isIdle(at: turnAt) {
+        if turnAt >= idleAt {
             timeCredit = 0
             // The sooner after a command, the likelier the next one has to wait for this slice.
             let doublings: UInt64 = min((turnAt - idleAt).rawValue / BackgroundPace.interval.rawValue, 16)

@@ -11,6 +11,8 @@ final class BackgroundBudget {
     fileprivate var urgentBytes: Int = 0
     /// Each job's time limit.
     fileprivate var time: Nanoseconds?
+    /// When the node will have had no clients' commands for 50 ms.
+    fileprivate var quietAt: Instant = Instant(nanoseconds: 0)
 
     init(_ context: NodeContext) {
         self.context = context
@@ -21,8 +23,9 @@ final class BackgroundBudget {
     func begin(stateBytes: Int) { pace.begin(stateBytes: stateBytes) }
     func duration(stateBytes: Int) -> Nanoseconds { pace.duration(stateBytes: stateBytes) }
 
-    /// The part of the thread's time that a job may take now. A leader sizes the steps of replicated work by it.
-    func share(debt: Double) -> Double { pace.isIdle(at: context.now.instant) ? 1 : BackgroundPace.share(debt: debt) }
+    /// The part of the thread's time that a job may take now. A leader sizes the steps of replicated work by it. Such a step
+    /// can't yield to a command, so a short pause is not enough for the whole thread.
+    func share(debt: Double) -> Double { context.now.instant >= quietAt ? 1 : BackgroundPace.share(debt: debt) }
 
     /// Runs a job's slice, and returns the time that it took.
     ///
@@ -57,6 +60,8 @@ final class BackgroundScheduler: NodeComponent {
     private let memory: MemoryManager
     /// The amount of client work that was counted by the end of the last turn.
     private var workCount: UInt64 = 0
+    /// The part of it that is not from internal commands.
+    private var clientCount: UInt64 = 0
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, _ files: FileComponents,
@@ -90,8 +95,10 @@ final class BackgroundScheduler: NodeComponent {
     }
 
     func afterProposing() {
-        var count: UInt64 = context.statistics.commandsDispatched + context.statistics.commandsApplied
-        count += context.statistics.entriesApplied + context.statistics.readRequests
+        let clients: UInt64 =
+            context.statistics.commandsDispatched + context.statistics.clientCommandsApplied + context.statistics.readRequests
+        if exchange(&clientCount, with: clients) != clients { budget.quietAt = context.now.instant + .milliseconds(50) }
+        let count: UInt64 = clients + context.statistics.entriesApplied
         // CONFIG RESETSTAT may have lowered the counters.
         budget.pace.noteTurn(work: count < workCount ? 1 : count - workCount, now: context.now.instant)
         workCount = count

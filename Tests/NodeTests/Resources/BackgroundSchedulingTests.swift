@@ -30,6 +30,7 @@ import Testing
             bench.context.statistics.readRequests += work[2]
             scheduler.afterProposing()
             expectEqual(budget.slice, work.contains(1) ? 16_384 : 131_072)
+            expectEqual(budget.share(debt: 0), work[0] + work[2] > 0 ? 0.2 : 1)
         }
         // A state that would take over a minute raises the rate, here to 10,000 bytes per millisecond.
         budget.begin(stateBytes: 600_000_000)
