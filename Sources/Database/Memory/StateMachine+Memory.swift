@@ -1,4 +1,5 @@
 import Base
+import Structures
 
 /// Applies the leader's memory decisions on every replica. Each carries the term in which it was made, because a deposed leader
 /// proposes its internal commands again, and by then its measurements are stale.
@@ -41,7 +42,12 @@ extension StateMachine {
             if !execution.mayEvict(entry.key) { continue }
             if sparedBytes > 0 {
                 sparedBytes -= entry.expiryCreditBytes
-                continue
+                if !entry.isString && execution.isAlive(entry) {
+                    // The count bounds the scan.
+                    let value: CollectionValue = entry.collection
+                    sparedBytes -= value.count > sparedBytes ? value.count : value.estimatedBytes
+                }
+                if sparedBytes >= 0 { continue }
             }
             execution.evict(entry, in: execution.keyspaces[key.database])
         }

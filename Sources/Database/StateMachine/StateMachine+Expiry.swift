@@ -30,8 +30,9 @@ extension StateMachine {
     package func nextUrgentExpiryTime(upTo limit: WallTime) -> WallTime? {
         if execution.hasExcessOnceRecords || execution.nextHistoryTrim == 0 { return time }
         var next: Int64 = nextShardTimeout ?? .max
-        // A node refuses to queue a transaction's writes by the applied budget.
-        if execution.budget.isExhausted, let first = earliest { next = min(next, first.expiryTime) }
+        // A node refuses to queue a transaction's writes by the applied budget. Far over the limit, a few keys don't change that.
+        let free: Int = min(execution.budget.maxmemoryRemaining, execution.budget.nodeRemaining)
+        if free <= 0, free > -StateMachine.reclaimedBytesMin, let first = earliest { next = min(next, first.expiryTime) }
         if !execution.waiters.isEmpty {
             // A timeout may be behind any number of overdue system keys.
             if execution.system.nextExpiryTime ?? .max <= time.milliseconds { return time }

@@ -62,4 +62,14 @@ import Testing
         driver.tell(.evict, words: [Wire().u64(1).bytes, victims.bytes])
         expectEqual(driver.execution.statistics.evictedKeys, version == .sixth ? 2 : 1)
     }
+
+    @Test func aSmallExpiredKeyDoesNotSpareALargeCollection() {
+        let driver = LogDriver("hset h f " + String(repeating: "v", count: 1000), "set c v px 10")
+        driver.run("kv.set-parameter maxmemory 100000000 maxmemory-policy allkeys-lru")
+        let version = driver.machine.entry(of: ByteView("h"), 0)?.version ?? 0
+        let victim = Wire().byte(0).u64(hash(ByteView("h"), seed: driver.machine.seed), version)
+        driver.pass(milliseconds: 10)
+        driver.tell(.evict, words: [Wire().u64(1).bytes, victim.bytes])
+        expectEqual(driver.machine.keyCount(0), 0)
+    }
 }
