@@ -87,9 +87,9 @@ package final class HeapTrimmer {
     /// Works for one slice.
     ///
     /// - Parameters:
-    ///   - isBusy: whether there was other work since the last slice. The trimmer then takes a quarter of the time.
+    ///   - restingSlices: the pause before the next slice, in multiples of this one.
     ///   - move: offers some of the owner's allocations to the mover. It begins again with the first one if the flag is set.
-    package func advance(isBusy: Bool, move: (any BlockMover, _ isFirst: Bool) -> MoveStep) {
+    package func advance(restingSlices: UInt64, move: (any BlockMover, _ isFirst: Bool) -> MoveStep) {
         guard let pass else { return }
         let began: Instant = SystemClock.instant()
         var now: Instant = began
@@ -120,6 +120,6 @@ package final class HeapTrimmer {
             }
             now = SystemClock.instant()
         }
-        nextSlice = now + (isBusy ? Nanoseconds(3 * (now - began).rawValue) : .microseconds(20))
+        nextSlice = now + max(Nanoseconds(restingSlices * (now - began).rawValue), .microseconds(20))
     }
 }

@@ -95,9 +95,9 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// Nil if freed memory stays in the process.
     package var trimmer: HeapTrimmer?
     private var defragmenter: Defragmenter = Defragmenter()
-    /// When `trimHeap` is next due, and the number of socket reads when it last ran.
+    /// When `trimHeap` is next due, and the socket reads and background slices when it last ran.
     private var nextTrim: Instant = .never
-    private var readsAtTrim: UInt64 = 0
+    private var countsAtTrim: (reads: UInt64, slices: UInt64) = (0, 0)
 
     /// Creates a server that is not listening yet.
     ///
@@ -202,12 +202,15 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     private func trimHeap() {
         guard let trimmer else { return }
         if now.instant >= trimmer.nextSlice {
-            trimmer.advance(isBusy: statistics.reads != readsAtTrim) { mover, isFirst in
+            // A quarter of a busy thread, or a tenth while the node's background work takes its own share.
+            let rest: UInt64 =
+                statistics.reads == countsAtTrim.reads ? 0 : statistics.backgroundSlices == countsAtTrim.slices ? 3 : 9
+            trimmer.advance(restingSlices: rest) { mover, isFirst in
                 if isFirst { defragmenter = Defragmenter() }
                 guard let state = handler.movableState, !defragmenter.isFinished else { return .finished }
                 return defragmenter.step(in: state, with: mover) ? .advanced : .blocked
             }
-            readsAtTrim = statistics.reads
+            countsAtTrim = (statistics.reads, statistics.backgroundSlices)
             emptyTurns = 0
         }
         if trimmer.awaitsMeasurement { nextMemoryUpdate = now.instant }

@@ -21,9 +21,9 @@ package struct Defragmenter {
 
     /// Visits one subtable or a part of one collection.
     ///
-    /// - Returns: false if it did nothing, because the pass is finished or a log entry is being applied.
+    /// - Returns: false if it did nothing, because the pass is finished or a log entry or a script is under way.
     package mutating func step(in machine: StateMachine, with mover: any BlockMover) -> Bool {
-        if isFinished || machine.open != nil { return false }
+        if isFinished || machine.open != nil || machine.isSuspended { return false }
         let keyspaces: [Keyspace] = machine.execution.keyspaces
         if let key = collections.last {
             let entry: StoredKey? = key.withView { keyspaces[database].place(of: $0)?.entry }
