@@ -3,10 +3,10 @@ import Base
 import PlantedFaults
 import Simulator
 
-/// A bug to plant: a fault that one particular checker must find, or a mutant that any checker may find.
+/// A bug to plant: a fault that one particular checker must find, or mutants that any checker may find.
 enum Fault: ArgumentValue {
     case switched(PlantedFault)
-    case code(Mutant)
+    case code([Mutant])
 
     static let expectation: String =
         "one of " + all.map(\.name).joined(separator: ", ")
@@ -14,32 +14,33 @@ enum Fault: ArgumentValue {
 
     /// The catalogue of this build: its mutants or, if it has none, the faults that need none.
     static var all: [Fault] {
-        if !Mutant.catalogue.isEmpty { return Mutant.catalogue.map { .code($0) } }
+        if !Mutant.catalogue.isEmpty { return Mutant.catalogue.map { .code([$0]) } }
         return PlantedFault.allCases.filter(\.mutants.isEmpty).map { .switched($0) }
     }
 
     init?(argument: String) {
         if let fault = PlantedFault(rawValue: argument) {
             self = .switched(fault)
-        } else if let fault = Mutant.catalogue.first(where: { $0.name == argument }) {
-            self = .code(fault)
-        } else {
-            return nil
+            return
         }
+        let names: [Substring] = argument.split(separator: ",", omittingEmptySubsequences: false)
+        let mutants: [Mutant] = names.compactMap { name in Mutant.catalogue.first { $0.name == name } }
+        guard mutants.count == names.count else { return nil }
+        self = .code(mutants)
     }
 
     var name: String {
         switch self {
         case .switched(let fault): fault.rawValue
-        case .code(let fault): fault.name
+        case .code(let mutants): mutants.map(\.name).joined(separator: ",")
         }
     }
 
     /// The bug's effect on a user.
-    var effect: String { if case .code(let bug) = self { bug.effect } else { "" } }
+    var effect: String { if case .code(let bugs) = self { bugs.map(\.effect).joined(separator: " ") } else { "" } }
 
     /// Whether only sharded runs can find it.
-    var isSharded: Bool { if case .code(let bug) = self { bug.isSharded } else { false } }
+    var isSharded: Bool { if case .code(let bugs) = self { bugs.contains(where: \.isSharded) } else { false } }
 
     var argumentText: String { name }
 
@@ -54,7 +55,7 @@ enum Fault: ArgumentValue {
 
     /// Activates the mutants that it needs in this process. Returns false if this build lacks them.
     func plant() -> Bool {
-        let mutants: [String] = switched?.mutants ?? [name]
+        let mutants: [String] = switched?.mutants ?? name.split(separator: ",").map { String($0) }
         #if Mutants
             MutantSwitch.activate(mutants)
             return true
