@@ -16,9 +16,11 @@ extension Access {
         "redis-tls-key-file", placeholder: "file", help: "Private key of that certificate.")
     private static let redisName: Option<String> = Option(
         "redis-tls-server-name", placeholder: "name", help: "Name to verify in Redis's certificate, instead of the host name.")
+    private static let redisInsecure: Flag = Flag(
+        "redis-tls-insecure", help: "Don't verify Redis's certificate. An impostor could then get the password and the data.")
 
     package static let redisOptions: [any Declaration] = [
-        redisUser, redisPasswordFile, redisTLS, redisAuthorities, redisCertificate, redisKey, redisName,
+        redisUser, redisPasswordFile, redisTLS, redisAuthorities, redisCertificate, redisKey, redisName, redisInsecure,
     ]
 
     /// A hint to append to an error reply from Redis; empty unless Redis asks for a password.
@@ -27,18 +29,24 @@ extension Access {
     }
 
     package static func redis(_ values: Values) throws(Failure) -> Access {
-        var access: Access = Access(serverName: values[ifGiven: redisName])
+        var access: Access = Access(
+            serverName: values[ifGiven: redisName], verifiesServer: !values[redisInsecure], isForRedis: true)
         let files: TLSFiles = TLSFiles(
             certificate: values[ifGiven: redisCertificate], key: values[ifGiven: redisKey],
             authorities: values[ifGiven: redisAuthorities])
         if (files.certificate == nil) != (files.key == nil) {
             throw .usage("--redis-tls-cert-file and --redis-tls-key-file must be used together")
         }
+        if values[redisInsecure] && files.authorities != nil {
+            throw .usage("--redis-tls-insecure verifies nothing, so it takes no --redis-tls-ca-file")
+        }
         if values[ifGiven: redisUser] != nil && values[ifGiven: redisPasswordFile] == nil {
             throw .usage("--redis-user requires --redis-password-file")
         }
         do throws(SecurityError) {
-            if values[redisTLS] || files.certificate != nil || files.authorities != nil || access.serverName != nil {
+            if values[redisTLS] || values[redisInsecure] || files.certificate != nil || files.authorities != nil
+                || access.serverName != nil
+            {
                 access.tls = try files.load(trustsSystem: true)
             }
             if let path = values[ifGiven: redisPasswordFile] {

@@ -11,12 +11,30 @@ package struct Access: Sendable {
     var serverName: String?
     /// The passwords are the readings of one password file (`SecretLine`), in the order in which they are tried.
     var login: (user: String, passwords: [String])?
+    var verifiesServer: Bool = true
+    /// Whether these are the settings of the options that begin with --redis-.
+    var isForRedis: Bool = false
 
     private static let chosen = Mutex(Access())
     static var current: Access { chosen.withLock { $0 } }
 
     /// Keeps only the password that a server has accepted, so that later connections cause no failed logins.
     static func keep(password: String) { chosen.withLock { $0.login?.passwords = [password] } }
+
+    func tlsRole(for address: Address) -> TLSRole {
+        let name: String = serverName ?? address.host
+        return verifiesServer ? .client(serverName: name) : .unverifiedClient(serverName: name)
+    }
+
+    /// A hint to append to the error of a TLS handshake; empty if no option helps.
+    func advice(for error: SecurityError) -> String {
+        let prefix: String = isForRedis ? "--redis-tls" : "--tls"
+        let other: String = isForRedis ? ", or skip the verification with --redis-tls-insecure" : ""
+        if error.description.hasPrefix("its certificate is not valid for") {
+            return ". Give a name that it has with \(prefix)-server-name\(other)"
+        }
+        return error.description.hasPrefix("its certificate is not accepted") ? ". Check \(prefix)-ca-file\(other)" : ""
+    }
 
     /// An option with an environment variable as its fallback.
     private struct Setting {

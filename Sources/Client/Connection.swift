@@ -24,6 +24,8 @@ package final class Connection {
     package let address: Address
     /// If set, a stop signal cancels any wait.
     package var stop: StopSignals?
+    /// If set, a wait also fails once no byte has moved for this long. Unlike a deadline, it suits a transfer of any size.
+    package var silenceMax: Nanoseconds?
     /// The load generator takes over the stream for non-blocking I/O while no request is outstanding.
     let stream: ClientStream
     private let input = ByteBuffer(capacity: 16 << 10)
@@ -42,8 +44,8 @@ package final class Connection {
         let access = other ?? Access.current
         if let context = access.tls {
             do throws(SecurityError) {
-                try stream.beginTLS(context, serverName: access.serverName ?? address.host, input: input, deadline: deadline)
-            } catch { throw Failure("TLS with \(address) failed: \(error)") }
+                try stream.beginTLS(context, as: access.tlsRole(for: address), input: input, deadline: deadline)
+            } catch { throw Failure("TLS with \(address) failed: \(error)\(access.advice(for: error))") }
         }
         guard let (user, passwords) = access.login else { return }
         for (number, password) in zip(1..., passwords) {
@@ -130,6 +132,7 @@ package final class Connection {
     }
 
     private func wait(forWriting: Bool, _ deadline: Instant) throws(Failure) {
+        let deadline: Instant = silenceMax.map { min(deadline, monotonicNow() + $0) } ?? deadline
         while true {
             // Blocked signals don't interrupt a wait, so poll for them.
             let until = stop == nil ? deadline : min(deadline, monotonicNow() + .milliseconds(50))

@@ -5,12 +5,21 @@ import Glibc
 package final class SpoolFile {
     package private(set) var byteCount: Int = 0
     private let descriptor: Int32
-    private let directory: String
+    private let directory: String = SpoolFile.directory
 
-    package init() throws(Failure) {
+    private static var directory: String {
         // Unlike /tmp, /var/tmp is on a disk, not in RAM.
         let chosen: String? = getenv("TMPDIR").flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
-        directory = chosen ?? (access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp")
+        return chosen ?? (access("/var/tmp", W_OK) == 0 ? "/var/tmp" : "/tmp")
+    }
+
+    /// The disk space that is left for these files; 0 if it is unknown.
+    package static var freeBytes: Int {
+        var status: statvfs = statvfs()
+        return statvfs(directory, &status) == 0 ? Int(clamping: UInt64(status.f_bavail) &* UInt64(status.f_frsize)) : 0
+    }
+
+    package init() throws(Failure) {
         var path: [CChar] = Array((directory + "/kvctl-XXXXXX").utf8CString)
         descriptor = mkstemp(&path)
         guard descriptor >= 0 else { throw .system("can't create a temporary file in '\(directory)' (TMPDIR)") }

@@ -73,11 +73,11 @@ package final class ClientStream {
     /// Performs the TLS handshake. Bytes that the server sends right after it are appended to `input`.
     ///
     /// - Parameter serverName: the name that the server's certificate must match.
-    package func beginTLS(_ context: any TLSContext, serverName: String, input: ByteBuffer, deadline: Instant)
+    package func beginTLS(_ context: any TLSContext, as role: TLSRole, input: ByteBuffer, deadline: Instant)
         throws(SecurityError)
     {
         let output = ByteBuffer()
-        let session = try context.session(.client(serverName: serverName), output: output)
+        let session = try context.session(role, output: output)
         tls = (TLSStream(session, output: output), ByteBuffer())
         while !session.isEstablished || !output.isEmpty {
             if SystemClock.instant() >= deadline { throw SecurityError("the handshake timed out") }

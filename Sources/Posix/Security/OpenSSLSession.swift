@@ -18,12 +18,12 @@
             self.output = output
             SSL_set_bio(ssl, BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()))
             if SSL_get_rbio(ssl) == nil || SSL_get_wbio(ssl) == nil { throw .openSSL("can't begin TLS") }
-            if role != .server(needsCertificate: false) {
+            if verifies {
                 SSL_set_verify(ssl, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, nil)
             }
             switch role {
             case .server: SSL_set_accept_state(ssl)
-            case .client(let name):
+            case .client(let name), .unverifiedClient(let name):
                 try expect(name)
                 SSL_set_connect_state(ssl)
             case .peer(let isDialler):
@@ -35,6 +35,11 @@
         }
 
         deinit { SSL_free(ssl) }
+
+        private var verifies: Bool {
+            if case .unverifiedClient = role { return false }
+            return role != .server(needsCertificate: false)
+        }
 
         private func expect(_ name: String) throws(SecurityError) {
             if X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl), name) == 1 { return }
@@ -106,7 +111,7 @@
             {
                 return SecurityError("its certificate is not valid for \(name)")
             }
-            if verdict != X509_V_OK {
+            if verifies && verdict != X509_V_OK {
                 return SecurityError(
                     "its certificate is not accepted: \(String(cString: X509_verify_cert_error_string(verdict)))")
             }

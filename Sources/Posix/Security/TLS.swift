@@ -38,6 +38,8 @@ package enum TLSRole: Equatable {
     case server(needsCertificate: Bool)
     /// The server's certificate must match this host name or IP address.
     case client(serverName: String)
+    /// Accepts any certificate. The name only tells the server which host is meant.
+    case unverifiedClient(serverName: String)
     /// Both ends present certificates; `PeerAdmission` checks the names in them.
     case peer(isDialler: Bool)
 }
