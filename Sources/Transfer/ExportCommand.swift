@@ -14,7 +14,7 @@ package enum ExportCommand {
     static let scanCount = 512
     /// Bytes to buffer before writing to the file.
     static let writeBytes = 1 << 20
-    static let replyTimeout = Nanoseconds.milliseconds(60_000)
+    static let silenceMax: Nanoseconds = .milliseconds(60_000)
 
     /// Runs the export, prints a summary and returns the exit code. `tool` is stored in the file's header.
     package static func run(_ request: TransferRequest, version: UInt16, tool: String) throws(Failure) -> Int32 {
@@ -22,6 +22,7 @@ package enum ExportCommand {
         let connection = try request.connect()
         // Handle signals, so that the partly written file is deleted.
         connection.stop = StopSignals()
+        connection.silenceMax = silenceMax
         let started = monotonicNow()
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
@@ -36,6 +37,7 @@ package enum ExportCommand {
         if request.database == nil { try run.exportLibraries() }
         if let database = request.database {
             guard try run.export(database) else { throw Failure("there is no database \(database)") }
+            try run.countKeys(besides: database)
         } else {
             var database = 0
             while database < ImportCommand.databases, try run.export(database) { database += 1 }
@@ -85,14 +87,14 @@ struct ExportRun {
     }
 
     private func ask(_ arguments: [String]) throws(Failure) -> Reply {
-        let reply = try connection.ask(arguments, deadline: monotonicNow() + ExportCommand.replyTimeout)
+        let reply = try connection.ask(arguments)
         if reply.isError { throw Failure("\(arguments[0]): \(reply.text ?? "error")") }
         return reply
     }
 
     /// Writes the function libraries. They belong to no database and precede the keys.
     mutating func exportLibraries() throws(Failure) {
-        let reply = try connection.ask(["FUNCTION", "DUMP"], deadline: monotonicNow() + ExportCommand.replyTimeout)
+        let reply = try connection.ask(["FUNCTION", "DUMP"])
         // The server predates functions.
         if reply.isError && reply.text?.hasPrefix("ERR unknown command") == true { return }
         guard case .bulk(let payload) = reply else { throw Failure("FUNCTION DUMP: \(reply.text ?? "not a payload")") }
@@ -114,7 +116,7 @@ struct ExportRun {
 
     /// Writes all keys of a database. Returns false if the database does not exist.
     mutating func export(_ database: Int) throws(Failure) -> Bool {
-        let selected = try connection.ask(["SELECT", "\(database)"], deadline: monotonicNow() + ExportCommand.replyTimeout)
+        let selected = try connection.ask(["SELECT", "\(database)"])
         if selected.isError {
             guard try endsDatabases(selected, at: database) else {
                 throw Failure(
@@ -143,6 +145,18 @@ struct ExportRun {
         return true
     }
 
+    /// Accounts for the other databases, as far as the user may count their keys.
+    mutating func countKeys(besides database: Int) throws(Failure) {
+        var sizes: DatabaseSizes = DatabaseSizes(ServerInfo(try connection.ask(["INFO", "keyspace"]).text ?? ""))
+        // INFO has the counts of other shards only after a delay.
+        for other in 0..<ImportCommand.databases where try !connection.ask(["SELECT", "\(other)"]).isError {
+            sizes[other] = try keyCount()
+        }
+        sizes[database] = nil
+        account.read += sizes.keyCount
+        account.leaveOut(sizes.keyCount, as: .otherDatabase)
+    }
+
     private func keyCount() throws(Failure) -> Int {
         guard case .integer(let count) = try ask(["DBSIZE"]) else { throw Failure("DBSIZE: not a number") }
         return Int(min(count, 1 << 50))
@@ -155,6 +169,9 @@ struct ExportRun {
     /// Finds out why SCAN has listed fewer keys than DBSIZE counted. If nothing explains it, they stay unaccounted for.
     private mutating func countUnlistedKeys(in database: Int, total: Int, listed: Int) throws(Failure) {
         account.read += total - listed
+        if try keyCount() != total { return account.leaveOut(total - listed, as: .deleted) }
+        let expired: Int = try retainedExpiredKeyCount(in: database)
+        if expired >= total - listed { return account.leaveOut(total - listed, as: .expired) }
         for attempt in 0..<ExportRun.recountsMax {
             if try keyCount() != total { return account.leaveOut(total - listed, as: .deleted) }
             // The pauses differ, so that a client that sets and deletes a key in a loop can't keep in step.
@@ -163,12 +180,17 @@ struct ExportRun {
             while !scan.isDone { count += try nextPage(of: &scan).count }
             if count != listed { return account.leaveOut(total - listed, as: .deleted) }
         }
-        // A Redis that is paused or is a replica counts expired keys, and SCAN doesn't remove them.
-        let info: ServerInfo = ServerInfo(try ask(["INFO"]).text ?? "")
-        if info["coracle_version"] != nil { return }
-        let expired: Int = max(0, info.number("expires", in: "db\(database)") - expiringKeys)
         if try keyCount() != total { return account.leaveOut(total - listed, as: .deleted) }
-        account.leaveOut(min(total - listed, expired), as: .expired)
+        account.leaveOut(expired, as: .expired)
+    }
+
+    /// A Redis that is paused or is a replica counts expired keys, and SCAN doesn't remove them. This is their upper bound.
+    private func retainedExpiredKeyCount(in database: Int) throws(Failure) -> Int {
+        let info: ServerInfo = ServerInfo(try connection.ask(["INFO"]).text ?? "")
+        let count: Int = info.number("expires", in: "db\(database)") - expiringKeys
+        if count <= 0 || info["coracle_version"] != nil { return 0 }
+        if info["role"] == "slave" { return count }
+        return try WritePause.isActive(on: try Connection(to: connection.address)) ? count : 0
     }
 
     /// Whether no keys lie in a database that SELECT has refused, or in a later one. A cluster port refuses databases that exist.
@@ -186,23 +208,60 @@ struct ExportRun {
             requests.command([Array("DUMP".utf8), name])
             requests.command([Array("PEXPIRETIME".utf8), name])
         }
-        let deadline = monotonicNow() + ExportCommand.replyTimeout
-        try connection.send(commands, deadline: deadline)
-        var bytes = 0
+        try connection.send(commands)
+        var bytes: Int = 0
+        var large: [(name: [UInt8], expiry: Reply)] = []
         for name in names {
-            let value = try connection.reply(deadline: deadline)
-            let expiry = try connection.reply(deadline: deadline)
-            if let error = [value, expiry].first(where: { $0.isError }) {
-                throw Failure("can't read key '\(String(decoding: name, as: UTF8.self))': \(error.text ?? "error")")
+            let (value, expiry): (Reply, Reply) = (try connection.reply(), try connection.reply())
+            if PagedValue.isTooLarge(value) {
+                large.append((name, expiry))
+            } else {
+                bytes += try take(name, value, expiry, database)
             }
-            // The key was deleted or expired after SCAN returned it.
-            if expiry == .integer(-2) || value == .null { account.leaveOut(as: .deleted) }
-            guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { continue }
-            bytes += payload.count
-            if time >= 0 { expiringKeys += 1 }
-            try append(name, payload, deadline: time < 0 ? nil : time, database)
         }
+        for (name, expiry) in large { bytes += try take(name, try readUnchanged(name), expiry, database) }
         if bytes > ExportRun.batchBytes { batch = max(1, batch / 2) } else { batch = min(256, batch * 2) }
+    }
+
+    /// Reads a value that is too large for DUMP. WATCH proves that its pages belong together.
+    private func readUnchanged(_ name: [UInt8]) throws(Failure) -> Reply {
+        let send: ([[UInt8]]) throws(MirrorError) -> Reply = { [connection, commands] (command: [[UInt8]]) throws(MirrorError) in
+            CommandWriter(commands).command(command)
+            do throws(Failure) {
+                try connection.stop?.check()
+                try connection.send(commands)
+                return try connection.reply()
+            } catch { throw .fatal(error) }
+        }
+        let payload: [UInt8]?
+        do throws(MirrorError) {
+            // The other replies of its batch may have taken the memory.
+            let alone: Reply = try send([Array("DUMP".utf8), name])
+            if !PagedValue.isTooLarge(alone) { return alone }
+            let watched: Reply = try send([Array("WATCH".utf8), name])
+            if watched.isError { return watched }
+            payload = try PagedValue.payload(of: name, on: "\(connection.address)", send: send)
+        } catch { throw error.failure }
+        _ = try ask(["MULTI"])
+        if try ask(["EXEC"]).elements == nil {
+            throw Failure(
+                "key \(ReplyText.quoted(Array(name.prefix(200)))) is too large for DUMP, and changed while kvctl read it in pages. "
+                    + "Stop its writers, or use redis-cli --rdb")
+        }
+        return payload.map(Reply.bulk) ?? .null
+    }
+
+    /// Writes a key, given the replies to DUMP and PEXPIRETIME. Returns the size of its value.
+    private mutating func take(_ name: [UInt8], _ value: Reply, _ expiry: Reply, _ database: Int) throws(Failure) -> Int {
+        if let error = [value, expiry].first(where: { $0.isError }) {
+            throw Failure("can't read key '\(String(decoding: name, as: UTF8.self))': \(error.text ?? "error")")
+        }
+        // The key was deleted or expired after SCAN returned it.
+        if expiry == .integer(-2) || value == .null { account.leaveOut(as: .deleted) }
+        guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { return 0 }
+        if time >= 0 { expiringKeys += 1 }
+        try append(name, payload, deadline: time < 0 ? nil : time, database)
+        return payload.count
     }
 
     private mutating func append(_ name: [UInt8], _ payload: [UInt8], deadline: Int64?, _ database: Int) throws(Failure) {

@@ -36,27 +36,36 @@ package enum ImportCommand {
     }
 
     /// The first pass: validates the file and counts its keys and unsupported items.
-    static func scan(_ file: MappedFile, _ chosen: Int?) throws(Failure) -> ImportReport {
-        var report = ImportReport(path: file.path)
-        do throws(RDBFileError) {
-            try scan(file.view, chosen, &report)
-        } catch {
-            let advice: String? = error == .notAnRDBFile ? ArchiveFormat.advice(for: file.view) : nil
-            throw Failure("can't import '\(file.path)': \(advice ?? error.text)")
+    ///
+    /// - Parameter keepAlive: is called every few MiB.
+    static func scan(_ file: MappedFile, _ chosen: Int?, keepAlive: () throws(Failure) -> Void = {}) throws(Failure)
+        -> ImportReport
+    {
+        func reading<Result>(_ body: () throws(RDBFileError) -> Result) throws(Failure) -> Result {
+            do throws(RDBFileError) { return try body() } catch {
+                let advice: String? = error == .notAnRDBFile ? ArchiveFormat.advice(for: file.view) : nil
+                throw Failure("can't import '\(file.path)': \(advice ?? error.text)")
+            }
         }
+        var report: ImportReport = ImportReport(path: file.path)
+        var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view) }
+        report.version = reader.version
+        while try reading({ () throws(RDBFileError) in try scanStep(&reader, file.view, chosen, &report) }) { try keepAlive() }
         return report
     }
 
-    private static func scan(_ view: ByteView, _ chosen: Int?, _ report: inout ImportReport) throws(RDBFileError) {
-        var reader = try RDBFileReader(view)
-        report.version = reader.version
-        while true {
+    /// Returns false at the end of the file.
+    private static func scanStep(_ reader: inout RDBFileReader, _ view: ByteView, _ chosen: Int?, _ report: inout ImportReport)
+        throws(RDBFileError) -> Bool
+    {
+        let end: Int = reader.offset + 4 << 20
+        while reader.offset < end {
             switch try reader.next() {
             case .end:
                 if !isTransferMark(view.dropFirst(reader.offset)) {
                     report.skip("commands behind the keys, as an append-only file has them", label: "AOF commands after the keys")
                 }
-                return
+                return false
             case .auxiliary(let name, let value):
                 // KeyDB stores field TTLs as auxiliary fields after the hash.
                 if name.equals(ByteView("keydb-subexpire-key")) {
@@ -91,6 +100,7 @@ package enum ImportCommand {
                 }
             }
         }
+        return true
     }
 
     /// Whether the bytes after the end of the RDB data are empty or a replication EOF marker. Before version 7, `redis-cli --rdb`

@@ -29,6 +29,7 @@ extension KeyAccount.Reason {
         case .otherDatabase: "in other databases"
         case .otherShard: "owned by other shards"
         case .unfinishedMove: "copied by an unfinished move"
+        case .excluded: "excluded"
         case .expired: "expired"
         case .deleted: "deleted or expired meanwhile"
         case .existing: "already in the target"

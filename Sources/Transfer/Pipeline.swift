@@ -28,6 +28,7 @@ final class Pipeline<Tag> {
         self.connection = connection
         self.handle = handle
         writer = CommandWriter(pending)
+        connection.silenceMax = Pipeline.silenceMax
     }
 
     /// Registers the command just written, then sends and receives as the limits require.
@@ -66,12 +67,12 @@ final class Pipeline<Tag> {
     }
 
     private func receive() throws(Failure) {
-        let reply = try connection.reply(deadline: min(deadline, monotonicNow() + Pipeline.replyTimeout))
+        let reply = try connection.reply(deadline: deadline)
         guard let (tag, bytes) = waiting.popFirst() else { throw Failure("\(connection.address) sent an unexpected reply") }
         waitingBytes -= bytes
         handle(tag, reply)
     }
 
     /// Long enough for an election plus the commit of the largest command.
-    private static var replyTimeout: Nanoseconds { .milliseconds(60_000) }
+    private static var silenceMax: Nanoseconds { .milliseconds(60_000) }
 }

@@ -25,6 +25,17 @@ struct StagedValue {
         name = StagedValue.temporaryName(for: key.name, rules: rules)
     }
 
+    /// Nil if the DUMP payload can't be decoded. Its bytes must outlive the value.
+    init?(_ key: ByteView, payload: ByteView, rules: PlacementRules) {
+        guard let (body, version) = DumpPayload.open(payload) else { return nil }
+        reader = RDBReader(body, expandedBytesMax: .max)
+        guard let value = try? DumpPayload.value(reader, version: version, seed: 1, limits: CollectionLimits()) else {
+            return nil
+        }
+        self.value = value
+        name = StagedValue.temporaryName(for: key, rules: rules)
+    }
+
     static func temporaryName(for key: ByteView, rules: PlacementRules = PlacementRules()) -> [UInt8] {
         let (slot, start): (Int, UInt64) = (rules.slot(of: key), UInt64.random(in: 0...1 << 62))
         func name(_ head: [UInt8], _ number: UInt64) -> [UInt8] {
@@ -48,16 +59,16 @@ struct StagedValue {
     }
 
     /// Passes each encoded command that builds the value to `send`, until that returns false.
-    func build(_ send: (ByteView) throws(Failure) -> Bool) throws(Failure) {
+    func build<Problem: Error>(_ send: (ByteView) throws(Problem) -> Bool) throws(Problem) {
         let command: ByteBuffer = ByteBuffer()
         var isWanted: Bool = true
-        var failure: Failure?
+        var failure: Problem?
         withExtendedLifetime(reader) {
             name.withView { (name: ByteView) in
                 RDBRebuild.write(value, key: name, to: CommandWriter(command)) {
                     defer { command.truncate(to: 0) }
                     if !isWanted || failure != nil { return }
-                    do throws(Failure) { isWanted = try send(command.view) } catch { failure = error }
+                    do throws(Problem) { isWanted = try send(command.view) } catch { failure = error }
                 }
             }
         }

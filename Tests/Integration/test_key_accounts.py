@@ -14,8 +14,10 @@ pytestmark = pytest.mark.full
 KEYS = [f"job:{number}" for number in range(100)]
 
 
-def fill(server):
+def fill(server, has_ttls=False):
     server.ask("MSET", *(word for key in KEYS for word in (key, 1)))
+    for key in KEYS if has_ttls else []:
+        server.ask("EXPIRE", key, 5000)
     return server
 
 
@@ -79,8 +81,9 @@ def test_scan_copies_a_source_that_counts_no_keys(new_cluster, new_redis, imitat
 
 
 @pytest.mark.parametrize(("replies", "lost"), [(ONE_KEY, 99), ({"DUMP": b"$-1\r\n"}, 100)], ids=["SCAN", "DUMP"])
-def test_scan_fails_if_the_source_omits_keys(new_cluster, new_redis, imitation, replies, lost):
-    source = imitation(fill(new_redis()), **replies)
+@pytest.mark.parametrize("has_ttls", [False, True])
+def test_scan_fails_if_the_source_omits_keys(new_cluster, new_redis, imitation, replies, lost, has_ttls):
+    source = imitation(fill(new_redis(), has_ttls), **replies)
     result = new_cluster(nodes=1).start().kvctl("import", "--follow", source, "--scan", "--cut-over", code=1)
     assert f"{lost} keys unaccounted for" in result.output
 
@@ -100,8 +103,9 @@ def test_mirror_does_not_overwrite_a_target_that_counts_no_keys(new_cluster, new
     assert "is not empty" in cluster.kvctl("export", "--follow", target, "--finish", code=1).output
 
 
-def test_export_checks_scan_against_dbsize(new_redis, imitation, tmp_path):
-    redis, file = fill(new_redis()), tmp_path / "keys.rdb"
+@pytest.mark.parametrize("has_ttls", [False, True])
+def test_export_checks_scan_against_dbsize(new_redis, imitation, tmp_path, has_ttls):
+    redis, file = fill(new_redis(), has_ttls), tmp_path / "keys.rdb"
     result = kvctl("--server", imitation(redis, **ONE_KEY), "export", "--database", 0, file, code=1)
     assert "99 keys unaccounted for" in result.output
     assert not file.exists()
@@ -114,6 +118,7 @@ def test_imports_and_exports_account_for_their_keys(new_cluster, new_redis, tmp_
     redis.ask("COPY", KEYS[0], "other", "DB", 5)
     assert account(cluster.kvctl("--json", "import", "--follow", redis.endpoint, "--cut-over")) == (101, 101, {})
     assert account(cluster.kvctl("--json", "export", file)) == (101, 101, {})
+    assert account(cluster.kvctl("--json", "export", "--database", 5, tmp_path / "5.rdb")) == (101, 1, {"otherDatabase": 100})
     for options in ([], ["--skip-comparison"]):
         result = cluster.kvctl("--json", "export", "--follow", new_redis().endpoint, "--finish", *options)
         assert account(result) == (101, 101, {})

@@ -7,10 +7,12 @@ import Transfer
 /// The command line of `kvctl export`.
 enum ExportOptions {
     private static let file: Argument<String> = Argument("file", isRequired: false, help: "Path of the Redis RDB file.")
-    private static let follow: Option<Address> = Option(
-        "follow", placeholder: "host:port", help: "Copy the data into this Redis or Redis Cluster, and keep it up to date.")
+    private static let follow: Option<ServerList> = Option(
+        "follow", placeholder: "host:port",
+        help: "Copy the data into this Redis, Redis Cluster or other Coracle cluster, and keep it up to date.")
     private static let replace: Flag = Flag(
-        "replace", help: "Overwrite an existing file. With --follow: accept a Redis with data, and delete what Coracle lacks.")
+        "replace", help: "Overwrite an existing file. With --follow: accept a target with data, and delete what the source lacks."
+    )
     private static let rdbVersion: Option<Int> = Option(
         "rdb-version", default: Int(RDBFormat.versionWritten), placeholder: "version",
         help:
@@ -22,22 +24,30 @@ enum ExportOptions {
         "skip-comparison", help: "With --follow: when finishing, exit as soon as the lag is zero.")
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
-        "export", on: .server, abstract: "Exports keys and functions to an RDB file or a running Redis (7.0 or later).",
+        "export", on: .server,
+        abstract: "Exports keys and functions to an RDB file, a running Redis (7.0 or later) or another cluster.",
         discussion: """
             The cluster keeps serving writes, so the file is not a point-in-time snapshot: each key has a value that it \
             held at some time during the export. The file appears only once it is complete.
 
             With --follow, kvctl copies every key that changes. After a lost connection, it compares all keys and writes those \
-            that differ. To finish, stop the writers and send SIGUSR1. The exit code is 0 if both sides are then equal.
+            that differ. To finish, stop the writers and send SIGUSR1. The exit code is 0 if both sides are then equal. The \
+            options that begin with --redis- apply to the target, even if it is a Coracle cluster.
 
                 kvctl export --follow 10.0.0.9:6379 --replace
             """,
-        declares: [file, replace, Tool.database, rdbVersion, follow, finish, skipComparison] + Access.redisOptions,
+        declares: [
+            file, replace, Tool.database, rdbVersion, follow, finish, skipComparison, ScanImportOptions.exclude,
+            ScanImportOptions.allowUnreachableNodes,
+        ] + Access.redisOptions,
         action: .exportFile)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if let target = values[ifGiven: follow] { return try follow(target, values) }
         if values[finish] || values[skipComparison] { throw .usage("--finish and --skip-comparison require --follow") }
+        if values[ScanImportOptions.allowUnreachableNodes] || !values[all: ScanImportOptions.exclude].isEmpty {
+            throw .usage("--exclude and --allow-unreachable-nodes require --follow")
+        }
         guard let path = values[ifGiven: file] else { throw .usage("give the path of an RDB file, or --follow HOST:PORT") }
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[replace], isJSON: values[Tool.json]
@@ -45,20 +55,26 @@ enum ExportOptions {
         return try ExportCommand.run(request, version: UInt16(values[rdbVersion]), tool: "kvctl \(Version.coracle)")
     }
 
-    private static func follow(_ target: Address, _ values: Values) throws(Failure) -> Int32 {
+    private static func follow(_ target: ServerList, _ values: Values) throws(Failure) -> Int32 {
         if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil || values[ifGiven: rdbVersion] != nil {
-            throw .usage("--follow copies all databases into a running Redis, so it takes no file, --database or --rdb-version")
+            throw .usage("--follow copies all databases into a running server, so it takes no file, --database or --rdb-version")
         }
         var options = MirrorCommand.Options()
         (options.replaces, options.finishes) = (values[replace], values[finish])
         (options.compares, options.isJSON) = (!values[skipComparison], values[Tool.json])
-        return try mirror(.export, options, redis: [target], values)
+        return try mirror(.export, options, redis: target.addresses, values)
     }
 
     /// Also runs `kvctl import --follow --scan`.
     static func mirror(
         _ direction: MirrorCommand.Direction, _ options: MirrorCommand.Options, redis: [Address], _ values: Values
     ) throws(Failure) -> Int32 {
+        var options: MirrorCommand.Options = options
+        options.excludes = values[all: ScanImportOptions.exclude]
+        options.awaitsAllNodes = !values[ScanImportOptions.allowUnreachableNodes]
+        if !options.compares && !options.excludes.isEmpty {
+            throw .usage("--skip-comparison relies on equal key counts, so it takes no --exclude")
+        }
         let access: Access = try Access.redis(values)
         let first: Address = try Servers.connect(values).address
         let given: [Address] = values[ifGiven: Tool.server]?.addresses ?? []

@@ -47,7 +47,7 @@ enum ImportOptions {
         declares: [
             file, Tool.replace, Tool.skipUnsupported, Tool.database, follow, compare, cutOver, skipComparison,
             allowUnfencedReplicas, ScanImportOptions.scan, ScanImportOptions.ignoreChangeCount,
-            ScanImportOptions.allowUnreachableNodes,
+            ScanImportOptions.allowUnreachableNodes, ScanImportOptions.exclude,
         ]
             + Access.redisOptions, action: .importFile)
 
@@ -55,6 +55,7 @@ enum ImportOptions {
         if values[ScanImportOptions.scan] { return try scan(values) }
         if values[ScanImportOptions.ignoreChangeCount] { throw .usage("--ignore-change-count requires --scan") }
         if values[ScanImportOptions.allowUnreachableNodes] { throw .usage("--allow-unreachable-nodes requires --scan") }
+        if !values[all: ScanImportOptions.exclude].isEmpty { throw .usage("--exclude requires --scan") }
         if values[skipComparison] && (!values[cutOver] || values[compare]) {
             throw .usage("--skip-comparison requires --cut-over, and contradicts --compare")
         }

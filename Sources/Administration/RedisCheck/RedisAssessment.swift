@@ -55,7 +55,10 @@ package struct RedisAssessment {
         checkCommands(info)
         checkData(survey)
         checkSettings(survey)
-        if let methods = survey.methods { chooseImport(methods) }
+        if let methods = survey.methods {
+            chooseImport(methods)
+            checkWayBack(methods)
+        }
         for refusal in survey.refusals { add("not checked", refusal.command, "Redis refused it: \(refusal.error)") }
         if !info.fields.keys.contains(where: { $0.hasPrefix("cmdstat_") }) {
             add("not checked", "commands", "INFO has no command statistics")
@@ -126,6 +129,16 @@ package struct RedisAssessment {
         add(isProblem: true, "import", what, "\(reason), so a plain import --follow can't complete; add --scan")
         if let tracking = methods.trackingRefusal {
             add("import", "CLIENT TRACKING", "is refused (\(tracking)), so --scan compares all keys again and again")
+        }
+    }
+
+    private mutating func checkWayBack(_ methods: ImportMethods) {
+        if let reason = methods.exportRefusal {
+            add(
+                "way back", "export --follow",
+                "there is no way back to this server, because \(reason); a rollback needs another Redis")
+        } else if !methods.hasFunctions {
+            add("way back", "FUNCTION", "is missing, so export --follow works only while Coracle has no function library")
         }
     }
 

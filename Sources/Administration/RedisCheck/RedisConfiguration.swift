@@ -46,10 +46,18 @@ package struct RedisConfiguration {
         let arguments = Arguments()
         var positions: [String: Int] = [:]
         var parsed: [Directive?] = []
-        let lines = text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).split(
-            separator: 0x0A, omittingEmptySubsequences: false)
+        // Redis ends a line only at LF, so it can't read a file that has CR instead. Its meaning is clear, though.
+        let separator: UInt8 = text.dropLast().contains(0x0A) ? 0x0A : 0x0D
+        let lines: [ArraySlice<UInt8>] = text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0).split(
+            omittingEmptySubsequences: false
+        ) { $0 == 0x0A || $0 == separator }
+        func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 || byte == 0x0D }
         for (number, whole) in zip(1..., lines) {
-            let line: ArraySlice<UInt8> = whole.drop { $0 == 0x20 || $0 == 0x09 || $0 == 0x0D }
+            let line: ArraySlice<UInt8> = whole.drop(while: isSpace)
+            if !line.drop(while: { $0 != 0x0D }).allSatisfy(isSpace) {
+                omitted.append(Omission(line: number, name: "?", reason: "it has a CR in the middle; use one kind of line end"))
+                continue
+            }
             if line.isEmpty || line.first == UInt8(ascii: "#") { continue }
             // redis.conf has the quoting rules of inline commands. The space keeps a line from looking like RESP.
             let words: [[UInt8]] = ([0x20] + line + [0x0A]).withView { line in

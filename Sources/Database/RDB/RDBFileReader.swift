@@ -108,6 +108,8 @@ package struct RDBFileReader {
     /// The current time in milliseconds since 1970. Set members that have expired by then are omitted.
     package var now = Int64.min
     private let comparesChecksum: Bool
+    /// The checksum of the bytes before `end`. It advances with the keys, so that no call has to read a whole large file.
+    private var checked: (sum: UInt64, end: Int) = (0, 0)
 
     /// Reads the file header.
     ///
@@ -171,6 +173,9 @@ package struct RDBFileReader {
             key.value = reader.slice(from: start, to: reader.offset)
         }
         key.decompressedBytes = key.value.count + reader.decompressionGrowthBytes
+        if comparesChecksum && reader.offset - checked.end >= 64 << 10 {
+            checked = (checksum(upTo: reader.offset), reader.offset)
+        }
         return key
     }
 
@@ -236,7 +241,11 @@ package struct RDBFileReader {
         let sum = try reader.integer(UInt64.self)
         if sum == 0 || !comparesChecksum { return }
         // The caller turns this into `wrongChecksum`.
-        if sum != CRC64.checksum(view.slice(0, end)) { throw .trailingBytes }
+        if sum != checksum(upTo: end) { throw .trailingBytes }
+    }
+
+    private func checksum(upTo end: Int) -> UInt64 {
+        CRC64.checksum(view.slice(checked.end, end - checked.end), continuing: checked.sum)
     }
 
     /// Decodes the type name from a module ID: nine characters of six bits each, above a ten-bit version.

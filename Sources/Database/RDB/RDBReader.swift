@@ -10,7 +10,7 @@ package final class RDBReader {
     private var expandedBytes = 0
     private let expandedBytesMax: Int
     /// How many bytes the skipped compressed strings would gain when decompressed, by their declared sizes.
-    private(set) var decompressionGrowthBytes = 0
+    package private(set) var decompressionGrowthBytes = 0
 
     /// Starts at the front of `view`, which must stay valid as long as the reader.
     ///

@@ -5,7 +5,7 @@
 package struct KeyAccount: Equatable, Sendable {
     /// Why a key was not written. Raw values are in `kvctl`'s JSON output.
     package enum Reason: String, CaseIterable, Sendable {
-        case otherDatabase, otherShard, unfinishedMove, expired, deleted, existing, empty, unsupported, refused
+        case otherDatabase, otherShard, unfinishedMove, expired, deleted, existing, empty, unsupported, refused, excluded
     }
 
     package var read: Int

@@ -7,7 +7,7 @@ import RESP
 struct CutOver {
     /// If the cut-over takes longer, the source accepts writes again.
     private static let pauseMax: Nanoseconds = .milliseconds(5000)
-    /// The cut-over starts once catching up takes less than this, or after `attemptsMax` attempts.
+    /// The cut-over starts once catching up takes less than this, or has not become faster in `attemptsMax` attempts.
     private static let smallLag: Nanoseconds = .milliseconds(20)
     private static let attemptsMax: Int = 20
 
@@ -24,11 +24,7 @@ struct CutOver {
         repeat {
             while try !live.checkMasters() { try live.catchUp() }
             fence = try SourceFence(live, allowsUnfencedReplicas: allowsUnfencedReplicas)
-            for _ in 0..<CutOver.attemptsMax {
-                let started: Instant = monotonicNow()
-                try live.catchUp()
-                if monotonicNow() < started + CutOver.smallLag { break }
-            }
+            try reduceLag()
         } while fence.masters != live.links.map(\.address)
         fence.announce()
         let started: Instant
@@ -46,6 +42,17 @@ struct CutOver {
         live.progress.note(
             "cut over with \(counted(keys, "key")) in \(fixed(milliseconds, 1)) ms; point the applications at Coracle now",
             event: "cutOver", [("keys", "\(keys)"), ("pauseMilliseconds", fixed(milliseconds, 1))])
+    }
+
+    private func reduceLag() throws(Failure) {
+        var shortest: UInt64 = .max
+        var attempts: Int = 0
+        while shortest >= CutOver.smallLag.rawValue && attempts < CutOver.attemptsMax {
+            let started: Instant = monotonicNow()
+            try live.catchUp()
+            let duration: UInt64 = (monotonicNow() - started).rawValue
+            if duration < shortest { shortest = duration } else { attempts += 1 }
+        }
     }
 
     private func finish(_ fence: inout SourceFence, deadline: Instant) throws(Failure) -> Int {

@@ -23,6 +23,8 @@ final class ImportLane {
     private var stop: StopSignals?
     private var unanswered: RingBuffer<[UInt8]> = RingBuffer()
     private var unansweredBytes: Int = 0
+    /// Those of the current request. Each makes the next attempt wait longer, because the request may simply be slow.
+    private var timeouts: UInt64 = 0
     private let output: ByteBuffer = ByteBuffer()
 
     init(shard: Int?, connection: Connection?, servers: [Address], progress: LiveImportProgress, stop: StopSignals) {
@@ -106,7 +108,8 @@ final class ImportLane {
         return try retrying { (connection: Connection) throws(Failure) -> [Reply] in
             output.removeAll()
             for command in commands { CommandWriter(output).command(command) }
-            try connection.send(output, deadline: timeout(for: output.count))
+            connection.silenceMax = silenceMax(for: output.count)
+            try connection.send(output, deadline: deadline)
             var replies: [Reply] = []
             for _ in commands { replies.append(try reply(from: connection)) }
             return replies
@@ -116,18 +119,20 @@ final class ImportLane {
     // MARK: failover
 
     /// Resending is safe, so the timeout can be short, except for very large batches.
-    private func timeout(for bytes: Int) -> Instant {
-        min(deadline, monotonicNow() + .milliseconds(10_000 + UInt64(bytes >> 10)))
-    }
+    private func silenceMax(for bytes: Int) -> Nanoseconds { .milliseconds(10_000 * (1 + timeouts) + UInt64(bytes >> 10)) }
 
     private func write(_ bytes: [UInt8], to connection: Connection) throws(Failure) {
         output.removeAll(keeping: 2 * ImportBatch.fullBytes)
         output.append(bytes)
-        try connection.send(output, deadline: timeout(for: bytes.count + unansweredBytes))
+        connection.silenceMax = silenceMax(for: bytes.count + unansweredBytes)
+        try connection.send(output, deadline: deadline)
     }
 
     private func reply(from connection: Connection) throws(Failure) -> Reply {
-        let reply: Reply = try connection.reply(deadline: timeout(for: unansweredBytes))
+        connection.silenceMax = silenceMax(for: unansweredBytes)
+        let reply: Reply = try connection.reply(deadline: deadline)
+        // Waiting doesn't help a read that is too large.
+        if unanswered.isEmpty && PagedValue.isTooLarge(reply) { return reply }
         if reply.isError, let text = reply.text, ImportLane.temporaryErrors.contains(where: text.hasPrefix) {
             throw Failure("\(connection.address): \(text)")
         }
@@ -136,10 +141,12 @@ final class ImportLane {
 
     private func retrying<Result>(_ body: (Connection) throws(Failure) -> Result) throws(Failure) -> Result {
         var delay: UInt64 = 25
+        timeouts = 0
         while true {
             do throws(Failure) { return try body(try connected()) } catch {
                 try stop?.check()
                 if monotonicNow() >= deadline { throw error }
+                if error.isTimeout { timeouts += 1 }
                 progress.problem(error.message)
                 connection = nil
                 servers.append(servers.removeFirst())

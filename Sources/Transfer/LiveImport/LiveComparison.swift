@@ -130,7 +130,7 @@ struct LiveComparison {
     private func reads(_ key: [UInt8]) -> [[[UInt8]]] { [[Array("DUMP".utf8), key], [Array("PEXPIRETIME".utf8), key]] }
 
     private func ask(_ link: SourceLink, _ commands: [[[UInt8]]]) -> [Reply]? {
-        do throws(Failure) { return try link.ask(commands) } catch {
+        do throws(Failure) { return try link.ask(commands, silenceMax: MirrorLink.dataTimeout) } catch {
             live.progress.problem(error.message)
             return nil
         }
@@ -151,9 +151,25 @@ struct LiveComparison {
         let theirs: [Reply] = isAtomic ? replies.last?.elements ?? [] : Array(replies.dropFirst())
         guard theirs.count == commands.count + 1 else { throw Failure("\(link.address) sent an unexpected reply to EXEC") }
         guard try live.advance(to: [(link, try SourceInfo(theirs.last, from: link.address))]) else { return nil }
-        let ours: [Reply] = try live.target.ask([select] + commands)
+        var ours: [Reply] = try live.target.ask([select] + commands)
+        for (index, command) in zip(1..., commands) where PagedValue.isTooLarge(ours[index]) && command[0] == Array("DUMP".utf8) {
+            ours[index] = try readInPages(command[1], select: select)
+        }
         if let error = ours.first(where: \.isError)?.text { throw Failure("can't read from the cluster to compare: \(error)") }
         return (theirs.dropLast(), Array(ours.dropFirst()))
+    }
+
+    /// The stream is not applied meanwhile, so the value doesn't change.
+    private func readInPages(_ key: [UInt8], select: [[UInt8]]) throws(Failure) -> Reply {
+        do throws(MirrorError) {
+            let payload: [UInt8]? = try PagedValue.payload(of: key, on: "Coracle") { (command: [[UInt8]]) throws(MirrorError) in
+                do throws(Failure) {
+                    try live.keepAlive()
+                    return try live.target.ask([select, command])[1]
+                } catch { throw .fatal(error) }
+            }
+            return payload.map(Reply.bulk) ?? .null
+        } catch { throw error.failure }
     }
 
     /// Describes how the replies to DUMP and PEXPIRETIME at `index` differ; nil if they don't.

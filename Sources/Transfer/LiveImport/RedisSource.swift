@@ -79,7 +79,9 @@ final class RedisSource {
         let connection: Connection = try Connection(to: address, access: access)
         connection.stop = stop
         let info: SourceInfo = try SourceInfo(try connection.ask(["INFO"], deadline: RedisSource.deadline), from: address)
-        if !info["coracle_version"].isEmpty { throw Failure("\(address) is a Coracle node; --follow takes the address of Redis") }
+        if !info["coracle_version"].isEmpty {
+            throw Failure("\(address) is a Coracle node; to copy from another cluster, add --scan")
+        }
         // Earlier versions replicate scripts and relative TTLs, whose effects depend on where and when they run.
         guard let major = Int(info["redis_version"].prefix { $0 != "." }), major >= 7 else {
             throw Failure("\(address) has version '\(info["redis_version"])', and a live import needs Redis 7.0 or newer")

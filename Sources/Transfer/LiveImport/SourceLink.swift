@@ -12,7 +12,7 @@ final class SourceLink {
         var byteCount: Int?
     }
 
-    /// Beyond this much unapplied input, the rest waits in the master's output buffer.
+    /// Beyond this much unapplied input, the rest goes into `spool`.
     private static let bufferedBytesMax: Int = 256 << 20
     /// Redis's default `repl-timeout`. An idle master sends PING every 10 s.
     private static let silenceMax: Nanoseconds = .milliseconds(60_000)
@@ -43,6 +43,9 @@ final class SourceLink {
     /// A second connection, for ordinary commands.
     private var control: Connection?
     private let input: ByteBuffer = ByteBuffer()
+    /// The input that follows `input`.
+    private var spool: StreamSpool = StreamSpool()
+    private let spoolInput: ByteBuffer = ByteBuffer()
     private var parser: ReplicationParser = ReplicationParser()
     private var translator: StreamTranslator?
     /// Whether the input ends in the middle of a command.
@@ -80,7 +83,8 @@ final class SourceLink {
     var hasWork: Bool { received != nil || isFollowing && !needsInput && (position?.offset ?? 0) < limit }
     /// The socket to wait for; nil while no input is wanted.
     var descriptor: Int32? { wantsInput ? stream?.descriptor : nil }
-    private var wantsInput: Bool { input.count < SourceLink.bufferedBytesMax || isFollowing && needsInput }
+    private var wantsInput: Bool { fitsInMemory || StreamSpool.hasSpace }
+    private var fitsInMemory: Bool { spool.isEmpty && (input.count < SourceLink.bufferedBytesMax || isFollowing && needsInput) }
 
     // MARK: the connection
 
@@ -111,6 +115,7 @@ final class SourceLink {
         (stream, control, fullSync, translator) = (nil, nil, nil, nil)
         (parser, needsInput, committedOffset, isMasterStopping) = (ReplicationParser(), true, 0, false)
         input.removeAll()
+        spool = StreamSpool()
         resets += 1
         retryTime = monotonicNow() + .milliseconds(250)
     }
@@ -128,7 +133,10 @@ final class SourceLink {
                 lastInput = monotonicNow()
                 break
             }
-            do throws(Failure) { if try !stream.receiveRaw(into: input) { break } } catch { lost(error.message) }
+            let buffer: ByteBuffer = fitsInMemory ? input : spoolInput
+            do throws(Failure) { if try !stream.receiveRaw(into: buffer) { break } } catch { lost(error.message) }
+            try spool.append(spoolInput.view)
+            spoolInput.truncate(to: 0)
             (lastInput, needsInput) = (monotonicNow(), false)
             try synchronize()
         }
@@ -172,14 +180,15 @@ final class SourceLink {
     }
 
     /// Sends commands on the second connection and returns their replies.
-    func ask(_ commands: [[[UInt8]]]) throws(Failure) -> [Reply] {
+    func ask(_ commands: [[[UInt8]]], silenceMax: Nanoseconds = .milliseconds(10_000)) throws(Failure) -> [Reply] {
         let connection: Connection
         if let open = control.take() { connection = open } else { connection = try source.connect(to: address).connection }
         let output: ByteBuffer = ByteBuffer()
         for command in commands { CommandWriter(output).command(command) }
-        try connection.send(output, deadline: RedisSource.deadline)
+        connection.silenceMax = silenceMax
+        try connection.send(output)
         var replies: [Reply] = []
-        for _ in commands { replies.append(try connection.reply(deadline: RedisSource.deadline)) }
+        for _ in commands { replies.append(try connection.reply()) }
         control = connection
         return replies
     }
@@ -244,6 +253,7 @@ final class SourceLink {
         while pending == nil && !batch.isFull && translator.position.offset < limit {
             let (event, consumed) = try next()
             guard case .command = event else {
+                if try spool.take(into: input) { continue }
                 needsInput = true
                 break
             }

@@ -18,6 +18,13 @@ final class ChangeFeed {
     /// Whether a shard had locks at the last `catchUp`. It may have yet to apply its part of an acknowledged transaction.
     private(set) var hasLocks: Bool = false
 
+    let filter: KeyFilter
+    /// While it is set, it collects hashes of the excluded names that change, up to `excludedChangesMax`.
+    var excludedChanges: Set<Int>?
+    private static let excludedChangesMax: Int = 4 << 20
+
+    init(_ filter: KeyFilter) { self.filter = filter }
+
     /// Without tracking, only comparing all keys finds the changes.
     var isTracking: Bool { !links.isEmpty }
 
@@ -32,7 +39,13 @@ final class ChangeFeed {
             changes.needsResync = true
             return
         }
-        for case .bulk(let name) in names { changes.add(name) }
+        for case .bulk(let name) in names {
+            if !filter.excludes(name) {
+                changes.add(name)
+            } else if excludedChanges?.count ?? .max < ChangeFeed.excludedChangesMax {
+                excludedChanges?.insert(name.hashValue)
+            }
+        }
     }
 
     /// Waits until `changes` covers every write that was acknowledged before the call. Returns the source's databases, as of no

@@ -6,17 +6,54 @@ import RESP
 /// Connects a mirror to a Coracle cluster: to one node for the values, and to a node of each shard for the changes.
 final class CoracleEnd {
     private(set) var node: Address
-    private let nodes: () -> [Address]
+    private let listed: () -> [Address]
+    /// Set for the cluster of `--follow`, which has its own login and whose nodes this class has to find.
+    private var access: Access?
+    /// Their client addresses by node id.
+    private var discovered: [Int: Address] = [:]
     private let stop: StopSignals
     /// Set by the first connection. Later ones accept no other cluster.
-    private var clusterID: String?
+    private(set) var clusterID: String?
     /// Counts the interruptions, so that each attempt starts with other nodes.
     private var attempts: Int = 0
     /// Nodes that had unanswered writes when their connection was given up.
     private var unsettled: Set<Address> = []
 
     init(first: Address, nodes: @escaping () -> [Address], stop: StopSignals) {
-        (node, self.nodes, self.stop) = (first, nodes, stop)
+        (node, listed, self.stop) = (first, nodes, stop)
+    }
+
+    convenience init(first: Address, given: [Address], access: Access, stop: StopSignals) {
+        self.init(first: first, nodes: { given }, stop: stop)
+        self.access = access
+    }
+
+    var option: String { access == nil ? "--server" : "--follow" }
+
+    private func nodes() -> [Address] {
+        var all: [Address] = listed()
+        for (_, address) in discovered.sorted(by: { $0.key < $1.key }) where !all.contains(address) { all.append(address) }
+        return all
+    }
+
+    /// Keeps the address of a node that is down. Without the permission to ask, the given nodes have to do.
+    private func discover(through side: MirrorSide) throws(MirrorError) {
+        if access == nil { return }
+        let members: [Reply]? =
+            side.kind == .coracle(isSharded: true)
+            ? try side.first.attempt("KV.SHARDS").elements?.flatMap { $0.value(named: "nodes")?.elements ?? [] }
+            : try side.first.attempt("KV.MEMBER", "LIST").elements
+        guard let members else { return }
+        var found: [Int: Address] = [:]
+        for member in members {
+            guard let id = member.number(named: "id") else { continue }
+            found[id] = member.value(named: "client")?.text.flatMap { Address(argument: $0) } ?? discovered[id]
+        }
+        // From this machine, a node may be reachable only at the address that the operator gave.
+        for address in listed() {
+            if let info = try? link(to: address, timeout: .milliseconds(2000)).info { found[info.number("node_id")] = address }
+        }
+        discovered = found
     }
 
     /// Chooses the next node, after an interruption.
@@ -29,11 +66,12 @@ final class CoracleEnd {
 
     private func link(to address: Address, timeout: Nanoseconds) throws(MirrorError) -> (link: MirrorLink, info: ServerInfo) {
         let link: MirrorLink = try MirrorLink("Coracle", timeout: timeout, stop: stop) { () throws(Failure) in
-            try Connection(to: address).withLinearizableReads()
+            try Connection(to: address, access: access).withLinearizableReads()
         }
         let info: ServerInfo = ServerInfo(try link.ask("INFO", "coracle", "sharding", "cluster").text ?? "")
         guard let cluster = info["cluster_id"] else {
-            throw .interrupted("\(address) is not a Coracle node; --server takes the address of Coracle")
+            throw .interrupted(
+                "\(address) is not a Coracle node" + (access == nil ? "; --server takes the address of Coracle" : ""))
         }
         if let clusterID, cluster != clusterID { throw .interrupted("\(address) now belongs to another cluster") }
         if info["shard_id"] != nil && info.number("cluster_enabled") == 1 {
@@ -59,7 +97,9 @@ final class CoracleEnd {
         // Only the order of one key's commands matters. An older release refuses this, and is slower.
         if isSharded { try link.attempt("KV.PIPELINE", "PER-SLOT") }
         link.timeout = MirrorLink.dataTimeout
-        return MirrorSide(.coracle(isSharded: isSharded), [link])
+        let side: MirrorSide = MirrorSide(.coracle(isSharded: isSharded), [link])
+        try discover(through: side)
+        return side
     }
 
     // MARK: as the source
@@ -68,8 +108,8 @@ final class CoracleEnd {
     /// after the reply that `ChangeFeed.catchUp` waits for.
     ///
     /// The values need a connection of their own, because a tracking connection has the output limit of a subscriber.
-    func feed(of side: MirrorSide) throws(MirrorError) -> ChangeFeed {
-        let feed: ChangeFeed = ChangeFeed()
+    func feed(of side: MirrorSide, _ filter: KeyFilter) throws(MirrorError) -> ChangeFeed {
+        let feed: ChangeFeed = ChangeFeed(filter)
         guard side.kind == .coracle(isSharded: true) else {
             feed.follow([try track(shard: 0, on: [node], feed)], source: .coracle(shards: [0]))
             return feed
@@ -123,7 +163,7 @@ final class CoracleEnd {
                 problem = problem ?? reason
             }
         }
-        throw .interrupted(problem ?? "the client address of no node of shard \(shard) is known; add one to --server")
+        throw .interrupted(problem ?? "the client address of no node of shard \(shard) is known; add one to \(option)")
     }
 
     // MARK: as the target
@@ -152,8 +192,8 @@ final class CoracleEnd {
             } catch {
                 if let problem = try CoracleEnd.problem(error) {
                     throw .interrupted(
-                        "the cut-over waits for \(address), which may still have writes of an import (\(problem)). If that node "
-                            + "is gone for good, or no import has used it, start again with --replace --allow-unreachable-nodes")
+                        "the cut-over waits for \(address), which may still have writes of kvctl (\(problem)). If that node "
+                            + "is gone for good, or no kvctl has used it, start again with --replace --allow-unreachable-nodes")
                 }
             }
             unsettled.remove(address)

@@ -35,10 +35,24 @@ package struct DumpedKey {
         return first != .unknown && first == b?.content(horizon, comparesFieldTTLs) ?? .absent
     }
 
+    /// The size with its strings decompressed, and whether it is a stream. Nil if that size is at most `bytes`.
+    func size(ifAbove bytes: Int) -> (bytes: Int, isStream: Bool)? {
+        // LZF turns 3 bytes into at most 264.
+        if payload.count * 88 <= bytes { return nil }
+        return payload.withView { (payload: ByteView) -> (bytes: Int, isStream: Bool)? in
+            let version: UInt16 = payload.integer(at: payload.count - DumpPayload.footerBytes, as: UInt16.self)
+            let type: RDBType? = RDBType(byte: payload[0], version: Int(version))
+            let reader: RDBReader = RDBReader(payload.dropFirst(1), expandedBytesMax: .max)
+            if let type { try? reader.skipValue(type) }
+            let total: Int = payload.count + reader.decompressionGrowthBytes
+            return total > bytes ? (total, type?.valueType == .stream) : nil
+        }
+    }
+
     private func withValue<Result>(_ body: (RDBValue) -> Result) -> Result? {
         payload.withView { payload in
             guard let (bytes, version) = DumpPayload.open(payload) else { return nil }
-            let reader = RDBReader(bytes)
+            let reader = RDBReader(bytes, expandedBytesMax: .max)
             return withExtendedLifetime(reader) {
                 (try? DumpPayload.value(reader, version: version, seed: DumpedKey.seed, limits: CollectionLimits())).map(body)
             }

@@ -12,6 +12,9 @@ package struct ImportMethods {
     package var fenceRefusal: String?
     package var scanRefusal: String?
     package var trackingRefusal: String?
+    /// The way back, `kvctl export --follow`. Permissions don't count, because it usually has another user.
+    package var exportRefusal: String?
+    package var hasFunctions: Bool = true
 
     package init() {}
 
@@ -31,17 +34,22 @@ package struct ImportMethods {
             // Earlier versions answer an invalid offset with a full synchronization.
             if Int((info["redis_version"] ?? "").prefix { $0 != "." }) ?? 0 < 7 {
                 psyncRefusal = "an import by PSYNC needs Redis 7.0 or newer"
+                exportRefusal = "it needs Redis 7.0 or newer"
             } else {
                 fenceRefusal = try ImportMethods.refusal(of: ["CONFIG", "SET", "min-replicas-to-write", "x"], by: first)
                 psyncRefusal = try ImportMethods.refusal(of: ["PSYNC", "?", "x"], by: first)
             }
-            trackingRefusal = try RedisEnd.startTracking(try link()).map(printable)
-        } catch {
-            switch error {
-            case .fatal(let failure): throw failure
-            case .interrupted(let reason): throw Failure(reason)
+            for command in ["RESTORE", "UNLINK", "SCAN", "DUMP", "PEXPIRETIME"] where exportRefusal == nil {
+                if try ImportMethods.lacks(command, first) { exportRefusal = "the server has no \(command) command" }
             }
-        }
+            hasFunctions = try !ImportMethods.lacks("FUNCTION", first)
+            trackingRefusal = try RedisEnd.startTracking(try link()).map(printable)
+        } catch { throw error.failure }
+    }
+
+    /// Without arguments, a command that exists gets another error.
+    private static func lacks(_ command: String, _ link: MirrorLink) throws(MirrorError) -> Bool {
+        try link.attempt(command).text?.hasPrefix("ERR unknown command") == true
     }
 
     /// Nil if the server got as far as executing the command, or its error may pass, like MOVED.

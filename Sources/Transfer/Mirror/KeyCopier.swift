@@ -5,11 +5,26 @@ import RESP
 
 /// Makes keys and function libraries in the target equal to those in the source.
 final class KeyCopier {
+    /// A key that was written to the target. It has 0 bytes if it was deleted.
+    typealias Written = (name: [UInt8], bytes: Int)
+
+    private enum Reading {
+        /// Nil if there is no such key.
+        case key(DumpedKey?)
+        case tooLarge
+    }
+
     /// The reply size that a batch aims for.
     private static let batchBytes: Int = 1 << 20
     private static let batchKeysMax: Int = 512
+    /// A larger value is copied alone, and staged in Coracle, where one request may take only a part of the free memory.
+    private static let largeBytes: Int = 4 << 20
+    /// A larger value is staged in Redis too.
+    private static let redisRestoreBytesMax: Int = 64 << 20
+    /// Large values wait for the end of their batch. Beyond this many bytes, they are dropped and read again.
+    private static let waitingBytesMax: Int = 64 << 20
     /// Allows for the error in `clock`.
-    private static let expiryMarginMilliseconds: Int64 = 250
+    static let expiryMarginMilliseconds: Int64 = 250
     /// An expiry time that was computed from a TTL may be off by this much.
     private static let ttlErrorMilliseconds: Int64 = 1000
 
@@ -19,6 +34,9 @@ final class KeyCopier {
     /// False for a source without PEXPIRETIME, which came with Redis 7.0.
     private let hasExpiryTimes: Bool
     private let progress: MirrorProgress
+    private let failures: KeyFailures
+    /// Is called between the steps of a large key.
+    var keepAlive: () throws(MirrorError) -> Void = {}
     private(set) var database: Int = 0
     /// The later of the two sides' clocks, and when it was read.
     private var clock: (milliseconds: Int64, at: Instant) = (0, monotonicNow())
@@ -35,15 +53,19 @@ final class KeyCopier {
     /// How many of those keys were equal and have a TTL.
     var equalExpiringKeys: Int = 0
 
-    init(source: MirrorSide, target: MirrorSide, unusedKey: String, progress: MirrorProgress) throws(MirrorError) {
+    init(source: MirrorSide, target: MirrorSide, unusedKey: String, failures: KeyFailures, progress: MirrorProgress)
+        throws(MirrorError)
+    {
         (self.source, self.target, self.progress) = (source, target, progress)
+        self.failures = failures
         let link: MirrorLink = source.link(for: Array(unusedKey.utf8))
         // SCAN hides the keys that a user may not read, so the comparison would not miss them.
         link.writer.command(["EXISTS", unusedKey])
         try link.result(of: "a read, but kvctl must be able to read all keys")
         if source.isCoracle {
             hasExpiryTimes = true
-            hasFieldTTLs = try target.first.ask("COMMAND", "INFO", "HPEXPIREAT").elements?.first?.elements != nil
+            hasFieldTTLs =
+                target.isCoracle ? true : try target.first.ask("COMMAND", "INFO", "HPEXPIREAT").elements?.first?.elements != nil
         } else {
             hasExpiryTimes = try !link.attempt("PEXPIRETIME", unusedKey).isError
             hasFieldTTLs = true
@@ -57,7 +79,7 @@ final class KeyCopier {
         let (first, second): (Int64, Int64) = (try source.first.time(), try target.first.time())
         clock = (max(first, second), monotonicNow())
         if abs(first - second) > 1000 + (clock.at - started).wholeMilliseconds {
-            progress.warnOnce("the clocks of Coracle and Redis differ by more than a second, so keys expire at different times")
+            progress.warnOnce("the clocks of the two sides differ by more than a second, so keys expire at different times")
         }
     }
 
@@ -91,7 +113,19 @@ final class KeyCopier {
         libraries = payload
         var differs: Bool = false
         for link in target.links {
-            if case .bulk(let present) = try link.ask("FUNCTION", "DUMP"), DumpedKey.libraries(in: present) == wanted { continue }
+            let reply: Reply = try link.attempt("FUNCTION", "DUMP")
+            if reply.isError {
+                let refusal: MirrorError = link.refusal(of: "FUNCTION DUMP", reply)
+                guard !target.isCoracle, case .fatal(let failure) = refusal else { throw refusal }
+                if !wanted.isEmpty {
+                    throw .fatal(
+                        "Coracle has \(counted(wanted.count, "function library", "function libraries")), but \(failure.message)\n"
+                            + "Delete the libraries, or use a Redis that allows FUNCTION")
+                }
+                progress.warnOnce("\(link.name) refuses FUNCTION, so the export works only while Coracle has no function library")
+                continue
+            }
+            if case .bulk(let present) = reply, DumpedKey.libraries(in: present) == wanted { continue }
             isWriting = true
             link.writer.command([Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("FLUSH".utf8)])
             try link.result(of: "FUNCTION RESTORE")
@@ -115,53 +149,131 @@ final class KeyCopier {
     /// A key may change between DUMP and PEXPIRETIME. The feed then reports it again.
     ///
     /// - Parameter skipsEqual: whether to read the target's keys too, and write only those that differ.
-    func copy(_ batch: ArraySlice<[UInt8]>, skipsEqual: Bool) throws(MirrorError) -> [(name: [UInt8], bytes: Int)] {
+    func copy(_ batch: ArraySlice<[UInt8]>, skipsEqual: Bool) throws(MirrorError) -> [Written] {
         var bytes: Int = 0
+        var alone: [[UInt8]] = batch.filter { failures.isSuspect($0, in: database) }
+        var names: [[UInt8]] = batch.filter { !failures.isSuspect($0, in: database) }
         // The comparison is a step of its own, because Coracle takes no writes from a client that has large replies to read.
-        let names: ArraySlice<[UInt8]> = skipsEqual ? try differing(batch, bytes: &bytes)[...] : batch
+        if skipsEqual { names = try differing(names, alone: &alone, bytes: &bytes) }
         try request(names, from: source)
-        var written: [(name: [UInt8], bytes: Int, replies: Int)] = []
+        var sent: [(name: [UInt8], bytes: Int, replies: Int)] = []
+        var large: [(name: [UInt8], key: DumpedKey)] = []
         for name in names {
-            let (key, link): (DumpedKey?, MirrorLink) = (try read(name, from: source), target.link(for: name))
+            guard case .key(let key) = try read(name, of: names, from: source) else {
+                alone.append(name)
+                continue
+            }
             if !skipsEqual { bytes += key?.payload.count ?? 0 }
+            if let key, key.size(ifAbove: KeyCopier.largeBytes) != nil {
+                let waitingBytes: Int = large.reduce(0) { $0 + $1.key.payload.count }
+                if waitingBytes < KeyCopier.waitingBytesMax { large.append((name, key)) } else { alone.append(name) }
+                continue
+            }
+            let link: MirrorLink = target.link(for: name)
             isWriting = true
-            written.append((name, key?.payload.count ?? 0, write(key, as: name, to: link)))
+            sent.append((name, key?.payload.count ?? 0, write(key, as: name, to: link)))
             if link.writer.buffer.count >= KeyCopier.batchBytes { try link.send() }
         }
         try target.send()
-        for key in written { try confirm(key.name, isDeletion: key.bytes == 0, replies: key.replies) }
+        for key in sent { try confirm(key.name, isDeletion: key.bytes == 0, replies: key.replies) }
         isWriting = false
-        batchKeys = bytes > KeyCopier.batchBytes ? max(1, batchKeys / 2) : min(KeyCopier.batchKeysMax, batchKeys * 2)
-        return written.map { ($0.name, $0.bytes) }
+        let isFull: Bool = bytes > KeyCopier.batchBytes || !alone.isEmpty
+        batchKeys = isFull ? max(1, batchKeys / 2) : min(KeyCopier.batchKeysMax, batchKeys * 2)
+        var written: [Written] = sent.map { ($0.name, $0.bytes) }
+        while let (name, key) = large.popLast() { written.append(try writeAlone(key, as: name)) }
+        for name in alone {
+            let key: DumpedKey? = try readAlone(name, from: source)
+            let isDone: Bool = skipsEqual ? countIfEqual(key, try readAlone(name, from: target)) : false
+            if !isDone { written.append(try writeAlone(key, as: name)) }
+            failures.succeeded(name, in: database)
+        }
+        return written
     }
 
-    private func differing(_ names: ArraySlice<[UInt8]>, bytes: inout Int) throws(MirrorError) -> [[UInt8]] {
+    private func differing(_ names: [[UInt8]], alone: inout [[UInt8]], bytes: inout Int) throws(MirrorError) -> [[UInt8]] {
         for side in [source, target] { try request(names, from: side) }
         var differing: [[UInt8]] = []
         for name in names {
-            var key: DumpedKey? = try read(name, from: source)
-            let present: DumpedKey? = try read(name, from: target)
-            bytes += key?.payload.count ?? 0
-            if !hasExpiryTimes, let read = key, let time = read.expiryTime, let other = present?.expiryTime,
-                abs(time - other) <= KeyCopier.ttlErrorMilliseconds
-            {
-                key = DumpedKey(payload: read.payload, expiryTime: other)
-            }
-            if !DumpedKey.areEqual(key, present, horizon: horizon, comparesFieldTTLs: hasFieldTTLs) {
-                differing.append(name)
+            let readings: (Reading, Reading) = (try read(name, of: names, from: source), try read(name, of: names, from: target))
+            guard case (.key(let key), .key(let present)) = readings else {
+                alone.append(name)
                 continue
             }
-            if !hasFieldTTLs && key?.payload.first == RDBType.hashExpiries.byte { warnOfFieldTTLs() }
-            if key?.expiryTime != nil && present != nil { equalExpiringKeys += 1 }
-            if key != nil && present != nil {
-                account.written += 1
-            } else {
-                // A key without a TTL equals a missing one only if it is a hash whose fields have all expired.
-                account.leaveOut(as: key != nil && key?.expiryTime == nil ? .expired : .deleted)
-            }
+            bytes += key?.payload.count ?? 0
+            if !countIfEqual(key, present) { differing.append(name) }
         }
         return differing
     }
+
+    /// Whether the target's key equals the source's. If so, it enters the account.
+    private func countIfEqual(_ key: DumpedKey?, _ present: DumpedKey?) -> Bool {
+        var key: DumpedKey? = key
+        if !hasExpiryTimes, let read = key, let time = read.expiryTime, let other = present?.expiryTime,
+            abs(time - other) <= KeyCopier.ttlErrorMilliseconds
+        {
+            key = DumpedKey(payload: read.payload, expiryTime: other)
+        }
+        if !DumpedKey.areEqual(key, present, horizon: horizon, comparesFieldTTLs: hasFieldTTLs) { return false }
+        if !hasFieldTTLs && key?.payload.first == RDBType.hashExpiries.byte { warnOfFieldTTLs() }
+        if key?.expiryTime != nil { equalExpiringKeys += 1 }
+        if key != nil && present != nil {
+            account.written += 1
+        } else {
+            // A key equals a missing one only if its expiry time has come, or that of all its fields.
+            account.leaveOut(as: key != nil ? .expired : .deleted)
+        }
+        return true
+    }
+
+    // MARK: one key at a time
+
+    private func readAlone(_ name: [UInt8], from side: MirrorSide) throws(MirrorError) -> DumpedKey? {
+        try keepAlive()
+        do throws(MirrorError) {
+            try request([name], from: side)
+            if case .key(let key) = try read(name, of: [], from: side) { return key }
+            let link: MirrorLink = side.first
+            let payload: [UInt8]? = try PagedValue.payload(of: name, on: link.name) { (command: [[UInt8]]) throws(MirrorError) in
+                try self.keepAlive()
+                link.writer.command(command)
+                return try link.reply()
+            }
+            link.write("PEXPIRETIME", key: name)
+            return try readExpiry(of: name, value: payload.map(Reply.bulk) ?? .null, from: side)
+        } catch { throw failures.failed(name, in: database, description: describe(name), error) }
+    }
+
+    private func writeAlone(_ key: DumpedKey?, as name: [UInt8]) throws(MirrorError) -> Written {
+        let size: (bytes: Int, isStream: Bool)? = key?.size(ifAbove: KeyCopier.largeBytes)
+        let bytesMax: Int = target.isCoracle ? KeyCopier.largeBytes : KeyCopier.redisRestoreBytesMax
+        isWriting = true
+        do throws(MirrorError) {
+            if let key, let size, size.bytes > (size.isStream ? failures.streamBytesMax : bytesMax) {
+                try stage(key, as: name)
+            } else {
+                try confirm(name, isDeletion: key == nil, replies: write(key, as: name, to: target.link(for: name)))
+            }
+        } catch {
+            // If a small key doesn't fit, the target is full, and the mirror waits for room.
+            guard let size else { throw error }
+            if size.isStream { failures.streamFailed(bytes: size.bytes) }
+            throw failures.failed(name, in: database, description: "\(describe(name)) (\(byteSize(Int64(size.bytes))))", error)
+        }
+        isWriting = false
+        return (name, size?.bytes ?? key?.payload.count ?? 0)
+    }
+
+    private func stage(_ key: DumpedKey, as name: [UInt8]) throws(MirrorError) {
+        var key: DumpedKey = key
+        if !hasFieldTTLs, let (payload, _) = key.splitFieldTTLs() {
+            warnOfFieldTTLs()
+            key = DumpedKey(payload: payload, expiryTime: key.expiryTime)
+        }
+        try StagedCopy(name, description: describe(name), to: target).write(key, horizon: { horizon }, keepAlive: keepAlive)
+        try confirm(name, isDeletion: false, replies: 0)
+    }
+
+    // MARK: commands
 
     func describe(_ name: [UInt8]) -> String {
         "key \(ReplyText.quoted(Array(name.prefix(200))))" + (database == 0 ? "" : " in database \(database)")
@@ -169,7 +281,7 @@ final class KeyCopier {
 
     private func readsTTLs(of side: MirrorSide) -> Bool { !hasExpiryTimes && side === source }
 
-    private func request(_ names: ArraySlice<[UInt8]>, from side: MirrorSide) throws(MirrorError) {
+    private func request(_ names: [[UInt8]], from side: MirrorSide) throws(MirrorError) {
         for name in names {
             let link: MirrorLink = side.link(for: name)
             link.write("DUMP", key: name)
@@ -179,9 +291,24 @@ final class KeyCopier {
         try side.send()
     }
 
-    private func read(_ name: [UInt8], from side: MirrorSide) throws(MirrorError) -> DumpedKey? {
+    /// Reads the replies to `request` for one name of a batch.
+    private func read(_ name: [UInt8], of batch: [[UInt8]], from side: MirrorSide) throws(MirrorError) -> Reading {
         let link: MirrorLink = side.link(for: name)
-        let value: Reply = try link.result(of: "DUMP of \(describe(name))")
+        let value: Reply
+        do throws(MirrorError) { value = try link.reply() } catch {
+            failures.suspect(batch, in: database)
+            throw error
+        }
+        if side.isCoracle && PagedValue.isTooLarge(value) {
+            _ = try link.reply()
+            return .tooLarge
+        }
+        if value.isError { throw link.refusal(of: "DUMP of \(describe(name))", value) }
+        return .key(try readExpiry(of: name, value: value, from: side))
+    }
+
+    private func readExpiry(of name: [UInt8], value: Reply, from side: MirrorSide) throws(MirrorError) -> DumpedKey? {
+        let link: MirrorLink = side.link(for: name)
         let expiry: Reply = try link.result(of: "\(readsTTLs(of: side) ? "PTTL" : "PEXPIRETIME") of \(describe(name))")
         let start: Int64 = readsTTLs(of: side) ? try link.timeReply() : 0
         if value == .null || expiry == .integer(-2) { return nil }

@@ -11,6 +11,8 @@ struct MirrorClaim {
     let direction: MirrorCommand.Direction
     let progress: MirrorProgress
     let stop: StopSignals
+    /// The id of the source, if both sides are Coracle clusters.
+    var sourceCluster: String?
     /// Distinguishes this process's connections from those of other mirrors.
     private let identity: String = String(UInt64.random(in: 0...UInt64.max), radix: 16)
 
@@ -30,7 +32,7 @@ struct MirrorClaim {
         // The server needs a moment to notice that the previous process has exited.
         let deadline: Instant = monotonicNow() + .milliseconds(2000)
         while true {
-            guard let clients = try MirrorClaim.clients(of: link) else { return warn(link) }
+            guard let clients = try clients(of: link) else { return warn(link) }
             var rival: Client?
             for client in clients where client.id != "\(own)" {
                 if client.name == name || client.isIdle {
@@ -48,16 +50,25 @@ struct MirrorClaim {
     /// Marks the Redis that an import reads, so that no export copies the keys back meanwhile.
     func share(_ link: MirrorLink) throws(MirrorError) {
         try link.attempt("CLIENT", "SETNAME", name)
-        if let export = try MirrorClaim.clients(of: link)?.first(where: { $0.direction == .export && !$0.isIdle }) {
+        if let export = try clients(of: link)?.first(where: { $0.direction == .export && !$0.isIdle }) {
             throw conflict(with: export, on: link)
         }
     }
 
+    /// Marks a cluster as the source of another. That stops only a mirror in the opposite direction, so copies can form a chain.
+    func share(_ link: MirrorLink, withCluster target: String) throws(MirrorError) {
+        try link.attempt("CLIENT", "SETNAME", MirrorClaim.readerName(target))
+    }
+
+    private static func readerName(_ targetCluster: String) -> String { "kvctl-copy-to-" + targetCluster }
+
     private func conflict(with rival: Client, on link: MirrorLink) -> MirrorError {
         let verb: String = (rival.direction == .export) == (link.kind == "Redis") ? "writing to" : "reading"
+        let article: String = rival.direction == direction ? "another" : "a"
+        // Either command can copy between two clusters.
+        let other: String = sourceCluster == nil ? "\(article) kvctl \(rival.direction.rawValue)" : "another kvctl"
         return .fatal(
-            "\(rival.direction == direction ? "another" : "a") kvctl \(rival.direction.rawValue), at \(printable(rival.address)), "
-                + "is \(verb) \(link.name); stop that one, or finish it with SIGUSR1")
+            "\(other), at \(printable(rival.address)), is \(verb) \(link.name); stop that one, or finish it with SIGUSR1")
     }
 
     private struct Client {
@@ -69,7 +80,7 @@ struct MirrorClaim {
     }
 
     /// The connections of mirrors; nil if the server doesn't list them.
-    private static func clients(of link: MirrorLink) throws(MirrorError) -> [Client]? {
+    private func clients(of link: MirrorLink) throws(MirrorError) -> [Client]? {
         let list: Reply = try link.attempt("CLIENT", "LIST")
         if list.isError { return nil }
         return (list.text ?? "").split(whereSeparator: \.isNewline).compactMap { (line: Substring) -> Client? in
@@ -78,12 +89,14 @@ struct MirrorClaim {
                 fields.first { $0.hasPrefix(name + "=") }.map { String($0.dropFirst(name.count + 1)) } ?? ""
             }
             let name: String = field("name")
-            guard let direction = MirrorCommand.Direction.allCases.first(where: { name.hasPrefix(prefix($0)) }) else {
-                return nil
+            let named: MirrorCommand.Direction? = MirrorCommand.Direction.allCases.first {
+                name.hasPrefix(MirrorClaim.prefix($0))
             }
+            guard let direction = name == sourceCluster.map(MirrorClaim.readerName) ? .export : named else { return nil }
             let idle: Int = Int(field("idle")) ?? 0
             return Client(
-                direction: direction, id: field("id"), name: name, address: field("addr"), isIdle: idle > idleSecondsMax)
+                direction: direction, id: field("id"), name: name, address: field("addr"),
+                isIdle: idle > MirrorClaim.idleSecondsMax)
         }
     }
 

@@ -5,7 +5,8 @@ import Glibc
 import RESP
 
 /// Keeps one side equal to the other by copying whole keys: `kvctl export --follow` (docs/guides/rolling-back.md) and
-/// `kvctl import --follow --scan` (docs/guides/migrating.md).
+/// `kvctl import --follow --scan` (docs/guides/migrating.md). `--follow` may also be another Coracle cluster
+/// (docs/guides/copying-a-cluster.md).
 ///
 /// It stores nothing. After any interruption it reconnects, and a new `MirrorSession` compares all keys.
 package struct MirrorCommand {
@@ -20,26 +21,37 @@ package struct MirrorCommand {
         package var compares: Bool = true
         /// Whether an import finishes only while Redis's count of changes stands still.
         package var checksCounter: Bool = true
-        /// Whether an import finishes only once every node of Coracle has responded or exited.
+        /// Whether it finishes only once every node of a Coracle target has responded or exited.
         package var awaitsAllNodes: Bool = true
         package var isJSON: Bool = false
+        /// Glob patterns of keys to leave alone.
+        package var excludes: [String] = []
 
         package init() {}
     }
 
     /// The pause after a round without changes, which is also the lag that it adds.
     private static let idlePause: Nanoseconds = .milliseconds(10)
-    private static let retryPause: Nanoseconds = .milliseconds(250)
+    /// It doubles with each resync in a row that is interrupted, up to `doublingsMax` times.
+    private static let retryPauseMilliseconds: UInt64 = 250
+    private static let doublingsMax: Int = 5
 
     private let direction: Direction
     private let options: Options
     private let coracle: CoracleEnd
     private let redis: RedisEnd
-    private let claim: MirrorClaim
+    /// Replaces `redis` if `--follow` leads to a Coracle cluster.
+    private let other: CoracleEnd?
+    private var claim: MirrorClaim
+    private let filter: KeyFilter
+    private let failures: KeyFailures = KeyFailures()
     private let progress: MirrorProgress
     private let stop: StopSignals = StopSignals()
     private let finishSignal: FinishSignal = FinishSignal()
     private var hasConnected: Bool = false
+    private var unfinishedResyncs: Int = 0
+    /// With two clusters, the one whose step of `connect` is running or has failed.
+    private var connecting: CoracleEnd?
 
     /// - Parameters:
     ///   - first: the node to start with.
@@ -52,7 +64,10 @@ package struct MirrorCommand {
         coracle = CoracleEnd(first: first, nodes: nodes, stop: stop)
         redis = RedisEnd(addresses, access: access, stop: stop)
         progress = MirrorProgress(direction.rawValue, isJSON: options.isJSON, finishes: options.finishes)
-        claim = MirrorClaim(direction, progress, stop: stop)
+        other = redis.asCoracle()
+        // Every writer to a cluster has the name of an import.
+        claim = MirrorClaim(other == nil ? direction : .import, progress, stop: stop)
+        filter = KeyFilter(excluding: options.excludes)
     }
 
     /// Runs until it is finished or stopped, and returns the exit code.
@@ -61,10 +76,12 @@ package struct MirrorCommand {
         while true {
             var leavesWrites: Bool = false
             do throws(MirrorError) {
-                let session: MirrorSession = direction == .export ? try connectExport() : try connectImport()
+                let session: MirrorSession = try connect()
                 hasConnected = true
-                defer { leavesWrites = direction == .import && session.copier.isWriting }
-                return try report(follow(session), session)
+                unfinishedResyncs += 1
+                defer { leavesWrites = session.copier.isWriting }
+                let outcome: MirrorSession.Outcome = try follow(session)
+                return try report(outcome, session)
             } catch {
                 switch error {
                 case .fatal(let failure): throw failure == .stopped ? stopped : failure
@@ -74,17 +91,41 @@ package struct MirrorCommand {
                     progress.interrupted(reason)
                 }
             }
-            if stop.wait(until: monotonicNow() + MirrorCommand.retryPause) { throw stopped }
-            coracle.advance(leavesWrites: leavesWrites)
+            let pause: UInt64 = MirrorCommand.retryPauseMilliseconds << min(unfinishedResyncs, MirrorCommand.doublingsMax)
+            if stop.wait(until: monotonicNow() + .milliseconds(pause)) { throw stopped }
+            // If both sides always moved on together, each attempt could meet a failed node on one of them.
+            if connecting == nil || connecting === sourceCluster { sourceCluster?.advance(leavesWrites: false) }
+            if connecting == nil || connecting === targetCluster { targetCluster?.advance(leavesWrites: leavesWrites) }
         }
     }
 
-    private var sourceName: String { direction == .export ? "Coracle" : "Redis" }
-    private var targetName: String { direction == .export ? "Redis" : "Coracle" }
+    private var sourceCluster: CoracleEnd? { direction == .export ? coracle : other }
+    private var targetCluster: CoracleEnd? { direction == .export ? other : coracle }
+    private var sourceName: String { other != nil ? "the source" : direction == .export ? "Coracle" : "Redis" }
+    private var targetName: String { other != nil ? "the target" : direction == .export ? "Redis" : "Coracle" }
     private var mustBeEmpty: Bool { !hasConnected && !options.replaces }
 
     private var stopped: Failure {
         Failure("stopped by a signal; \(targetName) may lack the latest writes. To continue, add --replace")
+    }
+
+    private mutating func connect() throws(MirrorError) -> MirrorSession {
+        guard let from = sourceCluster else { return try connectImport() }
+        guard let to = targetCluster else { return try connectExport() }
+        connecting = from
+        let source: MirrorSide = try from.connect(ifImporting: "complete it first with kvctl import --follow --cut-over")
+        connecting = to
+        let target: MirrorSide = try to.connect(ifImporting: "end it on the target with kvctl kv.import end")
+        if from.clusterID == to.clusterID {
+            throw .fatal(
+                "\(to.node) is a Coracle node of the same cluster as \(from.node); the two sides need different cluster ids")
+        }
+        claim.sourceCluster = from.clusterID
+        try claim.share(source.first, withCluster: to.clusterID ?? "")
+        try take(target, of: to, source: source)
+        connecting = nil
+        let copier: KeyCopier = try copier(from: source, to: target)
+        return MirrorSession(try from.feed(of: source, filter), copier, progress)
     }
 
     private func connectExport() throws(MirrorError) -> MirrorSession {
@@ -93,7 +134,7 @@ package struct MirrorCommand {
         try MirrorTarget.checkRedis(target, mustBeEmpty: mustBeEmpty, progress)
         let copier: KeyCopier = try copier(from: source, to: target)
         for link in target.links { try claim.take(link) }
-        return MirrorSession(try coracle.feed(of: source), copier, progress)
+        return MirrorSession(try coracle.feed(of: source, filter), copier, progress)
     }
 
     private func connectImport() throws(MirrorError) -> MirrorSession {
@@ -102,31 +143,39 @@ package struct MirrorCommand {
         if source.kind == .redis, try source.first.info("replication")["role"] == "slave" {
             throw .interrupted("\(source.name) is a replica; give the address of the master")
         }
+        try take(target, of: coracle, source: source)
+        for link in source.links { try claim.share(link) }
+        let copier: KeyCopier = try copier(from: source, to: target)
+        return MirrorSession(try redis.feed(of: source, filter, progress), copier, progress)
+    }
+
+    private func take(_ target: MirrorSide, of cluster: CoracleEnd, source: MirrorSide) throws(MirrorError) {
         // This comes first, so that a running import is not mistaken for one that --replace could continue.
-        let problems: [String] = try coracle.claim(target, by: claim)
+        let problems: [String] = try cluster.claim(target, by: claim)
         for problem in problems where options.awaitsAllNodes {
             progress.warnOnce("\(problem). The cut-over will wait for that node, unless you add --allow-unreachable-nodes")
         }
-        try MirrorTarget.checkCoracle(target, mustBeEmpty: mustBeEmpty, progress)
-        for link in source.links { try claim.share(link) }
-        let copier: KeyCopier = try copier(from: source, to: target)
-        return MirrorSession(try redis.feed(of: source, progress), copier, progress)
+        try MirrorTarget.checkCoracle(target, source: source, mustBeEmpty: mustBeEmpty, progress)
     }
 
     private func copier(from source: MirrorSide, to target: MirrorSide) throws(MirrorError) -> KeyCopier {
-        if !hasConnected, try source.probedSizes().isEmpty { try MirrorTarget.requireNoKeys(target) }
+        if !hasConnected, try source.probedSizes().isEmpty { try MirrorTarget.requireNoKeys(target, source: source, direction) }
         try MirrorTarget.checkWrites(target, unusedKey: claim.name)
-        return try KeyCopier(source: source, target: target, unusedKey: claim.name, progress: progress)
+        return try KeyCopier(source: source, target: target, unusedKey: claim.name, failures: failures, progress: progress)
     }
 
-    private func follow(_ session: MirrorSession) throws(MirrorError) -> MirrorSession.Outcome {
+    private mutating func follow(_ session: MirrorSession) throws(MirrorError) -> MirrorSession.Outcome {
         while !options.finishes && !finishSignal.isPending {
             let pause: Nanoseconds = try session.round() ? .milliseconds(1) : MirrorCommand.idlePause
+            if unfinishedResyncs > 0 && !session.isResyncing {
+                unfinishedResyncs = 0
+                failures.removeAll()
+            }
             progress.show()
             if stop.wait(until: monotonicNow() + pause) { throw .fatal(.stopped) }
         }
-        if direction == .export { return try session.finish(compares: options.compares) }
-        try coracle.requireNoWritesInFlight(session.copier.target, claim, asksAll: options.awaitsAllNodes)
+        try targetCluster?.requireNoWritesInFlight(session.copier.target, claim, asksAll: options.awaitsAllNodes)
+        if sourceCluster != nil { return try session.finish(compares: options.compares) }
         return try session.cutOver(checksCounter: options.checksCounter)
     }
 
@@ -145,14 +194,19 @@ package struct MirrorCommand {
                 outcome.hasWriters
                 ? "not finished: clients still write to \(sourceName) (\(first)). Stop them, and \(again)"
                 : "not finished: repaired \(counted(outcome.differences, "difference")), starting with \(first). "
-                    + "Check that nothing else writes to \(direction == .export ? "Redis" : "either side"), and \(again)"
+                    + "Check that nothing else writes to \(sourceCluster != nil ? targetName : "either side"), and \(again)"
+            if first == MirrorSession.counterHasGrown && !options.excludes.isEmpty {
+                text += ". Redis counts writes to excluded keys too; if those continue, add --ignore-change-count"
+            }
         } else if options.compares {
-            text = "finished: Redis and Coracle are equal (\(counted(progress.keys, "key")))"
+            text = "finished: \(other == nil ? "Redis and Coracle" : "the clusters") are equal (\(counted(progress.keys, "key")))"
+            if !options.excludes.isEmpty { text += ", apart from the excluded keys" }
+            if progress.evicted > 0 { text += ", although Redis evicted \(counted(progress.evicted, "key")) meanwhile" }
             if progress.dropsFieldTTLs { text += ", except for the TTLs of hash fields" }
             if !session.copier.copiesLibraries { text += ", but function libraries were not copied" }
-            if direction == .import { text += "; point the applications at Coracle now" }
+            if direction == .import { text += "; point the applications at \(targetName) now" }
         } else {
-            text = "finished: Redis has every write; the keys were not compared"
+            text = "finished: \(targetName) has every write; the keys were not compared"
         }
         progress.finished(text, session.account, differences: outcome.differences, compared: options.compares)
         return outcome.differences == 0 ? 0 : 1

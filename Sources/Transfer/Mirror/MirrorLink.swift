@@ -9,24 +9,45 @@ enum MirrorError: Error {
     /// Another attempt would fail too.
     case fatal(Failure)
 
+    /// Error codes that waiting doesn't fix. All others, such as LOADING, OOM, CLUSTERDOWN and MOVED, may pass.
+    private static let fatalCodes: Set<Substring> = [
+        "ERR", "NOPERM", "NOAUTH", "WRONGPASS", "NOPROTO", "READONLY", "EXECABORT", "DENIED",
+    ]
+
     static func fatal(_ message: String) -> MirrorError { .fatal(Failure(message)) }
 
     /// Classifies the failure of a connection.
     init(_ failure: Failure) {
         self = failure == .stopped || failure.message.contains("WRONGPASS") ? .fatal(failure) : .interrupted(failure.message)
     }
+
+    /// Classifies an error reply.
+    init(refusal reply: Reply, of command: String, by server: String) {
+        let text: String = reply.text ?? "error"
+        if text.hasPrefix("NOREPLICAS") {
+            self = .interrupted(
+                "\(server) refuses writes (NOREPLICAS). After a cut-over, allow them with CONFIG SET min-replicas-to-write 0")
+            return
+        }
+        let message: String = "\(server) refused \(command): \(printable(text))"
+        let isFatal: Bool = MirrorError.fatalCodes.contains(text.prefix { $0 != " " }) && !text.hasPrefix("ERR max number")
+        self = isFatal ? .fatal(message) : .interrupted(message)
+    }
+
+    /// For a caller that doesn't retry.
+    var failure: Failure {
+        switch self {
+        case .fatal(let failure): failure
+        case .interrupted(let reason): Failure(reason)
+        }
+    }
 }
 
 /// A pipelined connection to Coracle or Redis.
 final class MirrorLink {
-    /// Error codes that waiting doesn't fix. All others, such as LOADING, OOM, CLUSTERDOWN and MOVED, may pass.
-    private static let fatalCodes: Set<Substring> = [
-        "ERR", "NOPERM", "NOAUTH", "WRONGPASS", "NOPROTO", "READONLY", "EXECABORT", "DENIED",
-    ]
-
     /// Longer than an election. A node that hangs for longer is replaced by another.
     static let controlTimeout: Nanoseconds = .milliseconds(10_000)
-    /// Long enough for the largest key.
+    /// Long enough for a server to encode or decode the largest key.
     static let dataTimeout: Nanoseconds = .milliseconds(60_000)
 
     /// "Coracle" or "Redis".
@@ -37,7 +58,8 @@ final class MirrorLink {
     var pushed: ([Reply]) -> Void = { _ in }
     /// Whether it gets invalidations as RESP2 messages.
     var isSubscriber: Bool = false
-    var timeout: Nanoseconds
+    /// How long the server may neither send nor take a byte.
+    var timeout: Nanoseconds { didSet { connection.silenceMax = timeout } }
     private let connection: Connection
 
     init(_ kind: String, timeout: Nanoseconds, stop: StopSignals?, open: () throws(Failure) -> Connection) throws(MirrorError) {
@@ -46,6 +68,7 @@ final class MirrorLink {
         writer = CommandWriter(ByteBuffer(capacity: 64 << 10))
         self.timeout = timeout
         connection.stop = stop
+        connection.silenceMax = timeout
     }
 
     var address: Address { connection.address }
@@ -62,17 +85,16 @@ final class MirrorLink {
         if writer.buffer.isEmpty { return }
         do throws(Failure) {
             try connection.stop?.check()
-            try connection.send(writer.buffer, deadline: monotonicNow() + timeout)
+            try connection.send(writer.buffer)
         } catch { throw MirrorError(error) }
     }
 
     /// The next reply, which may be an error.
     func reply() throws(MirrorError) -> Reply {
         try send()
-        let deadline: Instant = monotonicNow() + timeout
         do throws(Failure) {
             while true {
-                let reply: Reply = try connection.reply(deadline: deadline)
+                let reply: Reply = try connection.reply()
                 if case .push(let message) = reply {
                     pushed(message)
                 } else if isSubscriber, let parts = reply.elements, parts.count == 3, parts[0].text == "message" {
@@ -91,16 +113,7 @@ final class MirrorLink {
         return reply
     }
 
-    func refusal(of command: String, _ reply: Reply) -> MirrorError {
-        let text: String = reply.text ?? "error"
-        if text.hasPrefix("NOREPLICAS") {
-            return .interrupted(
-                "\(name) refuses writes (NOREPLICAS). After a cut-over, allow them with CONFIG SET min-replicas-to-write 0")
-        }
-        let message: String = "\(name) refused \(command): \(printable(text))"
-        let isFatal: Bool = MirrorLink.fatalCodes.contains(text.prefix { $0 != " " }) && !text.hasPrefix("ERR max number")
-        return isFatal ? .fatal(message) : .interrupted(message)
-    }
+    func refusal(of command: String, _ reply: Reply) -> MirrorError { MirrorError(refusal: reply, of: command, by: name) }
 
     /// Sends a command and returns its reply; throws if that is an error.
     @discardableResult func ask(_ arguments: String...) throws(MirrorError) -> Reply {

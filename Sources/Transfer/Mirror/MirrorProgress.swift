@@ -16,6 +16,8 @@ final class MirrorProgress {
     var keys: Int = 0
     var scanned: (done: Int, total: Int) = (0, 0)
     var dropsFieldTTLs: Bool = false
+    /// The keys that the source has evicted during the cut-over.
+    var evicted: Int = 0
 
     private let isJSON: Bool
     /// Whether the mirror finishes without a signal.
@@ -82,7 +84,7 @@ final class MirrorProgress {
             text,
             [
                 ("differences", "\(differences)"), ("compared", "\(compared)"), ("droppedFieldTTLs", "\(dropsFieldTTLs)"),
-                account.field,
+                ("evicted", "\(evicted)"), account.field,
             ])
     }
 

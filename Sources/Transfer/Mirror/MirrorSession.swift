@@ -1,6 +1,7 @@
 import Base
 import Client
 import Database
+import Glibc
 
 /// Keeps the target up to date for as long as one set of connections lasts.
 ///
@@ -15,6 +16,8 @@ final class MirrorSession {
         var first: String?
         /// Whether the source reported one of them as changed, which means that a client still writes.
         var hasWriters: Bool = false
+        /// Deletions that are no differences, because Redis has evicted at least as many keys.
+        var evictions: Int = 0
     }
 
     private static let pollInterval: Nanoseconds = .milliseconds(1000)
@@ -25,6 +28,9 @@ final class MirrorSession {
     private static let lockWait: Nanoseconds = .milliseconds(5000)
     /// One comparison to repair what was not reported, one to confirm, and one to spare.
     private static let comparisonsMax: Int = 3
+    /// How long the account waits for the source's clock to reach the target's.
+    private static let clockWaitMillisecondsMax: Int64 = 10_000
+    static let counterHasGrown: String = "rdb_changes_since_last_save has grown"
 
     private let feed: ChangeFeed
     let copier: KeyCopier
@@ -43,9 +49,12 @@ final class MirrorSession {
     /// Of the last pass over all keys.
     private(set) var account: KeyAccount = KeyAccount()
     private var equalExpiringKeys: Int = 0
+    /// Redis's count of evictions when the cut-over began.
+    private var earlierEvictions: Int?
 
     init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress) {
         (self.feed, self.copier, self.progress) = (feed, copier, progress)
+        copier.keepAlive = { [unowned self] () throws(MirrorError) in try keepAlive() }
     }
 
     var isResyncing: Bool { scan != nil || feed.changes.needsResync }
@@ -87,6 +96,8 @@ final class MirrorSession {
     }
 
     private func beginResync() throws(MirrorError) {
+        let source: DatabaseSizes = try copier.source.probedSizes(selected: copier.database)
+        progress.keys = source.keyCount
         // Without tracking, passes are routine.
         if feed.changes.needsResync { progress.beginResync(isComparison: outcome != nil) }
         feed.changes.needsResync = false
@@ -94,7 +105,6 @@ final class MirrorSession {
         scanStartedAt = monotonicNow()
         account = KeyAccount()
         equalExpiringKeys = 0
-        let source: DatabaseSizes = try copier.source.probedSizes(selected: copier.database)
         let target: DatabaseSizes = try copier.target.probedSizes(selected: copier.database)
         if let extra = target.keys.filter({ $0 >= ImportCommand.databases }).min() {
             throw .fatal("\(copier.target.name) has keys in database \(extra), which Coracle lacks; delete them first")
@@ -119,7 +129,10 @@ final class MirrorSession {
             }
             copier.account = KeyAccount(read: names.count)
             copier.equalExpiringKeys = 0
-            try copy(names, skipsEqual: targetHasKeys || outcome != nil, areChanges: false)
+            let excluded: Int = names.count(where: feed.filter.excludes)
+            copier.account.leaveOut(excluded, as: .excluded)
+            let wanted: [[UInt8]] = excluded == 0 ? names : names.filter { !feed.filter.excludes($0) }
+            try copy(wanted, skipsEqual: targetHasKeys || outcome != nil, areChanges: false)
             if isOfSource {
                 account.add(copier.account)
                 equalExpiringKeys += copier.equalExpiringKeys
@@ -133,18 +146,34 @@ final class MirrorSession {
         while !rest.isEmpty {
             let batch: ArraySlice<[UInt8]> = rest.prefix(copier.batchKeys)
             rest = rest.dropFirst(batch.count)
-            let written: [(name: [UInt8], bytes: Int)] = try copier.copy(batch, skipsEqual: skipsEqual)
+            let written: [KeyCopier.Written] = try copier.copy(batch, skipsEqual: skipsEqual)
             let now: Instant = monotonicNow()
             if !areChanges { progress.equal += batch.count - written.count }
             for key in written {
                 if areChanges { feed.changes.copied(key.name, bytes: key.bytes, now: now) }
+                if key.bytes == 0, try countAsEviction() { continue }
                 noteDifference(copier.describe(key.name), isChange: areChanges)
             }
-            progress.show()
-            if now < nextDrain { continue }
-            nextDrain = now + MirrorSession.drainInterval
-            try feed.drain()
+            try keepAlive()
         }
+    }
+
+    private func keepAlive() throws(MirrorError) {
+        progress.show()
+        let now: Instant = monotonicNow()
+        if now < nextDrain { return }
+        nextDrain = now + MirrorSession.drainInterval
+        try feed.drain()
+    }
+
+    /// Whether an eviction explains one more deleted key. A full cache evicts keys to make room for the replies to the comparison's
+    /// own DUMPs, and reports them like any other change. Unlike a client's DEL, they don't raise its count of changes.
+    private func countAsEviction() throws(MirrorError) -> Bool {
+        guard let earlierEvictions, let counted = outcome?.evictions else { return false }
+        if counted >= progress.evicted { progress.evicted = max(0, try copier.source.evictionCount() - earlierEvictions) }
+        if counted >= progress.evicted { return false }
+        outcome?.evictions += 1
+        return true
     }
 
     private func noteDifference(_ what: @autoclosure () -> String, isChange: Bool) {
@@ -170,6 +199,10 @@ final class MirrorSession {
     ///
     /// - Parameter checksCounter: whether Redis's count of changes must stand still meanwhile.
     func cutOver(checksCounter: Bool) throws(MirrorError) -> Outcome {
+        while feed.isTracking && isResyncing { try round() }
+        let evictions: Int = try copier.source.evictionCount()
+        earlierEvictions = evictions
+        progress.evicted = 0
         if feed.isTracking {
             try reachZeroLag()
         } else {
@@ -182,10 +215,11 @@ final class MirrorSession {
             _ = try verify(compares: true)
             // A save resets the count.
             if checksCounter, zip(before, try copier.source.changeCounts()).contains(where: { $0 < $1 }) {
-                noteDifference("rdb_changes_since_last_save has grown", isChange: true)
+                noteDifference(MirrorSession.counterHasGrown, isChange: true)
             }
             if outcome?.differences == 0 || outcome?.hasWriters == true { break }
         }
+        progress.evicted = max(0, try copier.source.evictionCount() - evictions)
         return outcome ?? Outcome()
     }
 
@@ -197,6 +231,7 @@ final class MirrorSession {
 
     private func verify(compares: Bool) throws(MirrorError) -> Outcome {
         outcome = Outcome()
+        feed.excludedChanges = []
         if feed.hasLocks { noteDifference("a shard has locked keys", isChange: true) }
         if !isResyncing && feed.isTracking { progress.reachedZeroLag() }
         // A resync that is under way may have copied keys without comparing them.
@@ -220,21 +255,30 @@ final class MirrorSession {
     private func closeAccount(isCurrent: Bool) throws(MirrorError) {
         if !isCurrent {
             let present: Int = try copier.target.sizes(selected: copier.database).keyCount
+            if present < progress.keys { try recountAtTargetTime() }
             // The target may remove expired keys later than the source.
             account = KeyAccount(read: min(present, progress.keys), written: min(present, progress.keys))
         }
+        let (pass, total): (KeyAccount, Int) = (account, progress.keys)
+        func seen(_ reason: KeyAccount.Reason) -> Int { pass.leftOut.first { $0.reason == reason }?.count ?? 0 }
+        progress.keys = pass.written
         // The source counts these after the pass, so they were not deleted.
-        let lacking: Int = progress.keys - account.written
-        if lacking <= 0 {
-            progress.keys = account.written
-            return
-        }
-        var expired: Int = try copier.source.expiringKeyCount()
-        // That count may be stale in a sharded Coracle. With Redis, only the keys that were not copied can have expired.
-        if !copier.source.isCoracle { expired = account.read == 0 ? 0 : max(0, expired - equalExpiringKeys) }
-        // The source's count of keys with a TTL omits the hashes whose fields have all expired.
-        expired += account.leftOut.first { $0.reason == .expired }?.count ?? 0
-        account = KeyAccount(read: progress.keys, written: account.written)
-        account.leaveOut(min(lacking, expired), as: .expired)
+        if total <= pass.written + seen(.excluded) { return }
+        account = KeyAccount(read: total, written: pass.written)
+        account.leaveOut(seen(.excluded), as: .excluded)
+        account.leaveOut(min(account.unaccounted, seen(.expired)), as: .expired)
+        // Clients may still create excluded keys.
+        _ = try feed.catchUp(with: copier.source)
+        account.leaveOut(min(account.unaccounted, feed.excludedChanges?.count ?? 0), as: .excluded)
+        if account.unaccounted == 0 || copier.source.isCoracle || pass.read == 0 { return }
+        let unseen: Int = try copier.source.expiringKeyCount() - equalExpiringKeys
+        if unseen > 0, try copier.source.isPaused() { account.leaveOut(min(account.unaccounted, unseen), as: .expired) }
+    }
+
+    /// Counts the source's keys again, once those have expired that the target has already removed.
+    private func recountAtTargetTime() throws(MirrorError) {
+        let lead: Int64 = try copier.target.first.time() - copier.source.first.time()
+        poll(nil, 0, Int32(max(0, min(lead, MirrorSession.clockWaitMillisecondsMax)) + KeyCopier.expiryMarginMilliseconds))
+        progress.keys = try copier.source.sizes(selected: copier.database).keyCount
     }
 }

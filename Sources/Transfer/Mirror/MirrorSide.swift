@@ -25,8 +25,12 @@ final class MirrorSide {
     let kind: Kind
     /// For a Redis Cluster, in the order of `RedisSlots.masters`.
     let links: [MirrorLink]
+    /// For further connections to a Redis.
+    private let access: Access?
 
-    init(_ kind: Kind, _ links: [MirrorLink]) { (self.kind, self.links) = (kind, links) }
+    init(_ kind: Kind, _ links: [MirrorLink], access: Access? = nil) {
+        (self.kind, self.links, self.access) = (kind, links, access)
+    }
 
     var first: MirrorLink { links[0] }
     var isCoracle: Bool { if case .coracle = kind { true } else { false } }
@@ -54,7 +58,7 @@ final class MirrorSide {
     /// - Parameter selected: the database that is selected, and stays so.
     func sizes(selected: Int = 0) throws(MirrorError) -> DatabaseSizes {
         var sizes: DatabaseSizes = [:]
-        guard kind == .coracle(isSharded: true) else {
+        guard isCoracle else {
             for link in links {
                 var own: DatabaseSizes = DatabaseSizes(try link.info("keyspace"))
                 // A proxy may omit that section, and the comparison would then find nothing to compare.
@@ -65,7 +69,7 @@ final class MirrorSide {
             }
             return sizes
         }
-        // INFO has the counts of other shards only after a delay.
+        // INFO includes expired keys, and has the counts of other shards only after a delay.
         for database in 0..<Execution.databases {
             try select(database)
             if case .integer(let keys) = try first.ask("DBSIZE"), keys > 0 { sizes[database] = Int(min(keys, 1 << 50)) }
@@ -110,6 +114,21 @@ final class MirrorSide {
             let info: ServerInfo = try link.info("keyspace")
             for database in info.databases { count += info.number("expires", in: "db\(database.number)") }
         }
+        return count
+    }
+
+    /// Whether a master of Redis is in a `WritePause`.
+    func isPaused() throws(MirrorError) -> Bool {
+        do throws(Failure) {
+            for link in links where try WritePause.isActive(on: try Connection(to: link.address, access: access)) { return true }
+        } catch { throw MirrorError(error) }
+        return false
+    }
+
+    /// The keys that Redis has evicted since its start; 0 if it doesn't say.
+    func evictionCount() throws(MirrorError) -> Int {
+        var count: Int = 0
+        for link in links { count += ServerInfo(try link.attempt("INFO", "stats").text ?? "").number("evicted_keys") }
         return count
     }
 

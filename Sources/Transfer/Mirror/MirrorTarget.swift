@@ -16,7 +16,12 @@ enum MirrorTarget {
                 throw .fatal("\(link.name) has version \(printable(version)), but the export needs 7.0 or newer")
             }
             warnOfEviction(link, info, progress)
-            if mustBeEmpty { libraries = max(libraries, try link.ask("FUNCTION", "LIST").elements?.count ?? 0) }
+            if !mustBeEmpty { continue }
+            let list: Reply = try link.attempt("FUNCTION", "LIST")
+            if list.isError, case .interrupted(let reason) = link.refusal(of: "FUNCTION LIST", list) {
+                throw .interrupted(reason)
+            }
+            libraries = max(libraries, list.elements?.count ?? 0)
         }
         let keys: Int = mustBeEmpty ? try side.probedSizes().keyCount : 0
         if keys == 0 && libraries == 0 { return }
@@ -26,13 +31,15 @@ enum MirrorTarget {
                 + "--replace makes it equal to Coracle, and deletes everything that Coracle doesn't have")
     }
 
-    static func checkCoracle(_ side: MirrorSide, mustBeEmpty: Bool, _ progress: MirrorProgress) throws(MirrorError) {
+    static func checkCoracle(_ side: MirrorSide, source: MirrorSide, mustBeEmpty: Bool, _ progress: MirrorProgress)
+        throws(MirrorError)
+    {
         warnOfEviction(side.first, try side.first.info("memory"), progress)
         let keys: Int = mustBeEmpty ? try side.sizes().keyCount : 0
         if keys == 0 { return }
         throw .fatal(
-            "the Coracle cluster is not empty: it has \(counted(keys, "key")). To continue an import, add --replace. That makes "
-                + "Coracle equal to Redis, so it undoes every write that applications have made to Coracle")
+            "\(side.name) is not empty: it has \(counted(keys, "key")). To continue a copy, add --replace. That makes it "
+                + "equal to \(source.name), so it undoes every write that applications have made to it")
     }
 
     private static func warnOfEviction(_ link: MirrorLink, _ info: ServerInfo, _ progress: MirrorProgress) {
@@ -42,14 +49,14 @@ enum MirrorTarget {
     }
 
     /// An empty source is more likely a wrong address than a wish to empty the target.
-    static func requireNoKeys(_ target: MirrorSide) throws(MirrorError) {
+    static func requireNoKeys(_ target: MirrorSide, source: MirrorSide, _ direction: MirrorCommand.Direction) throws(MirrorError)
+    {
         let keys: Int = try target.probedSizes().keyCount
         if keys == 0 { return }
-        let (source, verb, option): (String, String, String) =
-            target.isCoracle ? ("Redis", "import", "--follow") : ("the Coracle cluster", "export", "--server")
+        let option: String = direction == .import ? "--follow" : "--server"
         throw .fatal(
-            "\(source) has no keys, so the \(verb) would delete \(counted(keys, "key")) from \(target.name). "
-                + "Check \(option). If you do want that, run FLUSHALL on \(target.first.kind) first")
+            "\(source.name) has no keys, so the \(direction.rawValue) would delete \(counted(keys, "key")) from \(target.name). "
+                + "Check \(option). If you do want that, run FLUSHALL there first")
     }
 
     /// Tries a write without effect, so that a refusal shows even if no key differs yet.

@@ -20,6 +20,15 @@ final class RedisEnd {
         }
     }
 
+    /// The other Coracle cluster, if the first address that answers is one of its nodes. Otherwise `connect` reports any problem.
+    func asCoracle() -> CoracleEnd? {
+        for address in given {
+            guard let info = try? link(to: address, timeout: MirrorLink.controlTimeout).info("server") else { continue }
+            return info["coracle_version"] == nil ? nil : CoracleEnd(first: address, given: given, access: access, stop: stop)
+        }
+        return nil
+    }
+
     func connect() throws(MirrorError) -> MirrorSide {
         var (masters, problems): ([Address], [String]) = ([], [])
         for address in given + discovered.filter({ !given.contains($0) }) {
@@ -39,7 +48,7 @@ final class RedisEnd {
         if masters.count > 1 {
             throw .interrupted("\(masters[0]) and \(masters[1]) are both masters; --follow takes one master and its replicas")
         }
-        return MirrorSide(.redis, [try link(to: masters[0], timeout: MirrorLink.dataTimeout)])
+        return MirrorSide(.redis, [try link(to: masters[0], timeout: MirrorLink.dataTimeout)], access: access)
     }
 
     private func connect(to slots: RedisSlots) throws(MirrorError) -> MirrorSide {
@@ -47,7 +56,7 @@ final class RedisEnd {
         for address in slots.masters + slots.replicas where !discovered.contains(address) { discovered.append(address) }
         var links: [MirrorLink] = []
         for address in slots.masters { links.append(try link(to: address, timeout: MirrorLink.dataTimeout)) }
-        let side: MirrorSide = MirrorSide(.redisCluster(slots), links)
+        let side: MirrorSide = MirrorSide(.redisCluster(slots), links, access: access)
         try side.checkMasters()
         return side
     }
@@ -57,14 +66,14 @@ final class RedisEnd {
         let reply: Reply = try link.attempt("INFO")
         if reply.isError { throw link.refusal(of: "INFO" + Access.redisAdvice(for: reply.text), reply) }
         let info: ServerInfo = ServerInfo(reply.text ?? "")
-        if info["coracle_version"] != nil { throw .fatal("\(link.name) is a Coracle node; --follow takes the address of Redis") }
+        if info["coracle_version"] != nil { throw .fatal("\(link.name) is a Coracle node, but kvctl expected a Redis there") }
         if info.number("loading") == 1 { throw .interrupted("\(link.name) is loading its data") }
         return info
     }
 
     /// Follows the changes of every master. If one of them refuses that, the feed reports nothing.
-    func feed(of side: MirrorSide, _ progress: MirrorProgress) throws(MirrorError) -> ChangeFeed {
-        let feed: ChangeFeed = ChangeFeed()
+    func feed(of side: MirrorSide, _ filter: KeyFilter, _ progress: MirrorProgress) throws(MirrorError) -> ChangeFeed {
+        let feed: ChangeFeed = ChangeFeed(filter)
         var links: [MirrorLink] = []
         for master in side.links {
             let link: MirrorLink = try link(to: master.address, timeout: MirrorLink.controlTimeout)

@@ -88,6 +88,22 @@ import Transfer
         expectEqual(assess(), ["scan", "PSYNC!", "CLIENT TRACKING"])
         methods.scanRefusal = "no"
         expectEqual(assess(), ["file", "live import!"])
+        methods.hasFunctions = false
+        expectEqual(assess(), ["file", "live import!", "FUNCTION"])
+        methods.exportRefusal = "no"
+        expectEqual(assess(), ["file", "live import!", "export --follow"])
+    }
+
+    @Test func everyKindOfLineEndIsReadOrReported() {
+        let lines = ["# comment", "port 7000", "maxmemory 1gb", "appendonly yes", ""]
+        let expected = convert(lines.joined(separator: "\n"))
+        for text in [lines.joined(separator: "\r\n"), lines.joined(separator: "\r"), lines.joined(separator: "\r") + "\n"] {
+            expectEqual(convert(text).options + convert(text).commands, expected.options + expected.commands)
+            expectEqual(convert(text).omitted, expected.omitted)
+        }
+        let mixed = convert("# comment\rport 7000\nrequirepass a\rtimeout 5\n")
+        expectEqual(mixed.commands, [])
+        expectEqual(mixed.omitted.map(\.line), [1, 2])
     }
 
     @Test func problemsAreToldFromNotes() {
