@@ -122,6 +122,9 @@ struct FrameFuzz: FuzzTarget {
             for number in history.numbers { reencoded.append(integer: number) }
             return frame.payload.slice(0, reencoded.count).equals(reencoded.view)
                 ? nil : "a shard's history re-encodes to different bytes"
+        case .addressLookup:
+            _ = ShardMembers(frame.payload)
+            return nil
         case .scriptKillOutcome:
             _ = KillOutcome(frame.payload)
             return nil

@@ -63,6 +63,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case keyChanges = 27
     /// What the sender knows of the past of the receiver's shard (`RollbackDetector`). Only for a release with cluster version 6.
     case shardHistory = 46
+    /// A question for a shard's addresses (UInt8 its number), or the answer (`ShardMembers`). Since cluster version 7.
+    case addressLookup = 58
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -78,7 +80,7 @@ package enum PeerFrameType: UInt8, Sendable {
         switch self {
         case .healthRequest, .healthReport: false
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
-        case .shardHistory, .snapshotProgress: false
+        case .shardHistory, .snapshotProgress, .addressLookup: false
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
             .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .keyInterests, .keyChanges, .challenge, .proof:
             false

@@ -19,6 +19,7 @@ final class ShardDirectory: NodeComponent {
     private let space: DiskSpace
     private let scripts: ScriptSupervisor
     let rollbacks: RollbackDetector
+    let addresses: AddressLookup
     /// By shard: the nodes that this one was started with.
     private var givenMembers: [ShardID: [ShardMembers.Member]] = [:]
     /// By shard: the last round of keepalives in which it had a known leader.
@@ -47,6 +48,7 @@ final class ShardDirectory: NodeComponent {
         space = replication.space
         scripts = replication.scripts
         rollbacks = RollbackDetector(context, replication)
+        addresses = AddressLookup(context, replication)
         for node in context.options.otherShards {
             givenMembers[node.id.shard, default: []].append(ShardMembers.Member(id: node.id, address: node.address))
         }
@@ -153,6 +155,7 @@ final class ShardDirectory: NodeComponent {
         if isDue {
             closeSilentLinks()
             findLostShards()
+            addresses.ask()
         }
         let status: ShardStatus = status
         for node in links.all {

@@ -112,6 +112,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
             directory.rollbacks.noteStatus(of: node)
             forwarder.noteChange(of: node.id.shard)
         case .shardHistory: return directory.rollbacks.receive(frame.payload, from: node)
+        case .addressLookup: return directory.addresses.receive(frame.payload, from: node, on: link)
         case .slotMap:
             guard let map = SlotMap(frame.payload) else { return false }
             if node.status?.role.status == .member && links.isInCluster(node) {

@@ -57,6 +57,27 @@ import Testing
         return cluster
     }
 
+    @Test func restoredShardsFindEachOtherThroughShard0() throws {
+        let old = try MiniCluster(1, shards: 3)
+        old.run(milliseconds: 1_500)
+        let manifest = try take(old)
+        let id = ClusterID(high: 77, low: 78)
+        let files = try (0..<3).map { shard in
+            let restoration = try restore(shard, manifest, old)
+            restoration.machine.resetMembersOfOtherShards(nodeCount: 1)
+            return MiniCluster.files(restoration, node: ShardID(shard).node(1), of: 1, in: id)
+        }
+        let new = try MiniCluster(1, shards: 3, clusterID: id, files: files) {
+            $0.otherShards.removeAll { $0.id.shard != .first }
+        }
+        // These nodes dial by id, so only a cut link keeps them from learning the address from each other.
+        new.severed = [(1, 2)]
+        new.disconnect(1, 2)
+        new.run(milliseconds: 4_000)
+        let addresses = [0, 2].map { new.machines[$0].node?.components.replication.shardLinks[NodeID(10001)]?.peer.address ?? "" }
+        #expect(!addresses[0].isEmpty && addresses[0] == addresses[1])
+    }
+
     @Test(arguments: [1, 3]) func restoredShardsDeliverTheMessageThatWasUnderWay(nodes: Int) throws {
         let old = try start(nodes: 1)
         old.paused = [1]
