@@ -16,10 +16,24 @@ package struct Access: Sendable {
     var isForRedis: Bool = false
 
     private static let chosen = Mutex(Access())
-    static var current: Access { chosen.withLock { $0 } }
+    private static let origin: Mutex<(values: Values, tls: FileVersions, login: FileVersions)?> = Mutex(nil)
+
+    /// Reloads the files that have changed, because a schedule or a mirror outlives certificates and passwords.
+    static var current: Access {
+        origin.withLock { origin in
+            guard let values = origin?.values else { return }
+            do throws(Failure) {
+                if origin?.tls.haveChanged() == true, let tls = try context(values) { chosen.withLock { $0.tls = tls } }
+                if origin?.login.haveChanged() == true, let login = try login(values) { chosen.withLock { $0.login = login } }
+            } catch { Console.error("can't reload the credentials, so the earlier ones stay in use: \(error.message)\n") }
+        }
+        return chosen.withLock { $0 }
+    }
 
     /// Keeps only the password that a server has accepted, so that later connections cause no failed logins.
-    static func keep(password: String) { chosen.withLock { $0.login?.passwords = [password] } }
+    static func keep(password: String) {
+        chosen.withLock { if $0.login?.passwords.contains(password) == true { $0.login?.passwords = [password] } }
+    }
 
     func tlsRole(for address: Address) -> TLSRole {
         let name: String = serverName ?? address.host
@@ -67,6 +81,8 @@ package struct Access: Sendable {
 
     /// Loads the settings from options, the environment and files. Call it before opening any connection.
     package static func choose(_ values: Values) throws(Failure) {
+        let tlsFiles: FileVersions = FileVersions([authorities, certificate, key].map { $0.value(values) })
+        origin.withLock { $0 = (values, tlsFiles, FileVersions([passwordFile.value(values)])) }
         let access = Access(tls: try context(values), serverName: name.value(values), login: try login(values))
         chosen.withLock { $0 = access }
     }

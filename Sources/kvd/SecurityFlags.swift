@@ -35,6 +35,9 @@ enum SecurityFlags {
     private static let peerCertificate = file("peer-cert-file", "Replaces --tls-cert-file for connections between nodes.")
     private static let peerKey = file("peer-key-file", "Replaces --tls-key-file for connections between nodes.")
     private static let peerAuthorities = file("peer-ca-file", "Replaces --tls-ca-file for connections between nodes.")
+    private static let certificateCluster: Option<ClusterIDText> = Option(
+        "peer-cert-cluster-id", placeholder: "hex",
+        help: "The cluster ID in the nodes' certificates, if it is not --cluster-id, as after a restore. Set it on all nodes.")
     private static let secretFile = file(
         "peer-secret-file",
         "A file with the shared secret that authenticates nodes on links without TLS. Secrets on further lines are also "
@@ -47,7 +50,7 @@ enum SecurityFlags {
 
     static let all: [any Declaration] = [
         certificate, key, authorities, clientTLS, plainListen, webTLS, peerTLS, peerCertificate, peerKey, peerAuthorities,
-        secretFile, secret,
+        certificateCluster, secretFile, secret,
     ]
 
     /// - Throws: if a mode is enabled without the files that it needs.
@@ -67,7 +70,7 @@ enum SecurityFlags {
         try require(
             peerFiles.authorities == nil || peerFiles.certificate != nil, "a CA file needs --tls-cert-file")
 
-        var options = SecurityOptions(cluster: cluster, node: node)
+        var options = SecurityOptions(cluster: values[ifGiven: certificateCluster]?.value ?? cluster, node: node)
         options.clientTLS = values[ifGiven: clientTLS] ?? (files.certificate == nil ? .off : .required)
         options.webTLS = values[webTLS]
         for (name, mode) in [("--client-tls", options.clientTLS), ("--http-tls", options.webTLS)] where mode != .off {

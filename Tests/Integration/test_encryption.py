@@ -13,7 +13,7 @@ import time
 from pathlib import Path
 
 import pytest
-from harness import BIN, Connection, Ports, kvctl, require, run, until
+from harness import BIN, Connection, Ports, Process, kvctl, require, run, until
 from harness.guides import block, certificate_script, shell
 
 pytestmark = pytest.mark.full
@@ -487,6 +487,29 @@ def test_kvctl_runs_a_local_cluster_with_tls(new_cluster):
     assert cluster.kvctl("--tls-ca-file", "ca.crt", "incr", "count").stdout == "1\n"
     assert "requires TLS" in cluster.kvctl("ping", code=1).output
     cluster.kvctl("--tls-ca-file", "ca.crt", "cluster", "down")
+
+
+def test_a_schedule_follows_a_new_authority(node):
+    shutil.copy("ca.crt", "trusted.crt")
+    restart(node, *tls("node1"))
+    words = ["--tls-ca-file", "trusted.crt", "snapshot", "schedule", "--every", "1s", "backups"]
+    schedule = Process(*node.cluster.kvctl_command(*words), log="schedule.log").wait_for("verified")
+    Path("trusted.crt").write_text("half written")
+    schedule.wait_for("can't reload the credentials").wait_for("verified", schedule.output().count("verified") + 1)
+    shutil.copy("foreign/both.crt", "trusted.crt")
+    restart(node, *tls("foreign/node1", "foreign/ca.crt"))
+    schedule.wait_for("verified", schedule.output().count("verified") + 2)
+
+
+def test_a_new_cluster_keeps_the_certificates_and_refuses_an_old_node(new_nodes):
+    *new, old = new_nodes(3)
+    restart(old, *tls("node3"))
+    old.cluster.id = OTHER_CLUSTER
+    for node in new:
+        restart(node, *tls(f"node{node.id}"), "--peer-cert-cluster-id", CLUSTER)
+    until("the new nodes have a quorum", lambda: cli(new[0].port, "set", "key", 1) == "OK")
+    old.process.wait_for("refused")
+    assert cli(old.port, "get", "key") != "1"
 
 
 def test_kvctl_logs_in_to_redis_over_tls(new_redis, cleanup):
