@@ -49,7 +49,7 @@ package struct FindingKind: Equatable, Sendable {
         .certificateExpired, .backupOverdue, .nodeDown, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused, .nodeLagging,
         .replicaDiverged, .memoryLow, .onceWindowShort,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
-        .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
+        .remoteCopyBehind, .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
     ]
 
     package static let shardLost: FindingKind = FindingKind(
@@ -135,6 +135,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let archiveStopped: FindingKind = FindingKind(
         "archive-stopped", .warning, impact: "Writes since then can be restored only from a later snapshot.",
         advice: "Check 'kvctl snapshot schedule' and its log. If you stopped it for good, run 'kvctl snapshot retire'.")
+    package static let remoteCopyBehind: FindingKind = FindingKind(
+        "remote-copy-behind", .warning, impact: "If this site is lost, so are the writes since then.",
+        advice: "Check the remote, and the log of 'kvctl snapshot schedule'.")
     package static let causalTimeAhead: FindingKind = FindingKind(
         "causal-time-ahead", .warning, impact: "A restore to a time gives an earlier state than expected.",
         advice: "Correct the clock that is ahead.")

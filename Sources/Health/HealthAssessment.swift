@@ -202,6 +202,12 @@ package struct HealthAssessment: Sendable {
             let reason: String = backup.archiveFailure.isEmpty ? "" : ": \(backup.archiveFailure)"
             add(.archiveStopped, nil, [], "the log archive was last complete \(Self.duration(lag)) ago\(reason)")
         }
+        let copyAge: Int = (now - (backup.copiedAt > 0 ? backup.copiedAt : backup.remoteSince)) / 1000
+        if backup.remoteSince > 0 && (copyAge > Self.archiveAgeSecondsMax || !backup.copyFailure.isEmpty) {
+            let state: String = backup.copiedAt > 0 ? "is \(Self.duration(copyAge)) old" : "is not complete yet"
+            let reason: String = backup.copyFailure.isEmpty ? "" : ": \(backup.copyFailure)"
+            add(.remoteCopyBehind, nil, [], "the off-site copy of the backups \(state)\(reason)")
+        }
     }
 
     // MARK: text

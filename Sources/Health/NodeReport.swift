@@ -101,6 +101,11 @@ package struct NodeReport: Equatable, Sendable {
         /// When the archive last had the whole log; 0 if the schedule doesn't archive.
         package var archivedAt: Int = 0
         package var archiveFailure: String = ""
+        /// When the schedule first reported a remote; 0 if it has none.
+        package var remoteSince: Int = 0
+        /// The remote has the backups up to this time; 0 before the first copy.
+        package var copiedAt: Int = 0
+        package var copyFailure: String = ""
 
         package init() {}
     }
@@ -130,6 +135,7 @@ package struct NodeReport: Equatable, Sendable {
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),
         ("backup-first", \.backup.firstReportAt), ("backup-last", \.backup.lastReportAt), ("snapshot-at", \.backup.snapshotAt),
+        ("remote-since", \.backup.remoteSince), ("copied-at", \.backup.copiedAt),
         ("archived-at", \.backup.archivedAt), ("once-promised", \.oncePromisedSeconds), ("once-held", \.onceHeldSeconds),
     ]
     private static let lists: [Field<[Int]>] = [
@@ -141,6 +147,7 @@ package struct NodeReport: Equatable, Sendable {
         ("role", \.role), ("out", \.outOfService), ("loss", \.lossReason), ("memory-warning", \.memoryWarning),
         ("storage-warning", \.storageWarning), ("access-warning", \.accessWarning), ("move", \.movePhase),
         ("move-slots", \.moveSlots), ("snapshot", \.backup.snapshot), ("backup-failure", \.backup.failure),
+        ("copy-failure", \.backup.copyFailure),
         ("archive-failure", \.backup.archiveFailure), ("unreachable-reason", \.unreachableReason), ("refusal", \.refusalReason),
     ]
 

@@ -191,6 +191,7 @@ import Testing
         }
         check("degraded archive-stopped") { $0.set([1], \.backup.archivedAt, Self.now - 121_000) }
         check("degraded archive-stopped") { $0.set([1], \.backup.archiveFailure, "the disk is full") }
+        check("degraded remote-copy-behind") { $0.set([1], \.backup.remoteSince, Self.now - 121_000) }
         check("healthy") { $0.set([1], \.backup.archivedAt, 0) }
     }
 

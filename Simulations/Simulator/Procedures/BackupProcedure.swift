@@ -26,6 +26,10 @@ final class BackupProcedure: Procedure {
         try report("60 0", failure: "full")
         try waitForHealth(
             ["backup.snapshot": id, "backup.every": "60", "backup.failure": "full"], findings: ["backup-failed": true])
+        try expect("KV.SNAPSHOT REMOTE \(random.choice(of: [-2, 20])) refused", "OK", at: world.group(.first))
+        try waitForHealth(["backup.copyFailure": "refused"], findings: ["remote-copy-behind": true])
+        try expect("KV.SNAPSHOT REMOTE -1 none", "OK", at: world.group(.first))
+        try waitForHealth(["backup.every": "60"], findings: ["remote-copy-behind": false])
         try expect("KV.SNAPSHOT RETIRE", "OK", at: world.group(.first))
         try waitForHealth(["backup": "null"], findings: ["backup-failed": false])
     }

@@ -54,6 +54,11 @@ enum ClusterCommands {
                     complexity: "O(N) for N bytes", summary: "Returns committed log entries from an index on, for archiving.",
                     version: .fifth),
                 CommandDefinition(
+                    "remote", "lag-ms:i failure",
+                    arity: 4, [.admin, .noScript], group: .coracle, since: "0.6.0", complexity: "O(1)",
+                    summary: "Stores the age of the backup schedule's off-site copy: -1 if it has none, -2 if it is unknown.",
+                    version: .remoteCopyReports),
+                CommandDefinition(
                     "remove", "id:i",
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(1)", summary: "Deletes this node's files of a snapshot."),

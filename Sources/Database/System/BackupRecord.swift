@@ -34,7 +34,7 @@ package struct BackupRecord: Equatable {
     }
 
     private static let format: UInt8 = 1
-    fileprivate static let textBytesMax: Int = 512
+    static let textBytesMax: Int = 512
 
     package var cluster: UInt64 = 0
     package var intervalSeconds: UInt64 = 0
@@ -84,12 +84,14 @@ extension StateMachine {
 
     func applyBackupReport(_ reply: ReplyWriter) {
         if clusterVersion < .backupReports { return }
+        if applyRemoteCopyReport() { return reply.ok() }
         guard arguments.count == 4, arguments[1].count == 32,
             max(arguments[2].count, arguments[3].count) <= BackupRecord.textBytesMax
         else { return reply.error(text: "ERR the report is malformed") }
         let numbers: [UInt64] = (0..<4).map { arguments[1].integer(at: 8 * $0, as: UInt64.self) }
         if numbers[1] == 0 {
             execution.removeSystemKey(.backup, .empty)
+            removeRemoteCopyRecord()
             return reply.ok()
         }
         let now: UInt64 = UInt64(max(1, execution.nowMilliseconds))
@@ -108,11 +110,11 @@ extension StateMachine {
     }
 }
 
-/// A single system key, present while a schedule is expected to report.
+/// The `BackupRecord` and the `RemoteCopyRecord`, present while a schedule is expected to report.
 struct BackupSystemTable: SystemTable {
     static let kind: SystemKeyKind = .backup
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
-        key.isEmpty && BackupRecord(value) != nil
+        key.isEmpty ? BackupRecord(value) != nil : key.array == RemoteCopyRecord.key && RemoteCopyRecord(value) != nil
     }
 }

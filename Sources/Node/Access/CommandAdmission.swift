@@ -144,7 +144,7 @@ final class CommandAdmission {
         case nil, .monitor, .clientTracking, .configSet, .aclLoad, .aclSave, .snapshotLog: return false
         case .shardAbort, .shardAdd, .shardEnable, .shardMove, .shardPlace, .shardRemove, .shardSizes: return false
         case .shardDescribe, .shardDrop, .shardPrefixes, .shardReplace, .shardWorkload: return false
-        case .snapshotReport, .snapshotRetire: return false
+        case .snapshotRemote, .snapshotReport, .snapshotRetire: return false
         case .memberAdd, .memberRemove: return isCutOff && replica.raft.leader == nil && !users.awaitsReset
         case .memberList: return hasWaited || isCutOff
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotFetch, .snapshotAbort, .snapshotRemove:

@@ -2,7 +2,7 @@ import Base
 import Database
 import RESP
 
-/// KV.SNAPSHOT REPORT and RETIRE, with which the backup schedule keeps this node's shard informed (`BackupRecord`).
+/// KV.SNAPSHOT REPORT, REMOTE and RETIRE, with which the backup schedule keeps this node's shard informed (`BackupRecord`).
 struct BackupReportCommands: LocalCommandFamily {
     let call: LocalCall
     let own: OwnShard
@@ -10,6 +10,7 @@ struct BackupReportCommands: LocalCommandFamily {
     private static let intervalSecondsMax: Int64 = 366 * 86_400
 
     func run(_ local: LocalCommand) {
+        if local == .snapshotRemote { return reportRemoteCopy() }
         var report: BackupRecord.Report = BackupRecord.Report(cluster: context.options.clusterID.low)
         if local == .snapshotReport {
             guard let interval = parseInteger(arguments[2]), (1...Self.intervalSecondsMax).contains(interval),
@@ -25,11 +26,23 @@ struct BackupReportCommands: LocalCommandFamily {
             report.archiveLagMilliseconds = lag < 0 ? nil : UInt64(lag)
             report.archiveFailure = arguments[6].array
         }
+        propose(report.words, since: .backupReports)
+    }
+
+    private func reportRemoteCopy() {
+        guard let lag = parseInteger(arguments[2]), lag >= -2 else { return replyError("ERR expected a lag of at least -2") }
+        let stored: UInt64 = lag >= 0 ? UInt64(lag) : lag == -1 ? RemoteCopyRecord.noRemote : RemoteCopyRecord.unknownLag
+        propose(
+            RemoteCopyRecord.report(cluster: context.options.clusterID.low, lagMilliseconds: stored, failure: arguments[3].array),
+            since: .remoteCopyReports)
+    }
+
+    private func propose(_ words: [[UInt8]], since version: ClusterVersion) {
         if node.replica.isRefusingCommands { return replyError(node.replica.refusal) }
         if node.space.refused == .all { return replyError(node.space.error) }
-        if machine.clusterVersion < .backupReports {
-            return replyError("ERR backup reports need cluster version 6; upgrade all nodes")
+        if machine.clusterVersion < version {
+            return replyError("ERR backup reports need cluster version \(version.rawValue); upgrade all nodes")
         }
-        own.write(.internalCommand, words: report.words, for: connection)
+        own.write(.internalCommand, words: words, for: connection)
     }
 }

@@ -132,6 +132,7 @@ enum LocalCommand: String, CaseIterable {
     case snapshotFetch = "kv.snapshot|fetch"
     case snapshotLog = "kv.snapshot|log"
     case snapshotRemove = "kv.snapshot|remove"
+    case snapshotRemote = "kv.snapshot|remote"
     case snapshotReport = "kv.snapshot|report"
     case snapshotRetire = "kv.snapshot|retire"
     case snapshotHelp = "kv.snapshot|help"
@@ -139,7 +140,7 @@ enum LocalCommand: String, CaseIterable {
     /// Whether its reply comes in a later turn, which a transaction can't wait for.
     var repliesLater: Bool {
         switch self {
-        case .snapshotReport, .snapshotRetire: true
+        case .snapshotRemote, .snapshotReport, .snapshotRetire: true
         case .debugReload, .debugLoadAOF, .save, .shutdown, .snapshotFetch, .snapshotLog, .aclLoad, .aclSave: true
         case .shardAbort, .shardAdd, .shardEnable, .shardMove, .shardPlace, .shardRemove: true
         case .shardDescribe, .shardDrop, .shardReplace: true

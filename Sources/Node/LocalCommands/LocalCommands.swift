@@ -117,7 +117,7 @@ final class LocalCommands: ScriptNode {
             SentinelCommands(call: call).run(local)
         case .memberAdd, .memberHelp, .memberList, .memberRemove: MemberCommands(call: call, replica: replica).run(local)
         case .snapshotLog: snapshots.logExporter.serve(from: arguments[2], to: connection)
-        case .snapshotReport, .snapshotRetire: BackupReportCommands(call: call, own: clients.own).run(local)
+        case .snapshotRemote, .snapshotReport, .snapshotRetire: BackupReportCommands(call: call, own: clients.own).run(local)
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotAbort, .snapshotFetch, .snapshotRemove, .snapshotHelp:
             SnapshotCommands(
                 call: call, driver: raft, budget: budget, snapshots: snapshots.coordinator, archive: archive,

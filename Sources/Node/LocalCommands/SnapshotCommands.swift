@@ -232,6 +232,7 @@ struct SnapshotCommands: LocalCommandFamily {
         "FETCH <id> PART|MANIFEST <offset> <count>", "    Return a byte range of a snapshot file stored on this node.",
         "LIST", "    List the snapshots known to this node.",
         "LOG <index>", "    Return the first, committed and applied log index, the leader, and committed entries from <index>.",
+        "REMOTE <lag> <failure>", "    Used by 'kvctl snapshot schedule'.",
         "REMOVE <id>", "    Delete this node's files of a snapshot.",
         "REPORT <interval> <id> <failure> <archive-lag> <archive-failure>", "    Used by 'kvctl snapshot schedule'.",
         "RETIRE", "    Forget the reports of the backup schedule.",

@@ -318,6 +318,7 @@ extension DashboardPage {
             backup.snapshotAt && `The last verified snapshot is ${backup.snapshot}, from ${moment.format(backup.snapshotAt)}.`,
             backup.failure && `The last attempt failed: ${backup.failure}`,
             backup.archivedAt ? `The log archive was last complete ${elapsed(backup.archivedAt, all)} ago.` : "There is no log archive.",
+            backup.copiedAt && `The off-site copy is ${elapsed(backup.copiedAt, all)} old.`,
             backup.archiveFailure && `Archiving failed: ${backup.archiveFailure}`]
             : [["Run ", make("code", "", "kvctl snapshot schedule"), " for regular backups, or ",
               make("code", "", "kvctl snapshot take"), " for one."]];

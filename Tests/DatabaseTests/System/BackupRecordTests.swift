@@ -28,6 +28,26 @@ import Testing
         expectEqual(driver.machine.backupRecord(ofCluster: 8), nil)
     }
 
+    private func reportCopy(lag: UInt64, to driver: LogDriver) -> RemoteCopyRecord? {
+        driver.send(RemoteCopyRecord.report(cluster: 7, lagMilliseconds: lag, failure: [1]), kind: .internalCommand)
+        return driver.machine.remoteCopyRecord(ofCluster: 7)
+    }
+
+    @Test func theTimeOfTheRemoteCopyOutlivesARestartOfTheSchedule() throws {
+        let driver: LogDriver = LogDriver()
+        expectEqual(reportCopy(lag: RemoteCopyRecord.unknownLag, to: driver)?.copiedAt, 0)
+        let record = reportCopy(lag: 5, to: driver)
+        #expect(record?.copiedAt ?? 0 > 0)
+        try driver.reload()
+        expectEqual(reportCopy(lag: RemoteCopyRecord.unknownLag, to: driver), record)
+        expectEqual(driver.machine.remoteCopyRecord(ofCluster: 8), nil)
+        expectEqual(reportCopy(lag: RemoteCopyRecord.noRemote, to: driver), nil)
+        _ = reportCopy(lag: 5, to: driver)
+        report(snapshot: 0, interval: 0, to: driver)
+        expectEqual(driver.machine.remoteCopyRecord(ofCluster: 7), nil)
+        expectEqual(reportCopy(lag: 5, to: LogDriver(version: .sixth)), nil)
+    }
+
     @Test func version5StoresNothing() {
         let driver: LogDriver = LogDriver(version: .fifth)
         report(snapshot: 5, to: driver)

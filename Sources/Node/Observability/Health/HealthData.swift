@@ -40,6 +40,8 @@ struct HealthData {
         writer.sample("verified_backup_timestamp_seconds", [], "\((assessment.backup?.snapshotAt ?? 0) / 1000)")
         writer.family("archive_timestamp_seconds", "gauge", "Unix time at which the log archive was last complete, or 0.")
         writer.sample("archive_timestamp_seconds", [], "\((assessment.backup?.archivedAt ?? 0) / 1000)")
+        writer.family("remote_copy_timestamp_seconds", "gauge", "Unix time up to which the backups are off-site, or 0.")
+        writer.sample("remote_copy_timestamp_seconds", [], "\((assessment.backup?.copiedAt ?? 0) / 1000)")
         return writer.text
     }
 
@@ -68,6 +70,7 @@ struct HealthData {
             ("every", number(backup.intervalSeconds)), ("snapshot", .text(backup.snapshot)),
             ("snapshotAt", number(backup.snapshotAt)), ("failure", .text(backup.failure)),
             ("archivedAt", number(backup.archivedAt)), ("archiveFailure", .text(backup.archiveFailure)),
+            ("copiedAt", number(backup.copiedAt)), ("copyFailure", .text(backup.copyFailure)),
             ("reportedAt", number(backup.lastReportAt)),
         ])
     }

@@ -46,6 +46,11 @@ extension NodeView {
         report.isImportAbandoned =
             report.isImporting && !replica.machine.execution.importState.hasImporter(at: now.wall.milliseconds)
         if let record = backupRecord { report.backup = NodeView.backup(record) }
+        if let record = replica.machine.remoteCopyRecord(ofCluster: options.clusterID.low) {
+            report.backup.remoteSince = Int(clamping: record.firstReportAt)
+            report.backup.copiedAt = Int(clamping: record.copiedAt)
+            report.backup.copyFailure = String(decoding: record.failure, as: UTF8.self)
+        }
         return report
     }
 
