@@ -419,12 +419,16 @@ package enum Tool {
                             counted separately. If kvctl detects that the cluster started again without its data, the earlier \
                             snapshots move into .replaced-<time>.
 
-                            The committed log is copied continuously into hidden subdirectories .log-*, one for each shard, for \
+                            The committed log is copied continuously into the subdirectories 0-log-*, one for each shard, for \
                             'snapshot restore --until'. It is kept back to the oldest of the last --keep snapshots.
+
+                            With --remote, rclone copies the snapshots and the log off-site, where the same retention applies. \
+                            Changed certificates and password files are reloaded. If another program deletes backups, the \
+                            schedule reports that and takes a snapshot.
 
                                 kvctl snapshot schedule --every 15m --keep 96 /backups
                             """,
-                        declares: [every, keep, strict, causal, snapshotTimeout, SnapshotSchedule.noArchive, backups],
+                        declares: SnapshotSchedule.options,
                         action: .scheduleSnapshots),
                     BackupReporter.retireCommand,
                     ToolCommand(
@@ -441,13 +445,14 @@ package enum Tool {
                             All shards are restored to one time; --shard names the shard whose entry --until-index means.
 
                                 kvctl --data ./new snapshot restore --until-index 4710 /backups
+                                kvctl --data ./new snapshot restore --until latest --from-remote s3:bucket/coracle
 
                             --skip-index leaves out one mistake and keeps the writes after it. It replays to the end of the \
                             archive, unless you also name a point, and lists the later commands whose replies have changed.
                             """,
                         declares: [
                             restoredNodes, clientPort, peerPort, allowPartial, ArchiveRestore.until, ArchiveRestore.untilIndex,
-                            SkippedEntries.index, SkippedEntries.command, shard, snapshotDirectory,
+                            SkippedEntries.index, SkippedEntries.command, shard, RemoteRestore.flag, snapshotDirectory,
                         ], action: .restoreSnapshot),
                     ToolCommand(
                         "show", on: .files, abstract: "Shows the contents of a snapshot.", declares: [snapshotDirectory],

@@ -2,10 +2,14 @@ import Base
 import Glibc
 import Posix
 
-/// A file that appears only once it is complete and durable. It is written under a temporary name, fsynced and renamed.
+/// A file that appears only once it is complete and durable.
+///
+/// A new file has no name until then (O_TMPFILE), so that a program that copies the directory never meets it. A replacement, or a
+/// file on a file system such as NFS, has a temporary name.
 package final class NewFile {
     package let path: String
     private let temporaryPath: String
+    private let isUnnamed: Bool
     private let replaces: Bool
     private let descriptor: Int32
     private var isFinished = false
@@ -26,15 +30,33 @@ package final class NewFile {
             if !replaces { throw NewFile.alreadyExists(path) }
             mode = status.st_mode & 0o666
         }
-        temporaryPath = path + ".\(getpid()).tmp"
-        descriptor = open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
+        let mayBeUnnamed: Bool = !replaces && fileExists("/proc/self/fd")
+        let unnamed: Int32 = mayBeUnnamed ? open(NewFile.directory(of: path), NewFile.unnamedFlags, mode) : -1
+        isUnnamed = unnamed >= 0
+        temporaryPath = isUnnamed ? "/proc/self/fd/\(unnamed)" : path + ".\(getpid()).tmp"
+        descriptor = isUnnamed ? unnamed : open(temporaryPath, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw .system("can't write '\(temporaryPath)'") }
+    }
+
+    /// Swift does not import O_TMPFILE. Its own bit is the same on x86-64 and Arm.
+    private static let unnamedFlags: Int32 = 0x40_0000 | O_DIRECTORY | O_WRONLY | O_CLOEXEC
+
+    private static func directory(of path: String) -> String {
+        path.lastIndex(of: "/").map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
     }
 
     private static func alreadyExists(_ path: String) -> Failure { Failure("'\(path)' already exists; --replace overwrites it") }
 
     /// Moves the file to its final name.
     private func publish() throws(Failure) {
+        if isUnnamed {
+            if linkat(AT_FDCWD, temporaryPath, AT_FDCWD, path, AT_SYMLINK_FOLLOW) != 0 {
+                throw errno == EEXIST ? NewFile.alreadyExists(path) : .system("can't create '\(path)'")
+            }
+            // The link count is part of the file, and not of its directory.
+            guard fsync(descriptor) == 0 else { throw .system("can't sync '\(path)'") }
+            return
+        }
         if !replaces {
             // Unlike rename, link fails if another process has created the file in the meantime.
             if link(temporaryPath, path) == 0 {
@@ -49,7 +71,7 @@ package final class NewFile {
 
     deinit {
         close(descriptor)
-        if !isFinished { unlink(temporaryPath) }
+        if !isFinished && !isUnnamed { unlink(temporaryPath) }
     }
 
     /// Appends bytes.
@@ -58,7 +80,7 @@ package final class NewFile {
         while offset < view.count {
             let written = Glibc.write(descriptor, view.start + offset, view.count - offset)
             if written < 0 && errno == EINTR { continue }
-            guard written > 0 else { throw .system("can't write '\(temporaryPath)'") }
+            guard written > 0 else { throw .system("can't write '\(path)'") }
             offset += written
         }
         bytesWritten += view.count
@@ -75,7 +97,7 @@ package final class NewFile {
     ///
     /// - Parameter verify: checks the content read back from disk, before the rename. If it throws, the file is discarded.
     package func finish(_ verify: ((ByteView) throws(Failure) -> Void)? = nil) throws(Failure) {
-        guard fsync(descriptor) == 0 else { throw .system("can't sync '\(temporaryPath)'") }
+        guard fsync(descriptor) == 0 else { throw .system("can't sync '\(path)'") }
         if let verify {
             posix_fadvise(descriptor, 0, 0, Int32(POSIX_FADV_DONTNEED))
             let written = try MappedFile(temporaryPath)
@@ -85,9 +107,7 @@ package final class NewFile {
         try publish()
         isFinished = true
         // The new name is durable only after the directory is fsynced.
-        let slash = path.lastIndex(of: "/")
-        let directory = slash.map { $0 == path.startIndex ? "/" : String(path[..<$0]) } ?? "."
-        let handle = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        let handle = open(NewFile.directory(of: path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard handle >= 0 else { throw .system("can't sync the directory of '\(path)'") }
         defer { close(handle) }
         guard fsync(handle) == 0 else { throw .system("can't sync the directory of '\(path)'") }

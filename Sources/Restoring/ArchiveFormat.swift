@@ -9,7 +9,7 @@ package struct ArchiveFormat {
     static let fileHeaderBytes: Int = 40
     static let blockHeaderBytes: Int = 20
     /// Indexes above this are rejected, as in the WAL.
-    private static let indexMax: UInt64 = 1 << 62
+    static let indexMax: UInt64 = 1 << 62
     private static let magic: StaticString = "CORACLAR"
 
     struct BlockHeader {
@@ -29,17 +29,8 @@ package struct ArchiveFormat {
 
     // MARK: names
 
-    /// The name of the file that begins with an entry. Names sort by index.
-    package static func fileName(first: LogIndex) -> FileName {
-        let digits: String = "\(first.rawValue)"
-        return FileName(String(repeating: "0", count: 20 - digits.count) + digits + ".log")
-    }
-
-    /// Nil for a name that `fileName` does not produce.
-    package static func firstIndex(of name: FileName) -> LogIndex? {
-        guard let number = UInt64(name.text.prefix(20)), (1...indexMax).contains(number) else { return nil }
-        return fileName(first: LogIndex(number)) == name ? LogIndex(number) : nil
-    }
+    /// The name of the plain file that begins with an entry.
+    package static func fileName(first: LogIndex) -> FileName { FileName(ArchiveFile(first: first).name) }
 
     // MARK: writing
 
@@ -71,15 +62,15 @@ package struct ArchiveFormat {
     /// Why a complete file header is invalid; nil if it is valid.
     ///
     /// - Throws: `unsupportedVersion`, because a newer release's file must not be mistaken for a damaged one.
-    func problem(inFileHeader bytes: ByteView, first: LogIndex) throws(StorageError) -> String? {
+    func problem(inFileHeader bytes: ByteView, of file: ArchiveFile) throws(StorageError) -> String? {
         guard bytes.slice(0, 8).equals(ByteView(Self.magic)),
             bytes.integer(at: 36, as: UInt32.self) == CRC32C.checksum(bytes.slice(0, 36))
         else { return "the file header has a wrong checksum" }
         let version: UInt32 = bytes.integer(at: 8, as: UInt32.self)
-        if version != Self.version { throw .unsupportedVersion(file: Self.fileName(first: first).text, version: version) }
+        if version != Self.version { throw .unsupportedVersion(file: file.name, version: version) }
         let owner = ClusterID(high: bytes.integer(at: 12, as: UInt64.self), low: bytes.integer(at: 20, as: UInt64.self))
         if owner != clusterID { return "the file belongs to cluster \(owner)" }
-        return bytes.integer(at: 28, as: UInt64.self) == first.rawValue ? nil : "the file's name does not match its header"
+        return bytes.integer(at: 28, as: UInt64.self) == file.first.rawValue ? nil : "the file's name does not match its header"
     }
 
     /// Nil if the header is invalid.

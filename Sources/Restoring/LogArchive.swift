@@ -29,8 +29,8 @@ package struct LogArchive {
         case gap(Gap)
     }
 
-    /// The first index of each file, ascending.
-    package let files: [LogIndex]
+    /// In the order of their entries.
+    package let files: [ArchiveFile]
     private let source: any RecoverySource
     private let format: ArchiveFormat
     private let progress: (Int, Int) -> Void
@@ -42,25 +42,30 @@ package struct LogArchive {
         self.source = source
         self.progress = progress
         format = ArchiveFormat(clusterID: clusterID)
-        files = try source.list().compactMap(ArchiveFormat.firstIndex).ordered()
-    }
-
-    /// The files that hold no entry after `index`. The last file is never among them, because it marks where archiving resumes.
-    package func files(through index: LogIndex) -> [FileName] {
-        zip(files, files.dropFirst()).filter { $1 <= index.next }.map { ArchiveFormat.fileName(first: $0.0) }
+        files = ArchiveFile.needed(among: try source.list().map(\.text))
     }
 
     /// Calls `body` with the entries from `first` on and the gaps between them, in order, until it returns false.
     ///
     /// - Throws: if a file can't be read, or has a newer format. Damage is reported as a gap instead.
     package func read(from first: LogIndex, _ body: (Item) -> Bool) throws(StorageError) {
-        let wanted: ArraySlice<LogIndex> = files[(files.lastIndex { $0 <= first } ?? 0)...]
-        var sizes: [Int] = []
-        for file in wanted { sizes.append(try source.size(of: ArchiveFormat.fileName(first: file))) }
+        let wanted: ArraySlice<ArchiveFile> = files[(files.lastIndex { $0.first <= first } ?? 0)...]
+        // Only for the progress. An error counts once the file is read.
+        let sizes: [Int] = wanted.map { (try? source.size(of: FileName($0.name))) ?? 0 }
         var cursor = Cursor(next: first, bytesTotal: sizes.reduce(0, +))
         for (file, size) in zip(wanted, sizes) {
-            if !cursor.skip(to: file, body) { return }
-            if try !read(file, size: size, &cursor, body) { return }
+            if !cursor.skip(to: file.first, body) { return }
+            do throws(StorageError) {
+                if try !read(file, &cursor, body) { return }
+            } catch {
+                guard case .damaged = error else {
+                    // The schedule may have sealed these entries since the listing, and deleted their tail file.
+                    let current: LogArchive = try LogArchive(source, clusterID: format.clusterID)
+                    if file.kind != .tail || current.files.contains(file) { throw error }
+                    return try current.read(from: cursor.next, body)
+                }
+                cursor.damage = cursor.damage ?? error
+            }
             cursor.bytesDone += size
         }
         if let damage = cursor.damage { _ = body(.gap(Gap(first: cursor.next, last: nil, damage: damage))) }
@@ -94,20 +99,21 @@ package struct LogArchive {
     }
 
     /// Reads one file; returns false if `body` does.
-    private func read(_ file: LogIndex, size: Int, _ cursor: inout Cursor, _ body: (Item) -> Bool) throws(StorageError) -> Bool {
-        let name: FileName = ArchiveFormat.fileName(first: file)
+    private func read(_ file: ArchiveFile, _ cursor: inout Cursor, _ body: (Item) -> Bool) throws(StorageError) -> Bool {
+        let name: FileName = FileName(file.name)
+        let size: Int = try source.size(of: name)
         let buffer = ByteBuffer()
         var offset: Int = 0
         func note(_ reason: String) { cursor.damage = cursor.damage ?? .damaged(file: name.text, offset: offset, reason: reason) }
-        /// False if the file ends early. In the last file that is a write in progress, or one that a crash interrupted.
+        /// False if the file ends early. Release 0.5.0 may still be appending to the last one.
         func load(_ count: Int, at start: Int) throws(StorageError) -> Bool {
             buffer.truncate(to: 0)
             if count <= size - start { try source.read(name, offset: start, count: count, into: buffer) }
-            if buffer.count < count && file != files.last { note("the file is truncated") }
+            if buffer.count < count && (file != files.last || file.kind != .plain) { note("the file is truncated") }
             return buffer.count == count
         }
         guard try load(ArchiveFormat.fileHeaderBytes, at: 0) else { return true }
-        if let problem = try format.problem(inFileHeader: buffer.view, first: file) {
+        if let problem = try format.problem(inFileHeader: buffer.view, of: file) {
             note(problem)
             return true
         }
@@ -126,6 +132,7 @@ package struct LogArchive {
             offset += ArchiveFormat.blockHeaderBytes + header.byteCount
             progress(cursor.bytesDone + offset, cursor.bytesTotal)
         }
+        if let last = file.last, cursor.next <= last { note("the file is truncated") }
         return true
     }
 }

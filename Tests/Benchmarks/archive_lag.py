@@ -1,7 +1,7 @@
 """How far the log archive of `kvctl snapshot schedule` is behind the cluster.
 
 Three nodes, the schedule and `kvctl bench` run on this machine. A second client sets marker keys. The lag of a marker is the time
-from its reply until it is in an archive file; the fsync that follows is not included. Snapshots are taken during the measurement.
+from its reply until it is in an archive file. Snapshots are taken during the measurement.
 The target is less than 1 s.
 """
 
@@ -24,21 +24,19 @@ class Tail:
     """Finds the markers that were appended to the archive."""
 
     def __init__(self, backups):
-        self.pattern, self.offsets = os.path.join(backups, ".log-*", "*.log"), {}
+        self.pattern, self.sizes = os.path.join(backups, "0-log-*", "*.tail"), {}
 
     def markers(self):
         found = []
-        for path in glob.glob(self.pattern):
+        for path in glob.glob(self.pattern) - self.sizes.keys():
             with open(path, "rb") as file:
-                # A marker may span two reads.
-                file.seek(max(0, self.offsets.get(path, 0) - 32))
                 found += re.findall(rb"lag-marker:(\d+):", file.read())
-                self.offsets[path] = file.tell()
+                self.sizes[path] = file.tell()
         return [int(number) for number in found]
 
 
-def lags(leader, backups, seconds):
-    connection, tail, pending, found = leader.connect(), Tail(backups), {}, []
+def lags(leader, tail, seconds):
+    connection, pending, found = leader.connect(), {}, []
     end, due, number = time.monotonic() + seconds, 0, 0
     while time.monotonic() < end or pending:
         if due <= time.monotonic() < end:
@@ -61,11 +59,11 @@ def measure(load, options):
         stack.enter_context(Process(*tool, *words, stdout=subprocess.PIPE)).stdout.readline()
         if load is not None:
             bench = stack.enter_context(Process(*tool, "bench", "--seconds", options.seconds, *load, stdout=subprocess.DEVNULL))
-        began = time.monotonic()
-        found = lags(leader, backups, options.seconds)
+        began, tail = time.monotonic(), Tail(backups)
+        found = lags(leader, tail, options.seconds)
         if load is not None and bench.wait() != 0:
             sys.exit("kvctl bench failed")
-        written = sum(os.path.getsize(path) for path in glob.glob(Tail(backups).pattern)) / (time.monotonic() - began)
+        written = sum(tail.sizes.values()) / (time.monotonic() - began)
         kvctl("snapshot", "verify", backups, timeout=None)
     return {"markers": len(found), "archiveBytesPerSecond": round(written)} | {
         name: round(1000 * found[int(share * (len(found) - 1))])

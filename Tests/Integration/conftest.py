@@ -6,7 +6,7 @@ import itertools
 import random
 
 import pytest
-from harness import Cluster, Namespaces, Owner, RedisServer, tail
+from harness import Cluster, Namespaces, ObjectStore, Owner, RedisServer, tail
 
 
 def pytest_addoption(parser):
@@ -86,3 +86,12 @@ def seed(request):
     value = random.randrange(1 << 32) if given is None else given
     print(f"--seed {value}")
     return value
+
+
+@pytest.fixture
+def object_store(tmp_path, cleanup, monkeypatch):
+    """A running `ObjectStore`, which every kvctl of the test can use."""
+    server = cleanup.enter_context(ObjectStore(tmp_path / "store"))
+    for name, value in server.environment.items():
+        monkeypatch.setenv(name, value)
+    return server

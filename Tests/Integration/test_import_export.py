@@ -4,6 +4,7 @@ import bz2
 import gzip
 import lzma
 import signal
+from pathlib import Path
 
 import pytest
 from harness import Process, kvctl, until
@@ -197,7 +198,8 @@ def test_an_interrupted_export_leaves_nothing(new_cluster, tmp_path):
         cluster[1].ask("SETRANGE", f"large:{number}", 60_000_000, "x")
     place.mkdir()
     tool = Process(*cluster.kvctl_command("export", place / "dump.rdb"), log=tmp_path / "kvctl.log")
-    until("the export has started", lambda: list(place.iterdir()), every=0.005)
+    descriptors = Path(f"/proc/{tool.pid}/fd")
+    until("the export has started", lambda: any(link.readlink().parent == place for link in descriptors.iterdir()), every=0.005)
     tool.send_signal(signal.SIGINT)
     assert tool.wait(60) == 1
     assert list(place.iterdir()) == []

@@ -7,8 +7,8 @@ import shutil
 import signal
 
 import pytest
-from compatibility.releases import programs_of
-from harness import Cluster, Process, kvctl, until
+from compatibility.releases import RELEASED, extract, programs_of
+from harness import Cluster, Process, kvctl, run, until
 
 pytestmark = pytest.mark.full
 
@@ -46,7 +46,7 @@ class Backups:
         return until(f"{key} is archived", lambda: self.find("--find-key", key))[0]["index"]
 
     def files(self):
-        return sorted(self.path.glob(".log-*/*.log"))
+        return sorted(self.path.glob("0-log-*/*"))
 
     def new_copy(self):
         shutil.rmtree(self.cluster.directory / "restored", ignore_errors=True)
@@ -88,7 +88,7 @@ def test_archive_continues_across_a_failover_and_a_crash_of_the_schedule(new_clu
     backups.write(*["INCR count"] * 50)
     backups.mark("failed-over")
     backups.schedule.close()
-    # An interrupted write.
+    # The schedule fetches the entries of a damaged last file again.
     os.truncate(backups.files()[-1], backups.files()[-1].stat().st_size - 5)
     backups.write(*["INCR count"] * 50)
     backups.cluster.start()
@@ -149,7 +149,7 @@ def test_damaged_snapshot_is_skipped_and_damaged_archive_is_refused(backups):
     first = backups.mark("first")
     backups.stop_schedule()
     backups.start_schedule()
-    backups.mark("second")
+    second = backups.mark("second")
     last = backups.mark("third")
     backups.stop_schedule()
 
@@ -158,8 +158,8 @@ def test_damaged_snapshot_is_skipped_and_damaged_archive_is_refused(backups):
     assert "skipping a snapshot part" in output
     assert ": 3 keys\n" in output
 
-    [path] = [path for path in backups.files() if b"second" in path.read_bytes()]
-    flip_bit(path, path.read_bytes().index(b"second"))
+    [path] = [path for path in backups.path.glob("0-log-*/*.zst") if int(path.name[:20]) <= second <= int(path.name[21:41])]
+    flip_bit(path, path.stat().st_size // 2)
     assert f"{path.name} is damaged at offset" in backups.kvctl("snapshot", "verify", code=1).output
     assert f"{path.name} is damaged at offset" in backups.restore("--until-index", last, code=1)
     assert ": 1 key\n" in backups.restore("--until-index", first)
@@ -239,7 +239,7 @@ def test_retention_keeps_snapshots_from_before_a_data_loss(backups, options, old
 
 def test_no_archive_takes_only_snapshots(backups):
     backups.start_schedule("--no-archive")
-    assert not list(backups.path.glob(".*"))
+    assert not list(backups.path.glob("*log-*"))
     assert "has no log archive" in backups.restore("--until", "latest", code=1)
     assert "but no log archive" in kvctl("log", "inspect", backups.path, code=1).output
 
@@ -253,4 +253,56 @@ def test_release_without_an_archive_gets_snapshots_and_one_warning(new_cluster):
     backups.schedule.wait_for("verified", 2)
     backups.stop_schedule()
     assert backups.schedule.output().count("can't archive the log") == 1
-    assert not list(backups.path.glob(".*"))
+    assert not list(backups.path.glob("*log-*"))
+
+
+@pytest.mark.parametrize("pattern", ["", "/*", "/2*/manifest", "/0-log-*/*"])
+def test_deleted_files_are_reported_and_replaced(backups, pattern):
+    backups.start_schedule()
+    backups.mark("before")
+    backups.schedule.send_signal(signal.SIGSTOP)
+    run("sh", "-c", f'rm -r "$0"{pattern}', backups.path)
+    backups.schedule.send_signal(signal.SIGCONT)
+    backups.schedule.wait_for("another program deleted").wait_for("verified", 2)
+    backups.mark("after")
+    assert backups.ask_restored("MGET before after", "--until", "latest") == ["1", "1"]
+    assert "already using" in backups.cluster.kvctl("snapshot", "schedule", "--every", "1h", backups.path, code=1).stderr
+
+
+def test_thinning_keeps_one_snapshot_of_a_period_and_reports_no_loss(backups):
+    backups.start_schedule("--keep", 1, "--keep-weekly", 5, every="1s")
+    backups.schedule.wait_for("verified", 4)
+    backups.stop_schedule()
+    assert len(list(backups.path.glob("2*"))) <= 2
+    assert "deleted" not in backups.schedule.output()
+    assert "--until latest" in backups.restore(code=1)
+
+
+def test_schedule_reloads_its_password(backups, tmp_path):
+    file = tmp_path / "password"
+    file.write_text("first")
+    backups.write("ACL SETUSER backup on >first ~* +@all")
+    backups.start_schedule("--user", "backup", "--password-file", file, every="1s")
+    backups.write("ACL SETUSER backup resetpass >second", "CLIENT KILL USER backup")
+    backups.schedule.wait_for("snapshot failed")
+    file.write_text("second")
+    backups.schedule.wait_for("verified", backups.schedule.output().count("verified") + 1)
+    backups.mark("archived")
+
+
+def test_schedule_continues_in_a_directory_of_release_0_5(tmp_path):
+    """That release's schedule archived `SET early 1` after its only snapshot, and was killed."""
+    extract(RELEASED / "backups/303c14ab.tar.xz", tmp_path)
+    with Cluster(tmp_path / "data", nodes=1).up() as cluster:
+        backups = Backups(cluster)
+        backups.path = tmp_path / "backups"
+        backups.start_schedule()
+        assert "resuming at entry" in backups.schedule.output()
+        backups.mark("late")
+        backups.stop_schedule()
+        assert not list(backups.path.glob(".*"))
+        shutil.rmtree(max(backups.path.glob("2*")))
+        assert backups.ask_restored("MGET early late", "--until", "latest") == ["1", "1"]
+        backups.start_schedule("--keep", 1, every="1s")
+        until("retention deletes the old files", lambda: not list(backups.path.glob("0-log-*/*.log")))
+        assert "did not" not in backups.schedule.output()

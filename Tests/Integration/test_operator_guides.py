@@ -82,7 +82,7 @@ def back_up(site):
     site.admin(block("backup.md", "Take a snapshot"))
     schedule = block("backup.md", "Schedule backups").strip()
     site.admin(f"""KVCTL_USER=backup KVCTL_PASSWORD_FILE=backup-password {schedule} >schedule.log &
-        until grep -qs verified schedule.log; do sleep 0.1; kill -0 $!; done; kill $!; kvctl snapshot verify /backups/*""")
+        until grep -qs verified schedule.log; do sleep 0.1; kill -0 $!; done; kill $!; kvctl snapshot verify /backups/2*""")
     local = block("backup.md", "Restore to a local cluster")
     assert "\n1\n" in site.admin(f"(unset KVCTL_TLS_CA_FILE\n{local})")
 

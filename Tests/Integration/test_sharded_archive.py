@@ -20,6 +20,7 @@ KEYS = [f"key:{{{tag}}}" for tag in TAGS]
 class Schedule:
     def __init__(self, cluster, work, cleanup, *options):
         self.work, self.path = work, work / "backups"
+        self.source = [self.path]
         command = cluster.kvctl_command("snapshot", "schedule", *(options or ("--every", "1h")), self.path)
         self.process = cleanup.enter_context(Process(*command, log=work / "schedule.log")).wait_for("verified")
 
@@ -33,9 +34,10 @@ class Schedule:
 
     def restored(self, shards, *options):
         """A restored cluster that is not started yet, for a `with` block."""
-        shutil.rmtree(self.work / "restored", ignore_errors=True)
+        for path in self.work.glob("restored*"):
+            shutil.rmtree(path)
         copy = Cluster(self.work / "restored", nodes=1, shards=shards, options=["--segment-bytes", "1mb"])
-        copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, *options, self.path)
+        copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, *options, *self.source)
         return copy
 
 
@@ -76,11 +78,13 @@ def count(cluster, connections, _connection, step):
         raise
 
 
-def test_bank_balances_at_random_times_under_kills_and_moves(new_cluster, cleanup, tmp_path):
+@pytest.mark.parametrize(("source", "restores"), [("local", 50), ("remote", 20)])
+def test_bank_balances_at_random_times_under_kills_and_moves(new_cluster, cleanup, tmp_path, request, source, restores):
+    remote = ["--remote", request.getfixturevalue("object_store").remote] if source == "remote" else []
     cluster = new_cluster(shards=len(SHARDS)).start()
     with cluster[1].connect() as connection:
         bank.open_accounts(connection)
-    schedule = Schedule(cluster, tmp_path, cleanup, "--every", "10s", "--keep", 1000)
+    schedule = Schedule(cluster, tmp_path, cleanup, "--every", "10s", "--keep", 1000, *remote)
     clients = [Client(cluster, step.__name__, step) for step in bank.STEPS]
     clients.append(Client(cluster, "counter", functools.partial(count, cluster, [])))
     cleanup.callback(lambda: [client.stop.set() for client in clients])
@@ -101,9 +105,13 @@ def test_bank_balances_at_random_times_under_kills_and_moves(new_cluster, cleanu
     mark(cluster, schedule, "end")
     schedule.stop()
     cluster.kill()
+    if remote:
+        for path in [schedule.path, *(node.data for node in cluster)]:
+            shutil.rmtree(path)
+        schedule.source = ["--from-remote", remote[1]]
 
     totals = []
-    for seconds in sorted(random.uniform(first, last) for _ in range(50)):
+    for seconds in sorted(random.uniform(first, last) for _ in range(restores)):
         with schedule.restored(len(SHARDS), "--until", moment(seconds)) as copy:
             keys = [*bank.ACCOUNTS, *map(counter, SHARDS)]
             node = copy.up()[1]
@@ -184,3 +192,55 @@ def test_lag_of_each_archive(new_cluster, cleanup, tmp_path):
     schedule.stop()
     with schedule.restored(len(SHARDS), "--until", "latest") as copy:
         assert (copy.up()[1].ask("DBSIZE"), copy[1].ask("GET", KEYS[1])) == (31, "last")
+
+
+def test_flush_is_undone_with_the_audit_line_of_any_shard(new_cluster, cleanup, tmp_path):
+    cluster = new_cluster(nodes=1, shards=len(SHARDS)).start()
+    schedule = Schedule(cluster, tmp_path, cleanup)
+    mark(cluster, schedule, "kept")
+    cluster[10001].ask("FLUSHALL")
+    mark(cluster, schedule, "later")
+    schedule.stop()
+    for node in cluster:
+        index, shard = re.search(r"audit: FLUSHALL.* in log entry (\d+) of shard (\d+)", node.log()).groups()
+        with schedule.restored(len(SHARDS), "--shard", shard, "--until-index", int(index) - 1) as copy:
+            assert copy.up()[1].ask("MGET", *KEYS) == ["kept"] * len(KEYS)
+
+
+def roll_back(cluster, schedule, nodes):
+    """The nodes lose the value `newer`, which is archived."""
+    cluster.kill(nodes)
+    for node in nodes:
+        shutil.copytree(node.data, f"{node.data}.older")
+    cluster.start()
+    mark(cluster, schedule, "newer")
+    cluster.kill(nodes)
+    for node in nodes:
+        shutil.rmtree(node.data)
+        shutil.move(f"{node.data}.older", node.data)
+        node.start()
+
+
+def test_rolled_back_shard_leaves_the_backups_together(new_cluster, cleanup, tmp_path):
+    cluster = new_cluster(nodes=1, shards=len(SHARDS)).start()
+    schedule = Schedule(cluster, tmp_path, cleanup, "--every", "2s")
+    roll_back(cluster, schedule, cluster.members(1))
+    schedule.process.wait_for("older snapshots are kept: shard 1 has returned from an older copy", 2)
+    schedule.stop()
+    assert not list(schedule.path.glob(".replaced-*"))
+    with schedule.restored(len(SHARDS), "--until", "latest") as copy:
+        assert copy.up()[1].ask("MGET", *KEYS) == ["newer"] * len(KEYS)
+
+
+def test_rolled_back_cluster_moves_all_backups_together(new_cluster, cleanup, tmp_path):
+    cluster = new_cluster(nodes=1, shards=len(SHARDS)).start()
+    schedule = Schedule(cluster, tmp_path, cleanup)
+    roll_back(cluster, schedule, cluster.nodes)
+    schedule.process.wait_for("does not continue the earlier ones").wait_for("verified", 3)
+    mark(cluster, schedule, "other")
+    schedule.stop()
+    [earlier] = schedule.path.glob(".replaced-*")
+    for path, value in ((earlier, "newer"), (schedule.path, "other")):
+        schedule.source = [path]
+        with schedule.restored(len(SHARDS), "--until", "latest") as copy:
+            assert copy.up()[1].ask("MGET", *KEYS) == [value] * len(KEYS)

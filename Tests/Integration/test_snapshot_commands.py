@@ -138,7 +138,7 @@ def test_a_schedule_keeps_the_newest_snapshots_and_touches_no_other_files(cluste
         (backups / directory / file).write_text("x")
 
     def own():
-        return [name for name in names(backups) if name not in leftovers | unrelated]
+        return [name for name in names(backups) if name not in leftovers | unrelated and not name.startswith("0-log-")]
 
     def complete():
         return [name for name in own() if "." not in name and "partial" not in name]

@@ -104,6 +104,6 @@ def test_skip_index_loses_only_the_flush(new_cluster, cleanup):
 
 def test_skip_index_refuses_shards(new_cluster, cleanup):
     backups = start_service(new_cluster(nodes=1, shards=2).start(), cleanup)
-    until("an archive exists", lambda: list(Path(backups).glob(".log-*/*.log")))
+    until("an archive exists", lambda: list(Path(backups).glob("0-log-*/*.log*")))
     output = new_cluster().kvctl("snapshot", "restore", "--skip-index", 5, backups, code=1).output
     assert "backups of a sharded cluster" in output

@@ -155,7 +155,43 @@ struct ArchiveFiles {
     @Test func onlyFilesBeforeASnapshotMayBeDeleted() throws {
         for range in [1...4, 5...8, 9...10] as [ClosedRange<UInt64>] { files.write(entries(range)) }
         let archive = try files.archive()
-        expectEqual([3, 4, 7, 8, 100].map { archive.files(through: LogIndex($0)).count }, [0, 1, 1, 2, 2])
+        let kept = [3, 4, 7, 8, 100].map { ArchiveFile.firstKept(of: archive.files, after: LogIndex($0)).rawValue }
+        expectEqual(kept, [1, 5, 5, 9, 9])
+    }
+
+    @discardableResult private func write(_ range: ClosedRange<UInt64>, isSealed: Bool) -> FileName {
+        let scratch = ArchiveFiles()
+        scratch.write(entries(range))
+        let name = FileName(ArchiveFile(LogIndex(range.lowerBound)...LogIndex(range.upperBound), isSealed: isSealed).name)
+        files.disk.files[name] = scratch[range.lowerBound]
+        return name
+    }
+
+    @Test func aSealedFileStandsForItsTailFilesWhicheverOfThemWereCopied() throws {
+        files.write([], first: 1)
+        for range in [1...2, 3...4, 9...10] as [ClosedRange<UInt64>] { write(range, isSealed: false) }
+        write(1...8, isSealed: true)
+        expectEqual(try files.archive().files.map(\.kind), [.sealed, .tail])
+        expectEqual(try files.read(from: 4).entries, entries(4...10))
+    }
+
+    @Test func aReaderContinuesWhenItsTailFilesAreSealedAndDeleted() throws {
+        let tails = [write(1...2, isSealed: false), write(3...4, isSealed: false)]
+        let archive = try files.archive()
+        write(1...4, isSealed: true)
+        files.disk.files[tails[1]] = nil
+        var items: [LogArchive.Item] = []
+        try archive.read(from: LogIndex(1)) { item in
+            items.append(item)
+            return true
+        }
+        expectEqual(items, entries(1...4).map { .entry($0) })
+    }
+
+    @Test func aLastFileThatEndsBeforeItsNameSaysIsDamaged() throws {
+        let name = write(1...4, isSealed: false)
+        files.disk.files[name]?.removeLast(blockBytes)
+        expectEqual(try files.read().gaps.map(\.first), [LogIndex(3)])
     }
 
     /// Whatever happens to the files, the reader returns only original entries, in order, and names every index that it skips.

@@ -29,7 +29,7 @@ enum LogCommand {
             let names: [String] = (try? directoryEntries(directory.path)) ?? []
             if names.contains(where: { BackupName($0)?.isStored == true }) {
                 throw Failure(
-                    "'\(directory.path)' has snapshots, but no log archive. If you copied it, include the hidden .log-* "
+                    "'\(directory.path)' has snapshots, but no log archive. If you copied it, include the 0-log-* or .log-* "
                         + "directories. Otherwise restore a snapshot, or run 'kvctl recover' on the nodes' directories")
             }
             throw Failure(

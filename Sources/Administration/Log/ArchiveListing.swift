@@ -53,8 +53,8 @@ struct ArchiveListing {
         let firstIndex = LogIndex(values[ifGiven: Tool.fromIndex] ?? 0)
         let shard: ShardID? = namesShards ? directory.shard : nil
         let place: String = shard.map { "shard \($0): " } ?? ""
-        // Start one file earlier: it may hold the first fragments of a large command, or the original of a repeated one.
-        let start: LogIndex = try directory.log().files.filter { $0 <= firstIndex }.suffix(2).first ?? .zero
+        // Earlier entries may hold the first fragments of a large command, or the original of a repeated one.
+        let start: LogIndex = ArchiveDirectory.contextStart(for: firstIndex)
         var lister = CommandLister(shortens: !values[Tool.full], search: search)
         // A progress bar would run into the listing on a terminal.
         try directory.read(from: start, showsProgress: !isJSON && !Console.isTerminal) { item in

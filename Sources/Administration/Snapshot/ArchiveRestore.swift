@@ -43,13 +43,12 @@ struct ArchiveRestore {
     private let backup: ClusterBackup
     private let isJSON: Bool
 
-    static func run(_ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
-        let path: String = values[Tool.snapshotDirectory]
+    static func run(_ path: String, _ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
         guard let backup = try ClusterBackup.chosen(at: path) else {
             _ = try directoryEntries(path)
             throw Failure(
                 "'\(path)' has no log archive. With --until, --until-index or --skip-index, pass the directory that was given to 'kvctl snapshot "
-                    + "schedule', not one snapshot in it. A copy must include the hidden directories .log-*")
+                    + "schedule', not one snapshot in it. A copy must include the directories 0-log-* or .log-*")
         }
         let skipping: SkippedEntries? = try SkippedEntries.given(values)
         if skipping != nil && backup.isSharded { throw SkippedEntries.refusalOfShards(in: path) }

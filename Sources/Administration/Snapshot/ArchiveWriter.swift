@@ -1,14 +1,16 @@
 import Base
 import CLinux
 import Client
+import Compression
 import Consensus
 import Database
 import Glibc
 import Restoring
 import Storage
 
-/// Appends entries to a log archive, durably. It never changes bytes that it wrote before: after a restart or a failed write, it
-/// continues in a new file.
+/// Appends entries to a log archive, durably. Every file appears whole and never changes, so the archive can be copied at any time.
+///
+/// New entries go into a small tail file at once, and later into a sealed file together with others (`ArchiveFile`).
 final class ArchiveWriter {
     /// The entry that the archive needs next; nil while the archive is empty.
     private(set) var next: LogIndex?
@@ -18,11 +20,17 @@ final class ArchiveWriter {
     let path: String
     private let backups: String
     private let format: ArchiveFormat
-    private let buffer: ByteBuffer = ByteBuffer()
-    private var file: (descriptor: Int32, path: String, byteCount: Int)?
+    /// The next sealed file.
+    private var unsealed: (first: LogIndex, since: Instant, content: ByteBuffer)?
+    /// When tail files were last deleted, and the first entry that was not sealed then.
+    private var sweep: (time: Instant, index: LogIndex) = (monotonicNow(), .zero)
+    private var newestPath: String?
 
-    /// A file is closed once it has this size.
-    private static let fileBytes: Int = 64 << 20
+    private static let sealBytes: Int = 8 << 20
+    /// Only sealed files go to the remote, so this is most of its lag.
+    private static let sealInterval: Nanoseconds = .milliseconds(20_000)
+    /// A tail file outlives its sealing by at least this time, for a copying tool that has listed it but not the sealed file.
+    private static let sweepInterval: Nanoseconds = .milliseconds(60_000)
 
     /// Creates the archive's directory, or finds the last intact entry in it.
     init(_ name: ArchiveDirectory.Name, in backups: String) throws(Failure) {
@@ -32,14 +40,43 @@ final class ArchiveWriter {
         format = ArchiveFormat(clusterID: name.clusterID)
         try continueUnshardedArchive()
         try createDirectory()
-        let directory = try ArchiveDirectory(name, in: backups)
-        guard let first = try directory.log().files.last else { return }
-        try sync("\(path)/\(ArchiveFormat.fileName(first: first))")
-        try directory.read(from: first, showsProgress: false) { if case .entry(let entry) = $0 { last = entry } }
-        next = last?.index.next ?? first
+        try resume(ArchiveDirectory(name, in: backups))
     }
 
-    deinit { closeFile() }
+    /// Reads the tail files that a crash has left unsealed, or else the last file.
+    private func resume(_ directory: ArchiveDirectory) throws(Failure) {
+        // Left by a crash on a file system without unnamed files.
+        for name in try directoryEntries(path) where name.hasSuffix(".tmp") && UInt64(name.prefix(20)) != nil {
+            unlink("\(path)/\(name)")
+        }
+        let all: [ArchiveFile] = try directory.log().files
+        let files: [ArchiveFile] = all.suffix(max(1, all.reversed().prefix { $0.kind == .tail }.count))
+        guard let oldest = files.first, let newest = files.last else { return }
+        if newest.kind == .plain { try sync("\(path)/\(newest.name)") }
+        var entries: [Entry] = []
+        var hasGap: Bool = false
+        try directory.read(from: oldest.first, showsProgress: false) { item in
+            switch item {
+            case .gap: hasGap = true
+            case .entry(let entry): if newest.kind == .plain { entries = [entry] } else if !hasGap { entries.append(entry) }
+            }
+        }
+        last = entries.last
+        let next: LogIndex = last?.index.next ?? oldest.first
+        self.next = next
+        newestPath = "\(path)/\(newest.name)"
+        // Their names would hide the entries that are fetched again.
+        let unusable: [ArchiveFile] = files.filter { $0.last ?? .zero >= next }
+        if newest.kind != .tail && unusable.isEmpty { return }
+        if entries.isEmpty { try mark(next) } else { addToUnsealed(entries) }
+        try seal()
+        for file in unusable where rename("\(path)/\(file.name)", "\(path)/\(file.name).damaged") != 0 {
+            throw .system("can't rename '\(path)/\(file.name)'")
+        }
+    }
+
+    /// Whether the file that this writer continues is gone.
+    var hasLostFile: Bool { newestPath.map(isAbsent) ?? false }
 
     /// When a cluster becomes sharded, its log continues as that of shard 0.
     private func continueUnshardedArchive() throws(Failure) {
@@ -57,7 +94,7 @@ final class ArchiveWriter {
     /// A killed process may have left its last block in the page cache only.
     private func sync(_ path: String) throws(Failure) {
         let descriptor: Int32 = open(path, O_RDONLY | O_CLOEXEC)
-        defer { if descriptor >= 0 { close(descriptor) } }
+        defer { if descriptor >= 0 { Glibc.close(descriptor) } }
         if descriptor < 0 || fsync(descriptor) != 0 { throw .system("can't sync '\(path)'") }
     }
 
@@ -67,29 +104,30 @@ final class ArchiveWriter {
         return statvfs(path, &usage) == 0 ? Int(clamping: usage.f_bavail) * Int(usage.f_frsize) : nil
     }
 
-    /// The next entries go into a new file.
-    func closeFile() {
-        if let file { close(file.descriptor) }
-        file = nil
-    }
-
     /// Continues at a later entry. The empty file records that position across a restart.
     func skip(to index: LogIndex) throws(Failure) {
         check(next.map { $0 < index } ?? true, "the archive skips forward")
-        try createFile(first: index)
+        try seal()
+        try mark(index)
         (next, last) = (index, nil)
     }
 
-    /// Moves the archive and its snapshots into a backup directory of their own, where retention leaves them alone, and starts an empty
-    /// archive. Returns that directory.
+    private func mark(_ index: LogIndex) throws(Failure) {
+        try createDirectory()
+        let header: ByteBuffer = ByteBuffer()
+        format.appendFileHeader(first: index, to: header)
+        defer { withExtendedLifetime(header) {} }
+        try write(ArchiveFile(first: index)) { output throws(Failure) in try output.write(header.view) }
+    }
+
+    /// Moves the archive and its snapshots into a backup directory of their own, where retention leaves them alone. Returns that
+    /// directory. The writer can't be used afterwards.
     func setAside() throws(Failure) -> String {
+        try close()
         // The archive moves last, so that the next run finishes an interrupted move.
         let snapshots: [ScheduledSnapshot] = try ScheduledSnapshot.all(in: backups, of: format.clusterID)
-        let target: String = try BackupDirectory.setAside(
+        return try BackupDirectory.setAside(
             snapshots.filter { $0.base(of: name.shard).map(isFromNewCluster) != true }.map(\.path) + [path], in: backups)
-        closeFile()
-        (next, last) = (nil, nil)
-        return target
     }
 
     /// Whether a snapshot is later than the archive's last entry, although its index is not.
@@ -100,43 +138,66 @@ final class ArchiveWriter {
 
     func append(_ entries: [Entry]) throws(Failure) {
         check(entries.first?.index == next && !entries.isEmpty, "entries are archived in order")
-        if file?.byteCount ?? .max >= Self.fileBytes { try createFile(first: entries[0].index) }
-        buffer.truncate(to: 0)
+        let buffer: ByteBuffer = ByteBuffer()
+        format.appendFileHeader(first: entries[0].index, to: buffer)
         format.appendBlock(entries, to: buffer)
-        try writeBuffer()
-        (next, last) = (entries.last?.index.next, entries.last)
+        defer { withExtendedLifetime(buffer) {} }
+        let file: ArchiveFile = ArchiveFile(entries[0].index...entries[entries.count - 1].index, isSealed: false)
+        try write(file) { output throws(Failure) in try output.write(buffer.view) }
+        addToUnsealed(entries)
     }
 
-    /// A file that already has this name holds no entry that was known to be durable, so it is replaced.
-    private func createFile(first: LogIndex) throws(Failure) {
-        closeFile()
-        try createDirectory()
-        let name: String = "\(path)/\(ArchiveFormat.fileName(first: first))"
-        unlink(name)
-        let descriptor: Int32 = open(name, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-        if descriptor < 0 { throw .system("can't create '\(name)'") }
-        file = (descriptor, name, 0)
-        buffer.truncate(to: 0)
-        format.appendFileHeader(first: first, to: buffer)
-        try writeBuffer()
-        do throws(Failure) { try syncDirectory(path) } catch {
-            closeFile()
-            throw error
+    private func addToUnsealed(_ entries: [Entry]) {
+        let content: ByteBuffer = unsealed?.content ?? ByteBuffer()
+        if unsealed == nil {
+            unsealed = (entries[0].index, monotonicNow(), content)
+            format.appendFileHeader(first: entries[0].index, to: content)
         }
+        format.appendBlock(entries, to: content)
+        last = entries.last
+        next = last?.index.next
     }
 
-    /// After a failure the file's content is unknown, even if a later fsync succeeds, so the file is not used again.
-    private func writeBuffer() throws(Failure) {
-        guard let (descriptor, name, _) = file else { unreachable("a file is open before it is written") }
-        var rest: ByteView = buffer.view
-        while !rest.isEmpty {
-            let count: Int = write(descriptor, rest.start, rest.count)
-            if count > 0 { rest = rest.dropFirst(count) } else if errno != EINTR { break }
-        }
-        if !rest.isEmpty || fdatasync(descriptor) != 0 {
-            defer { closeFile() }
-            throw .system("can't write '\(name)'")
-        }
-        file?.byteCount += buffer.count
+    // MARK: sealing
+
+    var isSealed: Bool { unsealed == nil }
+
+    /// Call before each `append`.
+    func sealIfDue() throws(Failure) {
+        let now: Instant = monotonicNow()
+        if let unsealed, unsealed.content.count >= Self.sealBytes || now - unsealed.since >= Self.sealInterval { try seal() }
+        if now - sweep.time < Self.sweepInterval { return }
+        try removeTailFiles(before: exchange(&sweep, with: (now, unsealed?.first ?? next ?? .zero)).index)
+    }
+
+    /// Writes the entries of the tail files as one compressed file.
+    func seal() throws(Failure) {
+        guard let (first, _, content) = unsealed, let last else { return }
+        let bytes: [UInt8] = withExtendedLifetime(content) { Compressor.compress(content.view) }
+        try write(ArchiveFile(first...last.index, isSealed: true)) { output throws(Failure) in try output.write(bytes) }
+        unsealed = nil
+    }
+
+    /// Leaves no tail files.
+    func close() throws(Failure) {
+        try seal()
+        if let next { try removeTailFiles(before: next) }
+    }
+
+    private func removeTailFiles(before index: LogIndex) throws(Failure) {
+        if index == .zero { return }
+        let directory: ArchiveDirectory = try ArchiveDirectory(name, in: backups)
+        // A tail file is needed again if its sealed file was deleted.
+        let needed: [ArchiveFile] = try directory.log().files.filter { $0.kind == .tail }
+        try directory.removeFiles { $0.kind == .tail && $0.first < index && !needed.contains($0) }
+    }
+
+    /// A file that already has this name is left from a failed write, so it is replaced.
+    private func write(_ file: ArchiveFile, _ fill: (NewFile) throws(Failure) -> Void) throws(Failure) {
+        let target: String = "\(path)/\(file.name)"
+        let output: NewFile = try NewFile(target, replaces: fileExists(target))
+        try fill(output)
+        try output.finish()
+        newestPath = target
     }
 }

@@ -10,18 +10,34 @@ import Restoring
 final class BackupDirectory {
     let path: String
     let clusterID: ClusterID
-    private let descriptor: Int32
+    private var descriptor: Int32 = -1
 
     /// Creates and locks the directory, so that only one schedule uses it.
     init(_ path: String, clusterID: ClusterID) throws(Failure) {
         self.path = path
         self.clusterID = clusterID
+        try lock()
+        // Release 0.5.0 hid the archives from `cp backups/*`.
+        for archive in try ArchiveDirectory.all(in: path, of: nil) where archive.path.hasSuffix(archive.name.hiddenText) {
+            if rename(archive.path, "\(path)/\(archive.name.text)") != 0 { throw .system("can't rename '\(archive.path)'") }
+        }
+    }
+
+    /// Does nothing unless the locked directory was deleted or moved away.
+    func lock() throws(Failure) {
+        var (held, named): (stat, stat) = (stat(), stat())
+        if fstat(descriptor, &held) == 0, stat(path, &named) == 0, (held.st_dev, held.st_ino) == (named.st_dev, named.st_ino) {
+            return
+        }
         try makeDirectory(path)
-        descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        if descriptor < 0 { throw .system("can't open the directory '\(path)'") }
-        if flock(descriptor, LOCK_EX | LOCK_NB) != 0 {
+        let opened: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        if opened < 0 { throw .system("can't open the directory '\(path)'") }
+        if flock(opened, LOCK_EX | LOCK_NB) != 0 {
+            close(opened)
             throw Failure("another 'kvctl snapshot schedule' is already using '\(path)'")
         }
+        if descriptor >= 0 { close(descriptor) }
+        descriptor = opened
     }
 
     deinit { if descriptor >= 0 { close(descriptor) } }
@@ -42,19 +58,21 @@ final class BackupDirectory {
 
     /// Durably renames a verified snapshot to its final name.
     func keep(_ unfinished: BackupName, as name: BackupName) throws(Failure) {
+        // Without an earlier snapshot, nothing shows that this one continues the history on the remote.
+        if try !names().contains(where: { snapshot($0) != nil }) { try BackupSeries.end(in: path) }
         if rename(path(of: unfinished), path(of: name)) != 0 {
             throw .system("can't rename '\(path(of: unfinished))' to '\(path(of: name))'")
         }
         if fsync(descriptor) != 0 { throw .system("can't sync '\(path)'") }
     }
 
-    /// Deletes the snapshots beyond `keep`, once `newest` is verified. Returns a log line for each, whether or not it succeeded.
+    /// Deletes the snapshots beyond `retention`, once `newest` is verified. Returns a log line for each, whether or not it succeeded.
     ///
     /// - Parameter lost: the shards of which `newest` lacks a quorum. Snapshots with more of their parts stay.
-    func trim(keep: Int, newest: BackupName, lost: [ShardID]) throws(Failure) -> [String] {
+    func trim(_ retention: Retention, newest: BackupName, lost: [ShardID]) throws(Failure) -> [String] {
         guard let replacement = snapshot(newest) else { return [] }
         var lines: [String] = []
-        for name in BackupName.surplus(try names(), keep: keep, newest: newest) {
+        for name in BackupName.surplus(try names(), retention, newest: newest) {
             if lost.contains(where: { snapshot(name)?.parts(of: $0).count ?? 0 > replacement.parts(of: $0).count }) { continue }
             do throws(Failure) {
                 if snapshot(name)?.isAhead(of: replacement) == true { throw Failure("it has writes that the new snapshot lacks") }
@@ -117,6 +135,7 @@ final class BackupDirectory {
     /// Moves snapshots and archives, in order, into a backup directory of their own, where retention leaves them alone. Returns
     /// that directory.
     static func setAside(_ paths: [String], in backups: String) throws(Failure) -> String {
+        try BackupSeries.end(in: backups)
         let target: String = "\(backups)/.replaced-\(UTC.name(milliseconds: wallMilliseconds()))"
         if mkdir(target, 0o700) != 0 && errno != EEXIST { throw .system("can't create the directory '\(target)'") }
         for source in paths where rename(source, target + source.dropFirst(backups.count)) != 0 {

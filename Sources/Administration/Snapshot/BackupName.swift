@@ -4,7 +4,7 @@ import DistributedSnapshot
 /// missing.
 ///
 /// The name is `<timestamp>.unfinished` during the download, and gets the suffix ".removing" during deletion.
-package struct BackupName: Equatable, Sendable {
+package struct BackupName: Comparable, Sendable {
     /// The time of the snapshot, in the format of `UTC.name`.
     package var timestamp: String
     /// Nil while the snapshot is unfinished.
@@ -59,13 +59,18 @@ package struct BackupName: Equatable, Sendable {
     /// Whether the snapshot is fully stored and not being deleted.
     package var isStored: Bool { id != nil && !isRemoving }
 
-    /// The snapshots to delete so that `keep` remain, oldest first. They are ordered by ID, which increases even if clocks jump.
+    /// The snapshots to delete according to `retention`, oldest first.
     ///
     /// - Parameter newest: the snapshot just taken. Only snapshots of its kind (complete or partial) are candidates, so a partial
     ///   snapshot never displaces a complete one.
-    package static func surplus(_ names: [BackupName], keep: Int, newest: BackupName) -> [BackupName] {
-        names.filter { $0.isStored && $0.isPartial == newest.isPartial && $0 != newest }
-            .sorted { ($0.id?.rawValue ?? 0, $0.timestamp) < ($1.id?.rawValue ?? 0, $1.timestamp) }
-            .dropLast(max(0, keep - 1))
+    package static func surplus(_ names: [BackupName], _ retention: Retention, newest: BackupName) -> [BackupName] {
+        let older: [BackupName] = names.filter { $0.isStored && $0.isPartial == newest.isPartial && $0 != newest }.sorted()
+        let kept: Set<Int> = retention.kept(of: (older + [newest]).map { Int64(clamping: $0.id?.milliseconds ?? 0) })
+        return older.indices.filter { !kept.contains($0) }.map { older[$0] }
+    }
+
+    /// By ID, which increases even if clocks jump.
+    package static func < (a: BackupName, b: BackupName) -> Bool {
+        (a.id?.rawValue ?? 0, a.timestamp) < (b.id?.rawValue ?? 0, b.timestamp)
     }
 }

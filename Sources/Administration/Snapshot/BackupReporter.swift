@@ -14,6 +14,7 @@ import Synchronization
 /// snapshot keeps the schedule busy for long. A failed report never stops a backup.
 final class BackupReporter {
     typealias ArchiveStatus = @Sendable () -> LogArchiver.Status
+    typealias RemoteStatus = @Sendable () -> RemoteCopier.Status
 
     private struct State {
         var cluster: ClusterFile
@@ -21,10 +22,13 @@ final class BackupReporter {
         var snapshot: SnapshotID = .none
         var failure: String = ""
         var archives: [ArchiveStatus] = []
+        let remote: RemoteStatus?
+        var sentRemote: RemoteCopier.Status?
         var sentArchiveFailure: String = ""
         var nextReportAt: Instant = .never
         var isStopping: Bool = false
-        var lastRefusal: String = ""
+        /// By subcommand.
+        var lastRefusals: [String: String] = [:]
 
         /// How far the slowest archive is behind, in milliseconds, and why; -1 without an archive.
         var archive: (lag: Int64, failure: String) {
@@ -38,12 +42,36 @@ final class BackupReporter {
             let words: [String] = ["REPORT", "\(interval.seconds)", "\(snapshot.rawValue)", failure, "\(lag)", archiveFailure]
             sentArchiveFailure = archiveFailure
             nextReportAt = monotonicNow() + BackupReporter.reportInterval
-            for shard in shards {
-                guard let problem = BackupReporter.send(words, to: shard, of: cluster), shard == .first else { continue }
-                nextReportAt = monotonicNow() + BackupReporter.retryInterval
-                if !problem.isRefusal || exchange(&lastRefusal, with: problem.text) == problem.text { continue }
-                Console.error("the cluster can't monitor these backups: \(problem.text)\n")
+            for shard in shards { send(words, to: shard) }
+            sendRemote()
+        }
+
+        /// Whether the off-site copy has advanced by much, or has begun or stopped to fail.
+        var hasRemoteNews: Bool {
+            guard let status = remote?(), let sent = sentRemote else { return false }
+            let earliest: Instant = sent.completeAt.map { $0 + BackupReporter.remoteStep } ?? Instant(nanoseconds: 0)
+            return status.failure.isEmpty != sent.failure.isEmpty || status.completeAt.map { $0 >= earliest } == true
+        }
+
+        mutating func sendRemote() {
+            guard let status = remote?() else {
+                // An earlier schedule may have had a remote. A cluster that refuses the command knows of none.
+                if sentRemote == nil && BackupReporter.send(["REMOTE", "-1", ""], to: .first, of: cluster)?.isRefusal != false {
+                    sentRemote = RemoteCopier.Status()
+                }
+                return
             }
+            sentRemote = status
+            let lag: String = status.completeAt.map { "\((monotonicNow() - $0).rawValue / 1_000_000)" } ?? "-2"
+            send(["REMOTE", lag, status.failure], to: .first)
+        }
+
+        private mutating func send(_ words: [String], to shard: ShardID) {
+            guard let problem = BackupReporter.send(words, to: shard, of: cluster), shard == .first else { return }
+            nextReportAt = monotonicNow() + BackupReporter.retryInterval
+            if !problem.isRefusal || lastRefusals.updateValue(problem.text, forKey: words[0]) == problem.text { return }
+            Console.error(
+                "the cluster can't monitor \(words[0] == "REMOTE" ? "the off-site copy" : "these backups"): \(problem.text)\n")
         }
     }
 
@@ -51,10 +79,13 @@ final class BackupReporter {
         /// It is held while a report is sent, so that reports arrive in order.
         let state: Mutex<State>
 
-        init(_ cluster: ClusterFile, _ interval: Interval) { state = Mutex(State(cluster: cluster, interval: interval)) }
+        init(_ cluster: ClusterFile, _ interval: Interval, _ remote: RemoteStatus?) {
+            state = Mutex(State(cluster: cluster, interval: interval, remote: remote))
+        }
     }
 
     private static let reportInterval: Nanoseconds = .milliseconds(30_000)
+    private static let remoteStep: Nanoseconds = .milliseconds(10_000)
     private static let retryInterval: Nanoseconds = .milliseconds(5_000)
     /// A shorter failure of the archive, such as an election, is not reported.
     private static let archiveGrace: Nanoseconds = .milliseconds(5_000)
@@ -62,8 +93,8 @@ final class BackupReporter {
     private let shared: Shared
     private let thread: WorkerThread<Void>
 
-    init(_ cluster: ClusterFile, every interval: Interval) throws(Failure) {
-        let shared: Shared = Shared(cluster, interval)
+    init(_ cluster: ClusterFile, every interval: Interval, remote: RemoteStatus?) throws(Failure) {
+        let shared: Shared = Shared(cluster, interval, remote)
         self.shared = shared
         do throws(PosixError) {
             thread = try WorkerThread(name: "kvctl report", capacity: 1) {
@@ -80,6 +111,7 @@ final class BackupReporter {
             if state.nextReportAt <= monotonicNow() || state.archive.failure.isEmpty != state.sentArchiveFailure.isEmpty {
                 state.send(to: [.first])
             }
+            if state.hasRemoteNews { state.sendRemote() }
             return true
         }
     }

@@ -18,6 +18,10 @@ final class LogArchiver {
         var archivedTime: WallTime?
         /// When the last attempt began that left nothing to fetch.
         var caughtUpAt: Instant?
+        /// The same for the entries in sealed files.
+        var sealedAt: Instant?
+        /// Since when the shard's log contradicts the archive.
+        var divergedAt: Instant?
         /// `ArchiveDirectory.identity`, once the archive is open.
         var identity: UInt64?
         let startedAt: Instant = monotonicNow()
@@ -66,7 +70,13 @@ final class LogArchiver {
     /// Reads `status` from another thread.
     var statusReader: BackupReporter.ArchiveStatus { { [shared] in shared.status.withLock { $0 } } }
 
-    func snapshotStored(bytes: Int) { shared.status.withLock { $0.reserveBytes = max(Self.reserveBytesMin, 2 * bytes) } }
+    /// Also seals the entries that lead past the snapshot, so that the remote gets them together with it.
+    func snapshotStored(bytes: Int) {
+        shared.status.withLock { status in
+            status.reserveBytes = max(Self.reserveBytesMin, 2 * bytes)
+            status.wantsNewFile = true
+        }
+    }
 
     /// Fetches once more, and ends the thread.
     func stop() {
@@ -87,6 +97,7 @@ private final class ArchiveLoop {
     private static let shortLogGrace: Nanoseconds = .milliseconds(30_000)
     /// A single shard that has lost entries learns that from the others within this time, and then refuses to serve its log.
     private static let rollbackGrace: Nanoseconds = .milliseconds(5_000)
+    private static let diverged: Failure = Failure("the shard's log does not continue the archive: it has lost committed entries")
     private static let newLogEnd: LogIndex = LogIndex(10_000)
 
     private let source: LogSource
@@ -126,6 +137,7 @@ private final class ArchiveLoop {
             while monotonicNow() < deadline && !status.isStopping { poll(nil, 0, 25) }
         }
         if source.isConnected { _ = attempt() }
+        do throws(Failure) { try writer?.close() } catch { warn(error.message) }
     }
 
     /// Returns how long to wait before the next attempt.
@@ -133,15 +145,22 @@ private final class ArchiveLoop {
         do throws(Failure) {
             let began: Instant = monotonicNow()
             let hasMore: Bool = try step()
-            if !hasMore { shared.status.withLock { $0.caughtUpAt = began } }
+            if !hasMore && isCompared { shared.status.withLock { $0.caughtUpAt = began } }
             if hasReported { inform("archiving the log again") }
             (failingSince, hasReported) = (nil, false)
             shared.status.withLock { [index = writer?.next?.previous] in ($0.archivedIndex, $0.problem) = (index, nil) }
             return hasMore ? Nanoseconds(0) : Self.pollInterval
         } catch {
             let since: Instant = failingSince ?? monotonicNow()
-            (failingSince, isCompared, shortSince) = (since, false, nil)
-            differentSince = nil
+            failingSince = since
+            isCompared = false
+            if error != Self.diverged {
+                shortSince = nil
+                differentSince = nil
+                shared.status.withLock { $0.divergedAt = nil }
+            }
+            // The cluster may be lost, so the remote needs the last entries now. `sealIfDue` reports it if this fails.
+            try? writer?.seal()
             shared.status.withLock { $0.problem = error.message }
             if !hasReported && (error == LogSource.unsupported || monotonicNow() - since >= Self.reportDelay) {
                 warn("can't archive the log, snapshots continue: \(error.message)")
@@ -164,7 +183,15 @@ private final class ArchiveLoop {
             if let next = writer?.next { inform("archiving the log in '\(writer?.path ?? "")', resuming at entry \(next)") }
             return try step()
         }
-        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { writer.closeFile() }
+        if writer.hasLostFile {
+            warn("the newest file of '\(writer.path)' was deleted; fetching its entries again")
+            self.writer = nil
+            isCompared = false
+            return true
+        }
+        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { try writer.seal() }
+        try writer.sealIfDue()
+        if writer.isSealed { shared.status.withLock { $0.sealedAt = $0.caughtUpAt } }
         if let free = writer.freeBytes, free < status.reserveBytes {
             throw Failure(
                 "the disk of '\(backups)' has \(byteSize(Int64(free))) free, below the \(byteSize(Int64(status.reserveBytes))) "
@@ -183,6 +210,7 @@ private final class ArchiveLoop {
         let page: LogSource.Page = try checked(source.page(from: next), writer)
         if isShort(page, of: next.previous) { return try replaceArchive(writer) }
         isCompared = page.commitIndex >= next.previous
+        if isCompared { shared.status.withLock { $0.divergedAt = nil } }
         if let last = page.entries.last {
             try writer.append(page.entries)
             if let time = page.entries.last(where: { $0.kind == .command })?.causalTime {
@@ -207,7 +235,10 @@ private final class ArchiveLoop {
         }
         if page.identity == writer.name.identity { return page }
         // A follower may not have applied yet the entry that gave the shard its identity.
-        if isLeader || writer.name.identity == 0 { self.writer = nil }
+        if isLeader || writer.name.identity == 0 {
+            try writer.close()
+            self.writer = nil
+        }
         throw Failure("node \(page.node) does not have the log that '\(writer.path)' holds")
     }
 
@@ -236,8 +267,17 @@ private final class ArchiveLoop {
     private func replaceArchive(_ writer: ArchiveWriter) throws(Failure) -> Bool {
         let since: Instant = differentSince ?? monotonicNow()
         differentSince = since
-        if writer.name.identity != 0 && monotonicNow() - since < Self.rollbackGrace { return false }
+        if writer.name.identity != 0 {
+            if monotonicNow() - since < Self.rollbackGrace { return false }
+            // The other shards' archives need the same snapshots, so only the schedule may move them, and all together.
+            shared.status.withLock { status in
+                if status.divergedAt == nil { status.needsSnapshot = true }
+                status.divergedAt = since
+            }
+            throw Self.diverged
+        }
         let path: String = try writer.setAside()
+        self.writer = nil
         differentSince = nil
         shortSince = nil
         warn(
@@ -252,5 +292,5 @@ private final class ArchiveLoop {
     private var prefix: String { shardCount > 1 || source.shard != .first ? "shard \(source.shard): " : "" }
 
     private func inform(_ line: String) { SnapshotSchedule.log(prefix + line, isJSON: isJSON) }
-    private func warn(_ line: String) { Console.error("\(UTC.text(milliseconds: wallMilliseconds())) \(prefix)\(line)\n") }
+    private func warn(_ line: String) { SnapshotSchedule.warn(prefix + line) }
 }

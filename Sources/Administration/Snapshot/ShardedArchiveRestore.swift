@@ -17,6 +17,12 @@ struct ShardedArchiveRestore {
         let leftOut: [ArchiveRecovery.ListedCommand]
     }
 
+    private enum Outcome {
+        case written(ClusterFile)
+        /// The new cluster would complete a flush that this shard has begun by this entry.
+        case openFlush(ShardID, LogIndex)
+    }
+
     private static let leftOutMax: Int = 10
     /// `--until latest` warns if the archives end further apart.
     private static let spreadMax: Int64 = 5_000_000
@@ -27,12 +33,32 @@ struct ShardedArchiveRestore {
     private var account: KeyAccount = KeyAccount()
 
     static func run(_ backup: ClusterBackup, _ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
-        var restore = ShardedArchiveRestore(
-            backup: backup, time: try time(of: point, shard: values[ifGiven: Tool.shard], in: backup))
-        let target = try RestoreTarget(values[Tool.data])
-        let cluster: ClusterFile = try restore.write(to: target, values)
-        Console.output(values[Tool.json] ? restore.json(cluster, target.path) : restore.text(cluster, target.path))
-        return 0
+        var time: WallTime = try time(of: point, shard: values[ifGiven: Tool.shard], in: backup)
+        while true {
+            var restore: ShardedArchiveRestore = ShardedArchiveRestore(backup: backup, time: time)
+            let path: String = values[Tool.data]
+            switch try restore.write(to: RestoreTarget(path), values, allowsOpenFlush: point == .endOfLog) {
+            case .written(let cluster):
+                Console.output(values[Tool.json] ? restore.json(cluster, path) : restore.text(cluster, path))
+                return 0
+            case .openFlush(let home, let index): time = try restore.timeBeforeFlush(in: home, through: index)
+            }
+        }
+    }
+
+    /// A shard executes a flush, and writes its audit line, some entries after the client's request has reached the home shard.
+    private func timeBeforeFlush(in home: ShardID, through index: LogIndex) throws(Failure) -> WallTime {
+        let problem: String = "a FLUSHALL, FLUSHDB or SWAPDB was under way, and the new cluster would complete it"
+        for archive in try backup.archives(of: home).reversed() {
+            guard let request = try archive.lastEntry(with: TransactionSummary.flushCommands, through: index),
+                let requested = try archive.causalTime(after: request.previous), requested <= time
+            else { continue }
+            Console.error(
+                "at \(CommandText.text(time)) \(problem). Restoring to the moment before it was sent instead: "
+                    + "--shard \(home) --until-index \(request.previous)\n")
+            return WallTime(microseconds: requested.microseconds - 1)
+        }
+        throw failure(problem + ". Choose an earlier point")
     }
 
     private init(backup: ClusterBackup, time: WallTime) { (self.backup, self.time) = (backup, time) }
@@ -58,7 +84,7 @@ struct ShardedArchiveRestore {
         return WallTime(microseconds: first.microseconds - 1)
     }
 
-    private mutating func write(to target: RestoreTarget, _ values: Values) throws(Failure) -> ClusterFile {
+    private mutating func write(to target: RestoreTarget, _ values: Values, allowsOpenFlush: Bool) throws(Failure) -> Outcome {
         let clusterID: ClusterID = try ClusterUp.generateClusterID()
         var across: CrossShardVerification = CrossShardVerification()
         var cluster: ClusterFile?
@@ -68,6 +94,9 @@ struct ShardedArchiveRestore {
             let state: ClusterBackup.State = try backup.state(
                 of: ShardID(shards.count), identity: identities[shards.count], at: .time(time), isQuiet: values[Tool.json])
             let machine: StateMachine = state.machine
+            if !allowsOpenFlush && TransactionSummary(machine)?.hasOpenFlush == true {
+                return .openFlush(ShardID(shards.count), machine.appliedIndex)
+            }
             if shards.isEmpty, let first = machine.shard {
                 identities = first.record.slots.shards.map { first.members(of: $0)?.identity }
             }
@@ -94,7 +123,7 @@ struct ShardedArchiveRestore {
         guard let cluster else { unreachable("a cluster has at least one shard") }
         try target.finish(cluster)
         account = target.account
-        return cluster
+        return .written(cluster)
     }
 
     // MARK: output

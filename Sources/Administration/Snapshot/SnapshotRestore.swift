@@ -11,13 +11,24 @@ import Storage
 /// `kvctl snapshot restore DIR`: creates the data directory of a new cluster from a snapshot.
 enum SnapshotRestore {
     static func run(_ values: Values) throws(Failure) -> Int32 {
-        if let point = try ArchiveRestore.point(values) { return try ArchiveRestore.run(values, to: point) }
+        if values[RemoteRestore.flag] { return try RemoteRestore.run(values) }
+        let path: String = values[Tool.snapshotDirectory]
+        if let point = try ArchiveRestore.point(values) { return try ArchiveRestore.run(path, values, to: point) }
+        if try !ArchiveDirectory.all(at: path).isEmpty {
+            throw Failure(
+                "'\(path)' is not a snapshot, but holds scheduled ones. Add '--until latest' to restore every archived write, or "
+                    + "'--until TIME', or name one of its snapshots")
+        }
+        return try restore(path, values)
+    }
+
+    static func restore(_ path: String, _ values: Values) throws(Failure) -> Int32 {
         if values[ifGiven: Tool.shard] != nil {
             throw .usage("all shards are restored together; use --shard only with --until-index")
         }
         let isQuiet = values[Tool.json]
         let target = try RestoreTarget(values[Tool.data])
-        let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
+        let snapshot = try SnapshotDirectory(path)
         let clusterID = try ClusterUp.generateClusterID()
         var cluster: ClusterFile?
         var across: CrossShardVerification = CrossShardVerification()

@@ -5,6 +5,7 @@ import Database
 import DistributedSnapshot
 import Glibc
 import Node
+import RESP
 import Restoring
 
 /// `kvctl snapshot schedule DIR`: takes a snapshot immediately and then at every interval, until SIGINT, SIGTERM or SIGHUP.
@@ -13,6 +14,10 @@ import Restoring
 /// the snapshots.
 struct SnapshotSchedule {
     static let noArchive: Flag = Flag("no-archive", help: "Only take snapshots; don't archive the log between them.")
+    static let options: [any Declaration] = [
+        Tool.every, Tool.keep, Retention.hourly, Retention.daily, Retention.weekly, RemoteCopier.option, Tool.strict, Tool.causal,
+        Tool.snapshotTimeout, noArchive, Tool.backups,
+    ]
     /// The longest pause before another attempt at a snapshot that the archive needs.
     private static let retryInterval: Nanoseconds = .milliseconds(30_000)
 
@@ -20,7 +25,11 @@ struct SnapshotSchedule {
     /// How the operator specified the cluster, for messages.
     private let place: String
     private let backups: BackupDirectory
-    private let keep: Int
+    private let retention: Retention
+    private var inventory: BackupInventory
+    /// Files were deleted, and no snapshot has been started since.
+    private var hasLostFiles: Bool = false
+    private let copier: RemoteCopier?
     private let request: SnapshotTake.Request
     private let isJSON: Bool
     private let stop: StopSignals
@@ -30,7 +39,10 @@ struct SnapshotSchedule {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.causal] && values[Tool.strict] { throw SnapshotTake.exclusive }
         var schedule = try SnapshotSchedule(values)
-        defer { schedule.reporter.stop() }
+        defer {
+            schedule.copier?.stop()
+            schedule.reporter.stop()
+        }
         return try schedule.run(every: values[Tool.every], archives: !values[noArchive])
     }
 
@@ -39,21 +51,26 @@ struct SnapshotSchedule {
         place = ClusterFile.place(values)
         guard let clusterID = ClusterID(text: cluster.clusterID) else { throw Failure("the cluster has no valid cluster ID") }
         backups = try BackupDirectory(values[Tool.backups], clusterID: clusterID)
-        keep = values[Tool.keep]
+        retention = Retention(values)
+        inventory = BackupInventory(backups)
         request = SnapshotTake.Request(strict: !values[Tool.causal], milliseconds: values[ifGiven: Tool.snapshotTimeout])
         isJSON = values[Tool.json]
         stop = StopSignals()
-        reporter = try BackupReporter(cluster, every: values[Tool.every])
+        copier =
+            if let path = values[ifGiven: RemoteCopier.option] { try RemoteCopier(path, isJSON: values[Tool.json]) } else { nil }
+        reporter = try BackupReporter(cluster, every: values[Tool.every], remote: copier?.statusReader)
     }
 
     private mutating func run(every interval: Interval, archives: Bool) throws(Failure) -> Int32 {
         for line in try backups.cleanUp() { log(line) }
         if !isJSON {
             log(
-                "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping the last \(keep); press Ctrl-C to stop"
+                "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping \(retention.text); press Ctrl-C to stop"
             )
         }
         if archives { archivers = ShardArchivers(backups.clusterID, in: backups.path, isJSON: isJSON) }
+        try archivers?.start(for: cluster)
+        try planUploads()
         var next = monotonicNow()
         // The pause before the next attempt, while an archive needs a snapshot.
         var retry: Nanoseconds?
@@ -62,7 +79,9 @@ struct SnapshotSchedule {
             try archivers?.start(for: cluster)
             reporter.watch(cluster, archives: archivers?.statusReaders ?? [])
             // A snapshot fails while a shard is being added or removed, which is soon over.
-            if archivers?.snapshotBegins() == true {
+            if archivers?.snapshotBegins() == true || hasLostFiles {
+                hasLostFiles = false
+                copier?.awaitSnapshot()
                 retry = cluster.shardCount == nil ? Self.retryInterval : .milliseconds(1_000)
             }
             if round() { retry = archivers?.lacksShard == true ? retry ?? Self.retryInterval : nil }
@@ -78,13 +97,28 @@ struct SnapshotSchedule {
         }
     }
 
-    /// Returns true on a signal, and false at the deadline or as soon as an archive needs a snapshot.
-    private func waitForStop(until deadline: Instant) -> Bool {
-        guard let archivers else { return stop.wait(until: deadline) }
+    /// Returns true on a signal, and false at the deadline or as soon as a snapshot is needed.
+    private mutating func waitForStop(until deadline: Instant) -> Bool {
         while !stop.wait(until: min(deadline, monotonicNow() + .milliseconds(100))) {
-            if monotonicNow() >= deadline || archivers.needsSnapshot { return false }
+            // An archiver that has lost its files asks for a snapshot at once.
+            let isNeeded: Bool = archivers?.needsSnapshot == true
+            if inventory.isDue || isNeeded { checkInventory() }
+            if monotonicNow() >= deadline || isNeeded || hasLostFiles { return false }
         }
         return true
+    }
+
+    private mutating func checkInventory() {
+        guard let loss = inventory.takeLoss() else { return }
+        hasLostFiles = true
+        Self.warn(loss + "; taking a snapshot now")
+        reporter.report(to: cluster, failure: loss)
+    }
+
+    private func planUploads() throws(Failure) {
+        if let copier, let plan = try UploadPlan(backups, retention) {
+            copier.follow(plan, archivers: archivers?.statusReaders ?? [])
+        }
     }
 
     /// Takes, downloads and verifies one snapshot. A failure is reported and does not stop the schedule.
@@ -94,17 +128,22 @@ struct SnapshotSchedule {
         let began = monotonicNow()
         let timestamp = wallMilliseconds()
         do throws(Failure) {
+            try backups.lock()
             let unfinished = BackupName(timestamp: UTC.name(milliseconds: timestamp))
             let target = try SnapshotTarget(backups.path(of: unfinished))
             var server = try initiator()
             if ClusterFile.isUnsharded(server.node.client) {
                 try BackupDirectory.requireOneShard(in: backups.path, of: backups.clusterID, node: server.node.id)
             }
+            try requireNoRollback()
             let (id, _) = try SnapshotTake.take(&server, request, of: cluster, isQuiet: true, stop: stop)
             var collector = try SnapshotCollector(cluster, id, isQuiet: true, stop: stop)
             let collected = try collector.collect(into: target, allowsAbsent: false)
             let lostShards: [ShardID]
-            do throws(Failure) { lostShards = try verify(target.path) } catch {
+            do throws(Failure) {
+                try requireNoRollback()
+                lostShards = try verify(target.path)
+            } catch {
                 target.discard()
                 throw error
             }
@@ -113,15 +152,20 @@ struct SnapshotSchedule {
             try backups.keep(unfinished, as: name)
             let seconds = Double((monotonicNow() - began).rawValue) / 1e9
             var notes: [String] = collector.removeFromNodes(collected)
-            try setAsideEarlierHistory(before: name)
+            checkInventory()
+            // What disappears from here on is the schedule's own work.
+            defer { _ = inventory.takeLoss() }
+            let hasDiverged: Bool = archivers?.statuses.contains { $0.status.divergedAt ?? .never < began } == true
+            try setAsideEarlierHistory(before: name, hasDiverged: hasDiverged && lostShards.isEmpty)
             notes += lostShards.map {
                 "shard \($0) has no quorum of parts, so its earlier snapshots and all log archives are kept"
             }
-            notes += try backups.trim(keep: keep, newest: name, lost: lostShards)
+            notes += try backups.trim(retention, newest: name, lost: lostShards)
             archivers?.snapshotStored(bytes: collected.bytes, shardCount: collected.manifest.shardCount)
             // The whole cluster can only be restored to a time before a shard was lost, which needs every shard's log of that time.
-            if lostShards.isEmpty { notes += backups.trimArchives(keep: keep, current: archivers?.identities ?? [:]) }
+            if lostShards.isEmpty { notes += backups.trimArchives(keep: retention.last, current: archivers?.identities ?? [:]) }
             reporter.watch(cluster, archives: archivers?.statusReaders ?? [])
+            try planUploads()
             if let lost = lostShards.first {
                 let failure: String = "shard \(lost) has no quorum of parts"
                 reporter.report(to: cluster, failure: failure)
@@ -145,12 +189,17 @@ struct SnapshotSchedule {
     }
 
     /// Keeps the snapshots of a cluster that started again without its data from displacing those that have the data.
-    private mutating func setAsideEarlierHistory(before newest: BackupName) throws(Failure) {
-        if try backups.snapshots(notContinuedBy: newest, isInLog: isInLog).isEmpty { return }
+    ///
+    /// - Parameter hasDiverged: a shard's log contradicts its archive, although the shards fit together.
+    private mutating func setAsideEarlierHistory(before newest: BackupName, hasDiverged: Bool) throws(Failure) {
+        func earlier() throws(Failure) -> [ScheduledSnapshot] {
+            try backups.snapshots(notContinuedBy: newest) { !hasDiverged && isInLog($0) }
+        }
+        if try earlier().isEmpty { return }
         // An archiver may be moving the same files.
         archivers?.stop()
         defer { restartArchivers() }
-        let paths: [String] = try backups.snapshots(notContinuedBy: newest, isInLog: isInLog).map(\.path)
+        let paths: [String] = try earlier().map(\.path)
         if paths.isEmpty { return }
         // The snapshots move last, so that the next round finishes an interrupted move.
         let archives: [String] = try ArchiveDirectory.all(in: backups.path, of: backups.clusterID).map(\.path)
@@ -159,6 +208,20 @@ struct SnapshotSchedule {
             "\(UTC.text(milliseconds: wallMilliseconds())) the new snapshot does not continue the earlier ones: the cluster was set "
                 + "up again with the same ID, or lost committed entries. Moved \(counted(paths.count, "snapshot")) to '\(target)'; "
                 + "restore the earlier data from there\n")
+    }
+
+    /// The part of a shard that has returned from older disks would hide the newer data in that shard's backups.
+    private func requireNoRollback() throws(Failure) {
+        if cluster.shardCount == nil { return }
+        for node in ClusterStatus(asking: cluster).nodes where !node.fields.isEmpty {
+            let reply: Reply? = try? Connection(to: node.client).ask(
+                ["INFO", "everything"], deadline: monotonicNow() + .milliseconds(2_000))
+            guard reply?.text?.split(whereSeparator: \.isNewline).contains("shard_rolled_back:1") == true else { continue }
+            let shard: ShardID = cluster.shard(ofNode: node.id)
+            throw Failure(
+                "shard \(shard) has returned from an older copy of its disks. Start it with its latest data, or run "
+                    + "'kvctl shard replace \(shard) \(shellWord(backups.path))'")
+        }
     }
 
     private func restartArchivers() {
@@ -200,6 +263,8 @@ struct SnapshotSchedule {
     // MARK: output
 
     private func log(_ line: String) { Self.log(line, isJSON: isJSON) }
+
+    static func warn(_ line: String) { Console.error("\(UTC.text(milliseconds: wallMilliseconds())) \(line)\n") }
 
     static func log(_ line: String, isJSON: Bool) {
         if isJSON { return Console.error(line + "\n") }

@@ -83,7 +83,8 @@ final class DeliveryRouter {
     @inline(never)
     private func logAudit(_ action: String, node: NodeID, connection: UInt64) {
         let address: String = clients[connection].map { " from \($0.address)" } ?? ""
-        context.log(.notice, "audit: \(action)\(address) on node \(node), in log entry \(replica.appliedIndex.next)")
+        let shard: String = context.topology.isSharded ? " of shard \(context.id.shard)" : ""
+        context.log(.notice, "audit: \(action)\(address) on node \(node), in log entry \(replica.appliedIndex.next)\(shard)")
     }
 
     /// Call after installing a state file, which skips the messages in the entries that it covers. Subscribers get those messages

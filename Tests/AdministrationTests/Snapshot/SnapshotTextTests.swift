@@ -248,7 +248,7 @@ import Transfer
 
     private func surplus(_ names: [String], keep: Int, newest: String) -> [String] {
         BackupName.surplus(
-            names.compactMap { BackupName($0) }, keep: keep, newest: BackupName(newest) ?? BackupName(timestamp: "")
+            names.compactMap { BackupName($0) }, Retention(last: keep), newest: BackupName(newest) ?? BackupName(timestamp: "")
         ).map(
             \.text)
     }

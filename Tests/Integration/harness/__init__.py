@@ -11,6 +11,7 @@
 
 cluster.py, node.py   Cluster and Node: the only code that starts or stops kvd
 redis_server.py       RedisServer, a real Redis to compare with or to migrate from
+object_store.py       ObjectStore, an S3 server for off-site backups
 connection.py         Connection, a plain RESP client
 programs.py           where the programs are (BIN, or .build/release); `run`, `kvctl` and `require`
 processes.py          Process, a program in the background; Owner, which makes sure that no process is left behind
@@ -27,6 +28,7 @@ from .faults import SlowReads, SmallDisk, WrongClock
 from .guides import block, shell
 from .network import DelayingProxy, Namespaces, Proxy, ip, private_namespaces
 from .node import Node
+from .object_store import ObjectStore
 from .ports import Ports
 from .processes import Owner, Process, tail
 from .programs import BIN, ROOT, Result, built, kvctl, require, run
@@ -42,6 +44,7 @@ __all__ = [
     "DelayingProxy",
     "Namespaces",
     "Node",
+    "ObjectStore",
     "Owner",
     "Ports",
     "Process",

@@ -14,7 +14,8 @@ BIN = Path(os.environ.get("BIN") or ROOT / ".build/release").absolute()
 
 def require(program, how="run Tests/Integration/install"):
     """The path of a program. If it is missing, the error says `how` to get it."""
-    path = shutil.which(program) or shutil.which(program, path=ROOT / ".build/prometheus/usr/bin")
+    folders = [ROOT / ".build/rclone/bin", os.environ["PATH"], ROOT / ".build/prometheus/usr/bin"]
+    path = shutil.which(program, path=os.pathsep.join(map(str, folders)))
     if not path:
         raise RuntimeError(f"{program} is missing: {how}")
     return path

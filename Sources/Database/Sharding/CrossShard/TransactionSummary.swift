@@ -3,6 +3,8 @@ import RESP
 
 /// The transactions that are under way in a stored state, for tools that look at all shards of a snapshot.
 package struct TransactionSummary {
+    package static let flushCommands: [String] = ["flushall", "flushdb", "swapdb"]
+
     /// A transaction whose home is this shard.
     package struct Coordinated {
         package let id: UInt64
@@ -25,6 +27,8 @@ package struct TransactionSummary {
     package let shard: ShardID
     package let coordinated: [Coordinated]
     package let shares: [(home: ShardID, id: UInt64, isLocked: Bool)]
+    /// Whether this shard is the home of an unfinished FLUSHALL, FLUSHDB or SWAPDB.
+    package let hasOpenFlush: Bool
     package private(set) var sent: [Sent] = []
 
     /// Nil for an unsharded state.
@@ -36,6 +40,12 @@ package struct TransactionSummary {
             return Coordinated(
                 id: transaction.id, isCommitted: transaction.isCommitted, locked: pairs.filter { $1 == .locked }.map(\.0),
                 asked: pairs.filter { $1 == .asked }.map(\.0))
+        }
+        hasOpenFlush = state.transactions.coordinator.store.all.contains { transaction in
+            let request: TransactionRequest = transaction.request
+            return request.commands.contains {
+                !$0.isEmpty && TransactionSummary.flushCommands.contains(request.arguments[$0.lowerBound].text.lowercased())
+            }
         }
         shares = state.transactions.participant.shares.map { ($0.name.home, $0.name.id, $0.isLocked) }.ordered {
             ($0.0, $0.1) < ($1.0, $1.1)

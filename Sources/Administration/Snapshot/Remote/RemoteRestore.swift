@@ -1,0 +1,129 @@
+import ArgumentParsing
+import Base
+import Client
+import Database
+import Restoring
+
+/// `kvctl snapshot restore --from-remote`: downloads what the point needs into a backup directory beside `--data`, and restores that.
+struct RemoteRestore {
+    static let flag: Flag = Flag("from-remote", help: "The directory is on an rclone remote, as in 'snapshot schedule --remote'.")
+
+    private let remote: Remote
+    private let files: [String: [String: Int]]
+    private let path: String
+    /// The snapshots that are not downloaded, oldest first.
+    private var remaining: [BackupName]
+    private var downloaded: Set<String> = []
+
+    static func run(_ values: Values) throws(Failure) -> Int32 {
+        let point: PointInTimeRecovery.Target? = try ArchiveRestore.point(values)
+        // Fail before the download if the target is in use.
+        _ = try RestoreTarget(values[Tool.data])
+        let remote: Remote = Remote(path: values[Tool.snapshotDirectory])
+        let names: [String] = try remote.names()
+        guard let point else {
+            if !names.contains("manifest") {
+                throw Failure(
+                    "'\(remote.path)' is not a snapshot. If a schedule copies there, add '--until latest' or '--until TIME'")
+            }
+            let path: String = try downloadDirectory(for: remote, values)
+            try remote.download(names.filter { BackupDirectory.isSnapshotFile($0, includingTemporary: false) }, to: path)
+            return try SnapshotRestore.restore(path, values)
+        }
+        let series: [Remote] = names.filter(BackupSeries.isName).map(remote.appending)
+        for candidate in series.isEmpty ? [remote] : series.reversed() {
+            let files: [String: [String: Int]] = try candidate.files(in: "*")
+            let snapshots: [BackupName] = SeriesUploader.snapshots(in: files).filter { mayPrecede($0, point) }
+            if snapshots.isEmpty { continue }
+            let others: [String] = series.map(\.path).filter { $0 != candidate.path }
+            if !others.isEmpty {
+                Console.error(
+                    "using the newest series that has this point. If the cluster had lost its data by then, name another one:\n"
+                        + others.map { "  \(shellWord($0))\n" }.joined())
+            }
+            var restore: RemoteRestore = RemoteRestore(
+                remote: candidate, files: files, path: try downloadDirectory(for: candidate, values), remaining: snapshots)
+            return try restore.run(values, to: point)
+        }
+        throw Failure("'\(remote.path)' has no scheduled snapshot\(point == .endOfLog ? "" : " from before that point")")
+    }
+
+    /// It stays, so that `log inspect` can read it, and another attempt downloads only what is missing.
+    private static func downloadDirectory(for remote: Remote, _ values: Values) throws(Failure) -> String {
+        var data: Substring = values[Tool.data][...]
+        while data.hasSuffix("/") { data.removeLast() }
+        let source: UInt32 = Array(remote.path.utf8).withView { CRC32C.checksum($0) }
+        let path: String = "\(data).download-\(String(source, radix: 16))"
+        try makeDirectory(path)
+        Console.error("downloading from '\(remote.path)' into '\(path)'; delete that directory when you are done\n")
+        return path
+    }
+
+    private static func mayPrecede(_ name: BackupName, _ point: PointInTimeRecovery.Target) -> Bool {
+        guard case .time(let time) = point else { return true }
+        return Int64(clamping: name.id?.milliseconds ?? 0) <= time.milliseconds
+    }
+
+    private mutating func run(_ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
+        let start: PointInTimeRecovery.Target = try SkippedEntries.given(values)?.start ?? point
+        // Only the log tells which snapshots precede an entry.
+        if case .index(let index) = start {
+            try downloadLog { _ in .zero }
+            if let time = try? ClusterBackup.all(at: path).first?.time(
+                through: index, of: ShardID(values[ifGiven: Tool.shard] ?? 0))
+            {
+                remaining = remaining.filter { $0 == remaining.first || Self.mayPrecede($0, .time(time)) }
+            }
+        }
+        var hasFailed: Bool = false
+        while let name = remaining.popLast() {
+            let snapshot: ScheduledSnapshot? = try download(name)
+            if start == .endOfLog, !name.isPartial, let snapshot, isAheadOfLog(snapshot) {
+                Console.error("the remote has no complete log after its newest snapshot, so that snapshot is the latest point\n")
+                return try SnapshotRestore.restore(snapshot.path, values)
+            }
+            // A shard may have been down for many snapshots.
+            if let snapshot, snapshot.shards.count < snapshot.shardCount, !remaining.isEmpty { continue }
+            do throws(Failure) { return try ArchiveRestore.run(path, values, to: point) } catch {
+                // The snapshot may be damaged, or have recorded its states just after the point.
+                if hasFailed || error.exitCode != 1 || remaining.isEmpty { throw error }
+                hasFailed = true
+                Console.error("\(error.message)\ntrying again with an earlier snapshot\n")
+            }
+        }
+        unreachable("the last snapshot returns or throws")
+    }
+
+    private func isAheadOfLog(_ snapshot: ScheduledSnapshot) -> Bool {
+        guard let ends = try? ClusterBackup.all(at: path).first?.ends(), let end = ends.map(\.time).min() else { return true }
+        return snapshot.shards.contains {
+            snapshot.base(of: $0).map { $0.time > end || $0.time == end && ends.count > 1 } == true
+        }
+    }
+
+    /// Also downloads the log after it. Nil if it is unreadable.
+    private mutating func download(_ name: BackupName) throws(Failure) -> ScheduledSnapshot? {
+        let names: [String] = files[name.text, default: [:]].keys.filter {
+            BackupDirectory.isSnapshotFile($0, includingTemporary: false)
+        }
+        try remote.download(names.map { "\(name.text)/\($0)" }, to: path)
+        let snapshot: ScheduledSnapshot? = (try? SnapshotDirectory("\(path)/\(name.text)")).flatMap {
+            ScheduledSnapshot(named: name.text, in: path, of: $0.clusterID)
+        }
+        try downloadLog { snapshot?.parts(of: $0).last?.base.index ?? .zero }
+        return snapshot
+    }
+
+    private mutating func downloadLog(after index: (ShardID) -> LogIndex) throws(Failure) {
+        var wanted: [String] = []
+        for (directory, sizes) in files {
+            guard let archive = ArchiveDirectory.Name.parsed(directory) else { continue }
+            let needed: [ArchiveFile] = ArchiveFile.needed(among: Array(sizes.keys))
+            // The snapshot's own entry shows that it belongs to this log.
+            let first: LogIndex = ArchiveFile.firstKept(of: needed, after: max(index(archive.shard), LogIndex(1)).previous)
+            wanted += needed.filter { $0.first >= first }.map { "\(directory)/\($0.name)" }
+        }
+        try remote.download(wanted.filter { !downloaded.contains($0) }, to: path)
+        downloaded.formUnion(wanted)
+    }
+}

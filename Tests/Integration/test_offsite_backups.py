@@ -1,0 +1,153 @@
+"""Copies of a backup directory: by the schedule to an rclone remote, and by other programs."""
+
+import os
+import re
+import shutil
+import time
+import urllib.request
+
+import pytest
+from harness import Process, run, until
+from test_log_archive import Backups
+
+pytestmark = pytest.mark.full
+
+
+@pytest.fixture
+def backups(new_cluster):
+    return Backups(new_cluster(nodes=1, listeners=["http"]).start())
+
+
+def copied_at(backups):
+    with urllib.request.urlopen(f"http://127.0.0.1:{backups.cluster[1].http_port}/metrics") as reply:
+        return int(re.search(rb"^coracle_remote_copy_timestamp_seconds (\d+)", reply.read(), re.MULTILINE)[1])
+
+
+def wait_for_copy(backups):
+    now = time.time()
+    until("the remote has the writes so far", lambda: copied_at(backups) > now + 1, seconds=120, every=0.5)
+    print(f"off-site and reported after {time.time() - now:.0f} s")
+
+
+def is_behind(backups):
+    return "off-site copy" in backups.cluster.kvctl("health", code=None).output
+
+
+def lose_site(backups, remote):
+    backups.schedule.close()
+    backups.cluster.kill()
+    shutil.rmtree(backups.cluster[1].data)
+    shutil.rmtree(backups.path)
+    backups.path = remote
+
+
+def test_remote_catches_up_after_an_outage_and_restores_alone(backups, object_store):
+    backups.start_schedule("--remote", object_store.remote)
+    first = backups.mark("first")
+    wait_for_copy(backups)
+    object_store.stop()
+    stopped = time.time()
+    backups.mark("during")
+    until("the outage is a finding", lambda: is_behind(backups), seconds=180, every=1)
+    assert copied_at(backups) <= stopped
+    object_store.start()
+    backups.mark("after")
+    wait_for_copy(backups)
+    assert not is_behind(backups)
+    moment = backups.kvctl("log", "inspect", "--find-key", "during").stdout.split()[2]
+    lose_site(backups, object_store.remote)
+    for point, count in ((("--until", "latest"), 3), (("--until", moment), 2), (("--until-index", first), 1)):
+        assert backups.ask_restored("DBSIZE", "--from-remote", *point) == count
+    assert "--until latest" in backups.restore("--from-remote", code=1)
+    assert "from before that point" in backups.restore("--from-remote", "--until", "2001-01-01T00:00:00Z", code=1)
+    object_store.stop()
+    assert "rclone lsf failed" in backups.restore("--from-remote", "--until", "latest", code=1)
+
+
+def test_retention_applies_to_the_remote(backups, object_store):
+    backups.start_schedule("--remote", object_store.remote, "--keep", 2, every="8s")
+    old = [
+        min(until("a file is copied", lambda pattern=pattern: list(object_store.path.glob(pattern))))
+        for pattern in ("*/2*/manifest", "*/0-log-*/*.zst")
+    ]
+    until("both are deleted", lambda: not any(path.exists() for path in old), seconds=120, every=0.5)
+    backups.write("SET last 1")
+    backups.stop_schedule()
+    [series] = object_store.path.iterdir()
+    assert len(list(series.glob("2*/manifest"))) == 2
+    backups.path = series
+    assert "can't restore" not in backups.kvctl("snapshot", "verify").output
+    assert backups.ask_restored("GET last", "--until", "latest") == "1"
+
+
+def test_snapshot_that_was_deleted_locally_stays_on_the_remote(backups, object_store):
+    options = ["--remote", object_store.remote, "--keep", 3]
+    indexes = []
+    for key in ("first", "second", "third"):
+        backups.start_schedule(*options)
+        indexes.append(backups.mark(key))
+        backups.stop_schedule()
+        if key == "second":
+            shutil.rmtree(min(backups.path.glob("2*")))
+    lose_site(backups, object_store.remote)
+    assert backups.ask_restored("KEYS *", "--from-remote", "--until-index", indexes[0]) == ["first"]
+
+    # A restore also gets past a damaged snapshot.
+    object_store.stop()
+    os.truncate(max(object_store.path.glob("*/2*/node-1.part")), 100)
+    object_store.start()
+    assert backups.ask_restored("DBSIZE", "--from-remote", "--until", "latest") == 3
+
+
+@pytest.mark.parametrize("deletes_backups", [False, True])
+def test_empty_cluster_does_not_displace_the_remote_backups(backups, object_store, deletes_backups):
+    options = ["--remote", object_store.remote, "--keep", 1]
+    backups.start_schedule(*options)
+    backups.mark("old")
+    backups.stop_schedule()
+    [series] = object_store.path.iterdir()
+    files = sorted(series.rglob("*"))
+    if deletes_backups:
+        run("sh", "-c", 'rm -r "$0"/*', backups.path)
+    backups.restart_without_data()
+    backups.start_schedule(*options, every="5s")
+    backups.schedule.wait_for("copied '", 2)
+    backups.stop_schedule()
+    assert sorted(series.rglob("*")) == files
+    lose_site(backups, object_store.remote)
+    assert series.name in backups.restore("--from-remote", "--until", "latest")
+    backups.path += f"/{series.name}"
+    assert backups.ask_restored("KEYS *", "--from-remote", "--until", "latest") == ["old"]
+
+
+def test_encrypted_remote_without_an_archive(backups, object_store, monkeypatch):
+    password = run("rclone", "obscure", "a test password").stdout.strip()
+    for name, value in {"TYPE": "crypt", "REMOTE": object_store.remote, "PASSWORD": password}.items():
+        monkeypatch.setenv(f"RCLONE_CONFIG_VAULT_{name}", value)
+    backups.write("SET key 1")
+    backups.start_schedule("--remote", "vault:", "--no-archive")
+    wait_for_copy(backups)
+    lose_site(backups, "vault:")
+    assert not list(object_store.path.rglob("manifest"))
+    assert backups.ask_restored("GET key", "--from-remote", "--until", "latest") == "1"
+    [manifest] = run("rclone", "lsf", "-R", "--files-only", "--include", "manifest", "vault:").stdout.split()
+    backups.path += os.path.dirname(manifest)
+    assert backups.ask_restored("GET key", "--from-remote") == "1"
+
+
+def test_schedule_does_not_start_without_rclone(backups):
+    words = ["snapshot", "schedule", "--every", "1h", "--remote", "store:bucket", backups.path]
+    assert "can't run rclone" in backups.cluster.kvctl(*words, env={"PATH": "/nowhere"}, code=1).stderr
+
+
+def test_live_directory_can_be_copied(backups, object_store, cleanup, tmp_path):
+    backups.start_schedule()
+    cleanup.enter_context(Process(*backups.cluster.kvctl_command("bench", "--rate", 100, "--clients", 1, "--seconds", 600)))
+    backups.mark("key")
+    contents = {path: path.read_bytes() for path in backups.files()}
+    run("sh", "-c", 'mkdir "$1" && cp -r "$0"/* "$1"', backups.path, tmp_path / "copy")
+    run("rclone", "sync", "--retries", 1, backups.path, object_store.remote)
+    assert all(path.read_bytes() == content for path, content in contents.items())
+    for path, options in ((tmp_path / "copy", []), (object_store.remote, ["--from-remote"])):
+        backups.path = path
+        assert backups.ask_restored("GET key", *options, "--until", "latest") == "1"
