@@ -143,7 +143,7 @@ let package = Package(
         library("Storage", ["Base", "Consensus"], optimized),
         library(
             "Node", ["Base", "RESP", "HTTP", "Health", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database"]),
-        library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node"]),
+        library("Restoring", ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Node"]),
 
         // Command line parsing, with an interface like swift-argument-parser's.
         library("ArgumentParsing", [], unoptimized),

@@ -46,6 +46,7 @@ func fuzzTargets() -> [NamedFuzzTarget] {
         ("rdb", "The RDB reader used by RESTORE and import.", { RDBFuzz() }),
         ("script", "The Lua engine and its libraries, with valid and corrupted programs.", { ScriptFuzz() }),
         ("log", "WAL recovery and the log inspector, with corrupted logs.", { LogFuzz() }),
+        ("compressed", "The reader of compressed backup files, with corrupted files.", { CompressedFileFuzz() }),
     ]
     #if PARSERS_ONLY
         return parsers

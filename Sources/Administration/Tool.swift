@@ -390,7 +390,9 @@ package enum Tool {
                             empty or missing. The manifest is written last, so an interrupted download is never mistaken for a \
                             snapshot.
                             """,
-                        declares: [from, strict, causal, whole, snapshotTimeout, snapshotDirectory], action: .takeSnapshot),
+                        declares: [
+                            from, strict, causal, whole, snapshotTimeout, SnapshotCollector.fullCopies, snapshotDirectory,
+                        ], action: .takeSnapshot),
                     ToolCommand(
                         "fetch", on: .server, abstract: "Downloads an earlier snapshot from the nodes into a directory.",
                         discussion: """
@@ -398,7 +400,7 @@ package enum Tool {
                             'snapshot schedule' has already saved. The node that started a snapshot keeps its manifest. The \
                             exit code is 0 if the snapshot is complete and every part was fetched.
                             """,
-                        declares: [allowMissing, snapshotID, snapshotDirectory],
+                        declares: [allowMissing, SnapshotCollector.fullCopies, snapshotID, snapshotDirectory],
                         action: .fetchSnapshot),
                     ToolCommand(
                         "list", on: .server, abstract: "Lists the snapshots stored on the nodes.",
@@ -464,7 +466,7 @@ package enum Tool {
                             Given the directory of 'snapshot schedule', it verifies the log archive instead, names its gaps and \
                             damaged files, and prints the points that can be restored. The exit code is 1 if it finds a problem.
                             """,
-                        declares: [snapshotDirectory], action: .verifySnapshot),
+                        declares: [SnapshotVerify.deep, snapshotDirectory], action: .verifySnapshot),
                     ToolCommand(
                         "diff", on: .files, abstract: "Compares the nodes and keys of two snapshots.",
                         discussion: """

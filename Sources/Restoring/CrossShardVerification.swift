@@ -6,31 +6,25 @@ import DistributedSnapshot
 ///
 /// It keeps none of a state's data, so the caller can load one shard at a time.
 package struct CrossShardVerification {
-    /// What one shard's state says about itself and the others. The arrays are indexed by shard.
-    private struct Summary {
-        let record: ShardRecord
-        let seed: UInt64
-        let move: SlotMove
-        let identities: [UInt64?]
-        let outboxes: [Outboxes.Box]
-        let transactions: TransactionVerification.Shard
-    }
-
-    private var summaries: [Summary] = []
+    private var summaries: [ShardOutline] = []
     private var failures: [String] = []
 
     package init() {}
 
     /// Takes a restored state. That of an unsharded cluster is ignored.
     package mutating func add(_ machine: StateMachine) {
-        guard let state = machine.shard, let transactions = TransactionSummary(machine) else { return }
-        let shards: [ShardID] = state.record.slots.shards
-        summaries.append(
-            Summary(
-                record: state.record, seed: machine.seed, move: state.moves.move,
-                identities: shards.map { state.members(of: $0)?.identity },
-                outboxes: shards.map { state.outboxes[$0] },
-                transactions: .init(transactions, received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 })))
+        if let outline = ShardOutline(machine) { summaries.append(outline) }
+    }
+
+    /// Takes a shard's most advanced recorded state in place of the restored one, which only the whole database can give.
+    package mutating func add(_ state: StateOutline, at index: LogIndex, of plan: Restoration.Plan) {
+        do throws(RestorationError) {
+            try plan.require(shard: state.shard?.shard, of: state.shard?.peers.count)
+        } catch { return add(error) }
+        if plan.mayChangeShardCount(after: index) {
+            return failures.append("the snapshot was taken while a shard was added or removed")
+        }
+        if let outline = state.shard { summaries.append(outline) }
     }
 
     /// Notes a shard that can't be restored.
@@ -46,18 +40,16 @@ package struct CrossShardVerification {
         let owned: String = "every slot has one owner, or a target that is about to take it"
         let transactions: [TransactionVerification] = transactions
         return [
+            CutVerification.Check(restorable, items: "shards", count: summaries.count, problems: failures),
+            CutVerification.Check(related, items: "pairs", count: pairs.count, problems: pairs.compactMap(Self.mismatch)),
             CutVerification.Check(
-                name: restorable, label: restorable, items: "shards", count: summaries.count, problems: failures),
-            CutVerification.Check(
-                name: related, label: related, items: "pairs", count: pairs.count, problems: pairs.compactMap(Self.mismatch)),
-            CutVerification.Check(
-                name: delivered, label: delivered, items: "messages",
-                count: pairs.reduce(0) { $0 + Int(clamping: $1.from.outboxes[$1.to.record.shard.rawValue].last) },
+                delivered, items: "messages",
+                count: pairs.reduce(0) { $0 + Int(clamping: $1.from.peers[$1.to.shard.rawValue].last) },
                 problems: pairs.compactMap(Self.messageProblem)),
             CutVerification.Check(
-                name: agreed, label: agreed, items: "shares", count: transactions.reduce(0) { $0 + $1.count },
+                agreed, items: "shares", count: transactions.reduce(0) { $0 + $1.count },
                 problems: transactions.flatMap(\.problems)),
-            CutVerification.Check(name: owned, label: owned, items: "slots", count: KeySlot.count, problems: slotProblems),
+            CutVerification.Check(owned, items: "slots", count: KeySlot.count, problems: slotProblems),
         ]
     }
 
@@ -68,27 +60,27 @@ package struct CrossShardVerification {
 
     /// Empty unless all shards were added.
     private var slotProblems: [String] {
-        guard summaries.count == summaries.first?.record.slots.shardCount else { return [] }
+        guard summaries.count == summaries.first?.peers.count else { return [] }
         var (seen, problems): (SlotSet, [String]) = (SlotSet(), [])
         for summary in summaries {
-            let own: SlotSet = summary.record.slots.slots(of: summary.record.shard)
+            let own: SlotSet = summary.slots
             let all: SlotSet = SlotSet(seen.ranges + own.ranges)
             if all.count < seen.count + own.count {
-                problems.append("shard \(summary.record.shard) has slots of an earlier shard")
+                problems.append("shard \(summary.shard) has slots of an earlier shard")
             }
             seen = all
         }
-        let covered: SlotSet = SlotSet(seen.ranges + summaries.filter(\.move.isPromised).flatMap(\.move.slots.ranges))
+        let covered: SlotSet = SlotSet(seen.ranges + summaries.flatMap(\.promisedSlots.ranges))
         return problems + (covered == .all ? [] : ["\(KeySlot.count - covered.count) slots have no owner"])
     }
 
-    private var pairs: [(from: Summary, to: Summary)] {
-        summaries.flatMap { from in summaries.filter { $0.record.shard != from.record.shard }.map { (from, $0) } }
+    private var pairs: [(from: ShardOutline, to: ShardOutline)] {
+        summaries.flatMap { from in summaries.filter { $0.shard != from.shard }.map { (from, $0) } }
     }
 
     /// Leaves out two shards whose messages don't fit, which would only repeat that problem for each transaction.
     private var transactions: [TransactionVerification] {
-        let fitting: [(from: Summary, to: Summary)] = pairs.filter {
+        let fitting: [(from: ShardOutline, to: ShardOutline)] = pairs.filter {
             Self.messageProblem($0, $1) == nil && Self.messageProblem($1, $0) == nil
         }
         return (summaries.map { ($0, $0) } + fitting).map {
@@ -96,18 +88,18 @@ package struct CrossShardVerification {
         }
     }
 
-    private static func mismatch(_ from: Summary, _ to: Summary) -> String? {
-        let (one, other): (ShardID, ShardID) = (from.record.shard, to.record.shard)
-        if let known = from.identities[other.rawValue], known != to.record.identity {
+    private static func mismatch(_ from: ShardOutline, _ to: ShardOutline) -> String? {
+        let (one, other): (ShardID, ShardID) = (from.shard, to.shard)
+        if case let known = from.peers[other.rawValue].identity, known != 0, known != to.identity {
             return "shard \(other) is not the one that shard \(one) knows: it had lost its data and started again empty"
         }
         return from.seed == to.seed ? nil : "shards \(one) and \(other) have different hash seeds"
     }
 
-    private static func messageProblem(_ from: Summary, _ to: Summary) -> String? {
-        let (sender, receiver): (ShardID, ShardID) = (from.record.shard, to.record.shard)
-        let (box, received): (Outboxes.Box, UInt64) = (
-            from.outboxes[receiver.rawValue], to.transactions.received[sender.rawValue]
+    private static func messageProblem(_ from: ShardOutline, _ to: ShardOutline) -> String? {
+        let (sender, receiver): (ShardID, ShardID) = (from.shard, to.shard)
+        let (box, received): (ShardOutline.Peer, UInt64) = (
+            from.peers[receiver.rawValue], to.transactions.received[sender.rawValue]
         )
         if box.acknowledged <= received && received <= box.last { return nil }
         let consequence: String =

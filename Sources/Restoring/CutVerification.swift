@@ -29,14 +29,14 @@ package struct CutVerification {
     package var holds: Bool { checks.allSatisfy(\.problems.isEmpty) }
 
     private let manifest: SnapshotManifest
-    private let parts: [SnapshotPartFile]
+    private let parts: [any RecordedPart]
     private let shard: ShardID
     private let damaged: [String]
 
     /// - Parameters:
     ///   - parts: the readable parts of `shard`, ordered by node.
     ///   - damaged: the errors of the parts that can't be read.
-    package init(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], shard: ShardID = .first, damaged: [String] = []) {
+    package init(_ manifest: SnapshotManifest, _ parts: [any RecordedPart], shard: ShardID = .first, damaged: [String] = []) {
         self.manifest = manifest
         self.parts = parts
         self.shard = shard
@@ -223,6 +223,12 @@ package struct CutVerification {
                 )
             }
         }
+    }
+}
+
+extension CutVerification.Check {
+    package init(_ name: String, items: String, count: Int, problems: [String]) {
+        self.init(name: name, label: name, items: items, count: count, problems: problems)
     }
 }
 

@@ -51,34 +51,81 @@ package struct Restoration {
         _ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], shard: ShardID = .first, allowsMissing: Bool = false,
         scriptQuota: Int = NodeOptions.defaultScriptQuota
     ) throws(RestorationError) {
-        let parts = parts.ordered { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
-        if manifest.shardCount > 1 { try Restoration.requireQuorum(parts, of: shard) }
-        if parts.isEmpty { throw .noParts }
-        if manifest.outcome == .aborted || manifest.outcome == .unknown { throw .unusableSnapshot(manifest.id, manifest.outcome) }
-        missing = Restoration.missing(manifest, parts, shard)
-        if !missing.isEmpty && !allowsMissing { throw .partsMissing(missing) }
-        try Restoration.verify(manifest, parts, shard)
-        guarantee = missing.isEmpty ? .everything : manifest.shardCount > 1 || Restoration.isQuorum(parts) ? .majority : .minority
-        let (chosen, end) = Restoration.choose(parts, guarantee)
-        try Restoration.requireCommitted(parts, in: chosen.state, through: end)
-        let entries = try Restoration.entries(of: chosen, through: end)
-        machine = chosen.machine
-        machine.requireScriptDecisions(afterEach: scriptQuota)
-        machine.apply(entries)
-        machine.resetSessions()
-        guard machine.shard?.record.shard ?? .first == shard else {
-            throw .notApplicable(chosen.state.nodeIncarnation.node, "it does not hold shard \(shard) of \(manifest.shardCount)")
+        let plan: Plan = try Plan(manifest, parts, shard: shard, allowsMissing: allowsMissing)
+        guard let chosen = parts.first(where: { $0.state.nodeIncarnation.node == plan.source }) else {
+            unreachable("the source is one of the parts")
         }
-        let count: Int = machine.shard?.record.slots.shardCount ?? 1
-        if count != manifest.shardCount { throw .shardsChanged(shard, count: count, recorded: manifest.shardCount) }
-        check(machine.appliedIndex == end, "the restored state is at the chosen index")
-        (source, entriesApplied) = (chosen.state.nodeIncarnation.node, entries.count)
+        try self.init(plan, chosen.machine, scriptQuota: scriptQuota)
+    }
+
+    /// - Parameter machine: the database of the plan's source. It becomes the restored state.
+    package init(_ plan: Plan, _ machine: StateMachine, scriptQuota: Int = NodeOptions.defaultScriptQuota)
+        throws(RestorationError)
+    {
+        guard machine.appliedIndex.rawValue + UInt64(plan.entries.count) == plan.end.rawValue else {
+            throw .notApplicable(plan.source, "its log has a gap between its applied state and entry \(plan.end)")
+        }
+        machine.requireScriptDecisions(afterEach: scriptQuota)
+        machine.apply(plan.entries)
+        machine.resetSessions()
+        try plan.require(shard: machine.shard?.record.shard, of: machine.shard?.record.slots.shardCount)
+        check(machine.appliedIndex == plan.end, "the restored state is at the chosen index")
+        self.machine = machine
+        source = plan.source
+        entriesApplied = plan.entries.count
+        guarantee = plan.guarantee
+        missing = plan.missing
         (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
+    }
+
+    /// The choice of a part and its entries. It needs no database, so only the chosen one has to be loaded.
+    package struct Plan {
+        package let source: NodeID
+        fileprivate let entries: [Entry]
+        fileprivate let end: LogIndex
+        fileprivate let guarantee: Guarantee
+        fileprivate let missing: [NodeID]
+        private let shard: ShardID
+        private let shardCount: Int
+
+        package init(_ manifest: SnapshotManifest, _ parts: [any RecordedPart], shard: ShardID, allowsMissing: Bool)
+            throws(RestorationError)
+        {
+            let parts = parts.ordered { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node }
+            if manifest.shardCount > 1 { try Restoration.requireQuorum(parts, of: shard) }
+            if parts.isEmpty { throw .noParts }
+            if manifest.outcome == .aborted || manifest.outcome == .unknown {
+                throw .unusableSnapshot(manifest.id, manifest.outcome)
+            }
+            let missing: [NodeID] = Restoration.missing(manifest, parts, shard)
+            if !missing.isEmpty && !allowsMissing { throw .partsMissing(missing) }
+            try Restoration.verify(manifest, parts, shard)
+            guarantee =
+                missing.isEmpty ? .everything : manifest.shardCount > 1 || Restoration.isQuorum(parts) ? .majority : .minority
+            let (chosen, end) = Restoration.choose(parts, guarantee)
+            try Restoration.requireCommitted(parts, in: chosen.state, through: end)
+            entries = try Restoration.entries(of: chosen, through: end)
+            source = chosen.state.nodeIncarnation.node
+            self.end = end
+            self.missing = missing
+            self.shard = shard
+            shardCount = manifest.shardCount
+        }
+
+        /// Checks a state's shard and number of shards, which are nil if it is unsharded.
+        func require(shard found: ShardID?, of count: Int?) throws(RestorationError) {
+            if found ?? .first != shard { throw .notApplicable(source, "it does not hold shard \(shard) of \(shardCount)") }
+            if count ?? 1 != shardCount { throw .shardsChanged(shard, count: count ?? 1, recorded: shardCount) }
+        }
+
+        func mayChangeShardCount(after index: LogIndex) -> Bool {
+            entries.contains { $0.index > index && $0.kind == .command && $0.payload.withView(CommandBatch.mayChangeShardCount) }
+        }
     }
 
     // MARK: validating the cut
 
-    private static func missing(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], _ shard: ShardID) -> [NodeID] {
+    private static func missing(_ manifest: SnapshotManifest, _ parts: [any RecordedPart], _ shard: ShardID) -> [NodeID] {
         let absent: [NodeID] = manifest.parts(of: shard, notIn: parts.map(\.part.nodeIncarnation.node))
         return (manifest.missing.map(\.node).filter { manifest.shard(of: $0) == shard } + absent).ordered()
     }
@@ -87,7 +134,7 @@ package struct Restoration {
     ///
     /// The manifest can't decide this, because its initiator may not know the shard's latest members. If the parts are a quorum of
     /// the best log's configuration, that log's node could win an election.
-    private static func requireQuorum(_ parts: [SnapshotPartFile], of shard: ShardID) throws(RestorationError) {
+    private static func requireQuorum(_ parts: [any RecordedPart], of shard: ShardID) throws(RestorationError) {
         let there: [NodeID] = parts.map(\.part.nodeIncarnation.node)
         if parts.isEmpty || !choose(parts, .majority).part.header.configuration.isQuorum({ there.contains($0) }) {
             throw .noQuorum(shard, parts: there.count)
@@ -95,7 +142,7 @@ package struct Restoration {
     }
 
     /// Rejects parts that do not belong together. Parts that are known to be missing are not reported again.
-    private static func verify(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], _ shard: ShardID)
+    private static func verify(_ manifest: SnapshotManifest, _ parts: [any RecordedPart], _ shard: ShardID)
         throws(RestorationError)
     {
         for (position, part) in parts.enumerated() {
@@ -119,7 +166,7 @@ package struct Restoration {
 
     // MARK: choosing the state
 
-    private static func isQuorum(_ parts: [SnapshotPartFile]) -> Bool {
+    private static func isQuorum(_ parts: [any RecordedPart]) -> Bool {
         // During a membership change the parts may name two configurations. Whichever one a missing leader used, its quorum
         // overlaps a quorum of each.
         let there = parts.map(\.part.nodeIncarnation.node)
@@ -132,7 +179,7 @@ package struct Restoration {
     /// have restarted and not yet learned the commit index again. Among a majority, the most up-to-date log has the write
     /// somewhere (Leader Completeness; paper, section 5.4.3), so the whole log is applied. Among a minority, no log need have it,
     /// and the best log may hold entries that were overwritten elsewhere, so only the highest commit index is trusted.
-    private static func choose(_ parts: [SnapshotPartFile], _ guarantee: Guarantee) -> (part: SnapshotPartFile, end: LogIndex) {
+    private static func choose(_ parts: [any RecordedPart], _ guarantee: Guarantee) -> (part: any RecordedPart, end: LogIndex) {
         var best = parts[0]
         for part in parts.dropFirst() {
             let (one, other) = (part.state, best.state)
@@ -149,7 +196,7 @@ package struct Restoration {
 
     /// Rejects the parts if one of them has committed an entry that the chosen log lacks.
     private static func requireCommitted(
-        _ parts: [SnapshotPartFile], in log: LocalState, through end: LogIndex
+        _ parts: [any RecordedPart], in log: LocalState, through end: LogIndex
     ) throws(RestorationError) {
         for part in parts {
             let index = part.state.commitIndex
@@ -163,13 +210,12 @@ package struct Restoration {
 
     /// The entries that must still be applied to a part's database.
     private static func entries(
-        of part: SnapshotPartFile, through end: LogIndex
+        of part: any RecordedPart, through end: LogIndex
     ) throws(RestorationError) -> [Entry] {
         let node = part.part.nodeIncarnation.node
         let entries = part.state.tail.filter { $0.index <= end }
         var term = part.state.appliedTerm
-        guard part.machine.appliedIndex == part.state.appliedIndex,
-            entries.count == Int(end.rawValue - part.state.appliedIndex.rawValue)
+        guard entries.count == Int(end.rawValue - part.state.appliedIndex.rawValue)
         else { throw .notApplicable(node, "its log has a gap between its applied state and entry \(end)") }
         for entry in entries {
             if entry.term < term || part.state.logTerm(at: entry.index) != entry.term {

@@ -4,6 +4,7 @@
 // returns the disk operations that write the result. It applies log entries with Node's code, so a restored state is the state
 // that a node would have reached.
 //
+// - `SnapshotFiles` reads a snapshot directory, whose parts `PartReducer` has written without their databases.
 // - `CutVerification` checks that a snapshot's parts form one consistent cut.
 // - `Restoration` chooses the state and the log entries of a snapshot that the new cluster starts with.
 // - `StoppedNode` reads a stopped node's files, and `PointInTimeRecovery` replays its log up to a chosen entry.

@@ -7,19 +7,18 @@ import Database
 /// The home sends a shard nothing but `release` while it waits for an answer, and messages arrive in order. So the last message
 /// in each direction decides what the shard must hold.
 struct TransactionVerification {
+    typealias Coordinated = (id: UInt64, isCommitted: Bool, locked: [ShardID], asked: [ShardID])
+    typealias Share = (home: ShardID, id: UInt64, isLocked: Bool)
+    typealias Sent = (to: ShardID, number: UInt64, id: UInt64, kind: TransactionMessage.Kind)
+
     /// A shard's `TransactionSummary` without the payloads of its messages.
     struct Shard {
         let id: ShardID
-        fileprivate let coordinated: [TransactionSummary.Coordinated]
-        fileprivate let shares: [(home: ShardID, id: UInt64, isLocked: Bool)]
-        fileprivate let sent: [(to: ShardID, number: UInt64, id: UInt64, kind: TransactionMessage.Kind)]
+        let coordinated: [Coordinated]
+        let shares: [Share]
+        let sent: [Sent]
         /// By sender: the number of the last message that it has applied.
         let received: [UInt64]
-
-        init(_ summary: TransactionSummary, received: [UInt64]) {
-            (id, coordinated, shares, self.received) = (summary.shard, summary.coordinated, summary.shares, received)
-            sent = summary.sent.map { ($0.to, $0.number, $0.message.id, $0.message.kind) }
-        }
 
         fileprivate func messagesUnderWay(to other: Shard) -> [(id: UInt64, kind: TransactionMessage.Kind)] {
             sent.filter { $0.to == other.id && $0.number > other.received[id.rawValue] }.map { ($0.id, $0.kind) }
@@ -92,4 +91,13 @@ struct TransactionVerification {
 
     /// The ids of these messages are the sender's. Those of the others are the receiver's.
     private static let requests: [TransactionMessage.Kind] = [.lock, .tryLock, .commit, .release]
+}
+
+extension TransactionVerification.Shard {
+    init(_ summary: TransactionSummary, received: [UInt64]) {
+        self.init(
+            id: summary.shard, coordinated: summary.coordinated.map { ($0.id, $0.isCommitted, $0.locked, $0.asked) },
+            shares: summary.shares, sent: summary.sent.map { ($0.to, $0.number, $0.message.id, $0.message.kind) },
+            received: received)
+    }
 }

@@ -80,7 +80,7 @@ def injected(cluster, fault):
 
 class Scenario:
     def __init__(self, cluster, work):
-        self.cluster, self.snapshot, self.restored = cluster, work / "snapshot", work / "restored"
+        self.cluster, self.snapshot, self.restored = (cluster, work / "snapshot", work / "restored")
         with cluster[1].connect() as connection:
             bank.open_accounts(connection)
         self.writers = [Client(cluster, "writer", functools.partial(count, number)) for number in range(2)]
@@ -116,6 +116,7 @@ class Scenario:
             return False
         result = kvctl("snapshot", "verify", self.snapshot, code=None)
         assert result.code == 0 or "needs a quorum of every shard" in result.output, result.output
+        kvctl("snapshot", "verify", "--deep", self.snapshot, code=result.code)
         return result.code == 0
 
     def take_and_check(self, fault):

@@ -45,9 +45,9 @@ def test_fetch_collects_the_available_parts_and_reports_missing_ones(cluster, tm
     taken, fetched, place = tmp_path / "taken", tmp_path / "fetched", tmp_path / "place"
     took = cluster.kvctl("snapshot", "take", "--strict", "--node", 2, "--json", taken).json()
     assert (took["outcome"], took["strict"], took["initiator"]) == ("complete", True, 2)
-    id, second = took["id"], cluster.kvctl("snapshot", "take", "--node", 2, "--json", tmp_path / "second").json()["id"]
+    id, second = (took["id"], cluster.kvctl("snapshot", "take", "--node", 2, "--json", tmp_path / "second").json()["id"])
     assert "3 parts" in cluster.kvctl("snapshot", "fetch", id, fetched).stdout
-    assert names(taken) == ["manifest", "node-1.part", "node-2.part", "node-3.part"]
+    assert names(taken)[:-1] == ["manifest", "node-1.part", "node-2.part", "node-3.part"]
     for name in names(taken):
         assert (fetched / name).read_bytes() == (taken / name).read_bytes()
 
@@ -80,13 +80,14 @@ def test_fetch_collects_the_available_parts_and_reports_missing_ones(cluster, tm
 
 
 @pytest.mark.full
-def test_a_killed_fetch_leaves_nothing_that_looks_like_a_snapshot(cluster, tmp_path):
+def test_a_killed_fetch_leaves_nothing_that_looks_like_a_snapshot(new_cluster, tmp_path):
+    cluster = new_cluster(nodes=1, shards=2).up()
     taken, half = tmp_path / "taken", tmp_path / "half"
     id = cluster.kvctl("snapshot", "take", "--json", taken).json()["id"]
-    cluster[3].pause()
+    cluster[10001].pause()
     with Process(*cluster.kvctl_command("snapshot", "fetch", id, half)):
-        until("two parts are fetched", (half / "node-2.part").exists)
-    cluster[3].resume()
+        until("shard 0 is fetched", (half / "node-1.part").exists)
+    cluster[10001].resume()
     for words in (["show"], ["verify"], ["diff", taken], ["diagram"]):
         assert "it has no manifest" in kvctl("snapshot", *words, half, code=1).stderr
     assert "not empty" in cluster.kvctl("snapshot", "fetch", id, half, code=1).stderr
@@ -94,20 +95,21 @@ def test_a_killed_fetch_leaves_nothing_that_looks_like_a_snapshot(cluster, tmp_p
 
 @pytest.mark.full
 @pytest.mark.parametrize("command", ["take", "fetch ID", "fetch --allow-missing ID"])
-def test_take_and_fetch_clean_up_when_they_are_interrupted(cluster, tmp_path, command):
+def test_take_and_fetch_clean_up_when_they_are_interrupted(new_cluster, tmp_path, command):
+    cluster = new_cluster(nodes=1, shards=2).up()
     half = tmp_path / "half"
     id = cluster.kvctl("snapshot", "take", "--json", tmp_path / "taken").json()["id"]
-    cluster[3].pause()
+    cluster[10001].pause()
     tool = Process(*cluster.kvctl_command("snapshot", *command.replace("ID", id).split(), half), log=tmp_path / "kvctl.log")
-    fetched = [] if command == "take" else ["node-1.part", "node-2.part"]
-    until("the command waits for node 3", lambda: names(half)[:2] == fetched, every=0.005)
+    fetched = [] if command == "take" else ["node-1.part", "state-1.zst"]
+    until("the command waits for shard 1", lambda: names(half)[:2] == fetched, every=0.005)
     tool.send_signal(signal.SIGINT)
     assert tool.wait(60) == 1 and "stopped by a signal" in tool.output()
     assert not half.exists()
 
 
 def test_diff_and_diagram_show_what_happened(cluster, tmp_path):
-    before, after, picture = tmp_path / "before", tmp_path / "after", tmp_path / "picture.svg"
+    before, after, picture = (tmp_path / "before", tmp_path / "after", tmp_path / "picture.svg")
     cluster.kvctl("snapshot", "take", before)
     changes = ["SET key:1 other", "DEL key:2 key:3", "RPUSH list a b", "SELECT 3", "SET there x PXAT 99999999999999"]
     cluster[1].connect().ask_all([change.split() for change in changes])

@@ -31,7 +31,7 @@ class Snapshots:
     """Takes a strict snapshot every second, on each node in turn."""
 
     def __init__(self, cluster, directory):
-        self.cluster, self.directory, self.taken, self.requested = cluster, directory, [], threading.Event()
+        self.cluster, self.directory, self.taken, self.requested = (cluster, directory, [], threading.Event())
 
     def run(self, stopping):
         for node in itertools.cycle(self.cluster):
@@ -105,7 +105,7 @@ def test_every_snapshot_is_a_point_in_time_with_every_coin_once(cluster, new_red
         return state_of(reader)
 
     for snapshot in [snapshot for snapshot in snapshots.taken if snapshot.directory.exists()]:
-        kvctl("snapshot", "verify", snapshot.directory)
+        kvctl("snapshot", "verify", "--deep", snapshot.directory)
         if snapshot.is_complete_and_strict:
             assert ledger.faults(restored(snapshot.directory), snapshot.begin, snapshot.end) == [], snapshot
         else:
@@ -115,7 +115,7 @@ def test_every_snapshot_is_a_point_in_time_with_every_coin_once(cluster, new_red
         for part in snapshot.directory.glob("*.part"):
             alone = tmp_path / f"{snapshot.directory.name}-{part.stem}"
             alone.mkdir()
-            for file in (part, snapshot.directory / "manifest"):
+            for file in (part, snapshot.directory / "manifest", *snapshot.directory.glob("state-*")):
                 shutil.copy(file, alone)
             assert ledger.faults(restored(alone, "--allow-partial"), -math.inf, snapshot.end) == [], part
 

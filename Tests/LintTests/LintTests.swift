@@ -25,7 +25,7 @@ import Testing
         "Lua": ["Base"],
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "Structures", "DistributedSnapshot", "HTTP", "Health", "Storage"],
-        "Restoring": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node"],
+        "Restoring": ["Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Structures", "Node"],
         "Compression": ["Base", "CZstd", "Storage"],
         "ArgumentParsing": [],
         "Posix": ["Base", "CLinux", "COpenSSL", "Consensus", "Glibc", "Storage", "Synchronization"],

@@ -71,7 +71,7 @@ struct ArchiveSummary {
             let base: ArchiveRecovery.Base = part.base
             if base.index <= ranges.last?.last.index ?? .zero && !ranges.isEmpty { return }
             // A restore falls back to older snapshots, so the whole range depends only on its first one.
-            if let damage = part.damage() { return damagedParts.append("\(damage)") }
+            if let damage = part.damage() { return damagedParts.append(damage) }
             ranges.append(((base.index, base.time), (base.index, base.time)))
         }
         try directory.read(from: .zero, showsProgress: showsProgress) { item in

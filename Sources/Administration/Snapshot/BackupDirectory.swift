@@ -200,6 +200,7 @@ final class BackupDirectory {
             words.removeLast(2)
         }
         if words == ["manifest"] { return true }
+        if words.count == 2 && words[1] == "zst" { return words[0].hasPrefix("state-") && Int(words[0].dropFirst(6)) != nil }
         return words.count == 2 && words[1] == "part" && words[0].hasPrefix("node-") && Int(words[0].dropFirst(5)) != nil
     }
 }

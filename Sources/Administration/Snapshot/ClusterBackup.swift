@@ -160,17 +160,10 @@ struct ClusterBackup {
 
     /// Nil, after a warning, if the part can't be read.
     private func load(_ part: ScheduledSnapshot.Part, isQuiet: Bool) -> StateMachine? {
-        var bar = ProgressBar("reading", isWanted: !isQuiet)
-        let reason: String
-        do throws(Failure) {
-            let file = try MappedFile(part.path)
-            do throws(StorageError) {
-                defer { bar.clear() }
-                return try SnapshotDirectory.part(in: file, clusterID) { bar.show(bytes: $0, of: file.view.count) }.machine
-            } catch { reason = "\(error)" }
-        } catch { reason = error.message }
-        Console.error("skipping a snapshot part: \(reason)\n")
-        return nil
+        do throws(Failure) { return try part.load(isQuiet: isQuiet) } catch {
+            Console.error("skipping a snapshot part: \(error.message)\n")
+            return nil
+        }
     }
 
     /// The archives that may continue a state. One from before the cluster was sharded has no identity yet.

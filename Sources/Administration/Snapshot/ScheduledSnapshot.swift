@@ -8,26 +8,31 @@ import Storage
 /// A snapshot in a backup directory, as a starting point for the log archive. Listing it reads only the headers of its parts.
 struct ScheduledSnapshot {
     struct Part {
-        let path: String
+        let directory: String
+        let name: FileName
         let header: StateFileHeader
 
+        var path: String { "\(directory)/\(name)" }
         var base: ArchiveRecovery.Base { ArchiveRecovery.Base(index: header.index, term: header.term, time: header.time) }
 
-        /// Verifies the file's checksums without loading its state. Nil if it is intact, or if retention has just deleted it.
-        func damage() -> StorageError? {
-            guard let file = try? MappedFile(path) else { return nil }
-            defer { withExtendedLifetime(file) {} }
-            var reader: StateFileReader = StateFileReader(
-                file: "'\(path)'", kind: .snapshotPart, clusterID: header.clusterID, nodeID: nil)
-            let step: Int = 1 << 20
-            do throws(StorageError) {
-                for offset in stride(from: 0, to: file.view.count, by: step) {
-                    reader.append(file.view.slice(offset, min(step, file.view.count - offset)))
-                    while try reader.next() != nil {}
-                }
-                try reader.finish()
+        /// Verifies the part and its state file without loading them. Nil if they are intact, or if retention has just deleted them.
+        func damage() -> String? {
+            do throws(Failure) {
+                _ = try read(isQuiet: true) { (files) throws(StorageError) in try files.outline(of: files.part(name)) }
                 return nil
-            } catch { return error }
+            } catch { return fileExists(path) ? error.message : nil }
+        }
+
+        /// The node's database.
+        func load(isQuiet: Bool) throws(Failure) -> StateMachine {
+            try read(isQuiet: isQuiet) { (files) throws(StorageError) in try files.wholePart(name).machine }
+        }
+
+        private func read<Value>(isQuiet: Bool, _ body: (SnapshotFiles) throws(StorageError) -> Value) throws(Failure) -> Value {
+            let bar: ProgressBar = ProgressBar("reading", isWanted: !isQuiet)
+            return try SnapshotDirectory.read(directory, of: header.clusterID, bar: bar) { (files) throws(Failure) in
+                do throws(StorageError) { return try body(files) } catch { throw Failure("\(error)") }
+            }
         }
     }
 
@@ -62,7 +67,7 @@ struct ScheduledSnapshot {
         guard let name = BackupName(text), name.isStored, let id = name.id else { return nil }
         let path: String = "\(backups)/\(text)"
         let files: [String] = ((try? directoryEntries(path)) ?? []).filter { $0.hasSuffix(".part") }
-        parts = files.compactMap { Self.part(at: "\(path)/\($0)", of: clusterID) }.sorted { $0.header.index > $1.header.index }
+        parts = files.compactMap { Self.part($0, in: path, of: clusterID) }.sorted { $0.header.index > $1.header.index }
         if parts.isEmpty { return nil }
         // A restore from the archive does not need the manifest, so that may be damaged.
         let numbers: Set<Int> = Set(parts.map(\.header.nodeID.shard.rawValue))
@@ -71,11 +76,12 @@ struct ScheduledSnapshot {
         self.path = path
     }
 
-    private static func part(at path: String, of clusterID: ClusterID) -> Part? {
+    private static func part(_ name: String, in directory: String, of clusterID: ClusterID) -> Part? {
+        let path: String = "\(directory)/\(name)"
         guard let file = try? MappedFile(path) else { return nil }
         var reader = StateFileReader(file: path, kind: .snapshotPart, clusterID: clusterID, nodeID: nil)
         withExtendedLifetime(file) { reader.append(file.view.slice(0, min(file.view.count, StateFileFormat.headerBytes))) }
         guard case .header(let header)? = try? reader.next() else { return nil }
-        return Part(path: path, header: header)
+        return Part(directory: directory, name: FileName(name), header: header)
     }
 }

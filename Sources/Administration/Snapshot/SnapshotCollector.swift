@@ -1,16 +1,21 @@
+import ArgumentParsing
 import Base
 import Client
+import Database
 import DistributedSnapshot
 import Glibc
+import Restoring
 import Storage
 
-/// Downloads a snapshot into a directory: each node's part, and the manifest from any node that has it. Checksums are verified
-/// during the download.
+/// Downloads a snapshot into a directory: each node's part, one database for each shard, and the manifest from any node that
+/// has it.
 struct SnapshotCollector {
+    static let fullCopies: Flag = Flag("full-copies", help: "Store every node's database, instead of one for each shard.")
+
     /// The result of a download.
     struct Collected {
         let manifest: SnapshotManifest
-        /// Parts by node, with their sizes in bytes.
+        /// Parts by node, with the bytes that were stored for them.
         var parts: [(node: Int, bytes: Int)] = []
         /// Parts listed in the manifest that could not be fetched. Empty unless `allowsAbsent` was set.
         var absent: [SnapshotInfo.Missing] = []
@@ -22,7 +27,7 @@ struct SnapshotCollector {
     private let clusterID: ClusterID
     private let id: SnapshotID
     private var servers: [Int: SnapshotServer] = [:]
-    private var bar: ProgressBar
+    private let isQuiet: Bool
     private let stop: StopSignals?
 
     /// - Parameters:
@@ -34,34 +39,34 @@ struct SnapshotCollector {
         self.cluster = cluster
         self.clusterID = clusterID
         self.id = id
-        bar = ProgressBar("fetching", isWanted: !isQuiet)
+        self.isQuiet = isQuiet
         for node in cluster.nodes { servers[node.id] = SnapshotServer(node, of: cluster, stop: stop) }
     }
 
     /// Downloads the snapshot.
     ///
-    /// - Parameter allowsAbsent: skip parts that can't be fetched instead of failing.
-    mutating func collect(into target: SnapshotTarget, allowsAbsent: Bool) throws(Failure) -> Collected {
-        defer { bar.clear() }
+    /// - Parameters:
+    ///   - allowsAbsent: skip parts that can't be fetched instead of failing.
+    ///   - fullCopies: derive no node's database from another's.
+    mutating func collect(into target: SnapshotTarget, allowsAbsent: Bool, fullCopies: Bool) throws(Failure) -> Collected {
         let (content, manifest) = try manifest()
         if manifest.shardCount > 1 && cluster.shardCount == nil {
             throw Failure("the cluster is sharded, but this user may not list the nodes of all shards; grant it +kv.shards")
         }
         try findNodes(of: manifest)
-        let total = size(of: manifest)
+        for node in cluster.nodes { servers[node.id]?.disconnect() }
         var collected = Collected(manifest: manifest)
-        for part in manifest.parts {
-            let node = Int(part.nodeIncarnation.node.rawValue)
-            let before = collected.bytes
-            do throws(Failure) {
-                collected.parts.append((node, try fetchPart(of: node, to: target, before, total)))
-            } catch {
+        var absent: [SnapshotInfo.Missing] = []
+        for shard in manifest.shards {
+            collected.parts += try fetch(shard, of: manifest, into: target, fullCopies: fullCopies) {
+                (node, error) throws(Failure) in
                 if error == .stopped { throw error }
-                let reason = "can't fetch the part of node \(node): \(error.message)"
-                if !allowsAbsent { throw Failure(reason) }
-                collected.absent.append(.init(node: node, reason: error.message))
+                if !allowsAbsent { throw Failure("can't fetch the part of node \(node): \(error.message)") }
+                absent.append(.init(node: node, reason: error.message))
             }
         }
+        collected.parts.sort { $0.node < $1.node }
+        collected.absent = absent.sorted { $0.node < $1.node }
         if collected.parts.isEmpty { throw Failure("no part of snapshot \(id) could be fetched") }
         let file = try target.file("manifest")
         try file.write(content.view)
@@ -100,55 +105,56 @@ struct SnapshotCollector {
         }
     }
 
-    /// The total size of the parts, for the progress bar. Nodes that don't respond count as 0.
-    private mutating func size(of manifest: SnapshotManifest) -> Int {
-        var total = 0
-        for part in manifest.parts {
-            if let info = try? servers[Int(part.nodeIncarnation.node.rawValue)]?.status(id, within: .milliseconds(500)) {
-                total += info.partBytes
+    /// Entries can only be applied forwards, so the database of the least advanced node is stored.
+    ///
+    /// - Parameter failed: called for a node whose part can't be fetched.
+    private func fetch(
+        _ shard: ShardID, of manifest: SnapshotManifest, into target: SnapshotTarget, fullCopies: Bool,
+        failed: (Int, Failure) throws(Failure) -> Void
+    ) throws(Failure) -> [(node: Int, bytes: Int)] {
+        var downloads: [PartDownload] = []
+        for part in manifest.parts where manifest.shard(of: part.nodeIncarnation.node) == shard {
+            let node: Int = Int(part.nodeIncarnation.node.rawValue)
+            do throws(Failure) {
+                guard let server = servers[node] else {
+                    throw Failure("the node is not in this cluster, or no other node is connected to it")
+                }
+                downloads.append(try PartDownload(part, of: id, clusterID, from: server))
+            } catch { try failed(node, error) }
+        }
+        downloads.sort { ($0.header.index, $0.node) < ($1.header.index, $1.node) }
+        var bar: ProgressBar = ProgressBar(manifest.shardCount > 1 ? "fetching shard \(shard)" : "fetching", isWanted: !isQuiet)
+        defer { bar.clear() }
+        let total: Int = downloads.reduce(0) { $0 + $1.byteCount }
+        var done: Int = 0
+        var stored: [(node: Int, bytes: Int)] = []
+        /// Returns whether it succeeded.
+        func store(_ download: PartDownload, _ derivation: Derivation?) throws(Failure) -> Bool {
+            do throws(Failure) {
+                let bytes: Int = try download.store(derivation, in: target) { (count) throws(Failure) in
+                    try stop?.check()
+                    done += count
+                    bar.show(bytes: done, of: total)
+                }
+                stored.append((download.node, bytes))
+                return true
+            } catch {
+                try failed(download.node, error)
+                return false
             }
         }
-        return total
-    }
-
-    private mutating func fetchPart(
-        of node: Int, to target: SnapshotTarget, _ before: Int, _ total: Int
-    ) throws(Failure) -> Int {
-        guard var server = servers[node] else {
-            throw Failure("the node is not in this cluster, or no other node is connected to it")
-        }
-        guard let info = try server.status(id), info.partBytes > 0 else {
-            throw Failure("the node no longer has it; nodes keep their last 8 snapshots while disk space allows")
-        }
-        let file = try target.file("node-\(node).part")
-        var reader = StateFileReader(
-            file: "the part of node \(node)", kind: .snapshotPart, clusterID: clusterID, nodeID: NodeID(UInt32(node)))
-        let id = id
-        let stop = stop
-        var bar = bar
-        do throws(Failure) {
-            try server.fetch(id, "PART") { (chunk) throws(Failure) in
-                reader.append(chunk)
-                do throws(StorageError) {
-                    while let item = try reader.next() {
-                        if case .header(let header) = item, header.snapshot != id.rawValue {
-                            throw .wrongIdentity(file: reader.file, reason: "it belongs to snapshot \(header.snapshot)")
-                        }
-                    }
-                } catch { throw Failure("\(error)") }
-                try stop?.check()
-                try file.write(chunk)
-                bar.show(bytes: before + file.bytesWritten, of: max(total, before + file.bytesWritten))
+        while !downloads.isEmpty {
+            let base: PartDownload = downloads.removeFirst()
+            // The entries come first, because the nodes may compact their logs during a long download.
+            var derivations: [Derivation] = []
+            for download in downloads where !fullCopies {
+                guard let derivation = download.derivation(from: base) else { break }
+                derivations.append(derivation)
             }
-        } catch {
-            self.bar = bar
-            throw error
+            guard try store(base, nil) else { continue }
+            for derivation in derivations { _ = try store(downloads.removeFirst(), derivation) }
         }
-        self.bar = bar
-        do throws(StorageError) { try reader.finish() } catch { throw Failure("\(error)") }
-        try file.finish()
-        servers[node] = server
-        return file.bytesWritten
+        return stored
     }
 
     // MARK: the manifest

@@ -60,12 +60,12 @@ enum SnapshotDiagram {
     }
 
     /// How long the node held back replies, in microseconds: from recording its state to the last marker. 0 unless strict.
-    private static func held(_ file: SnapshotPartFile) -> Double {
+    private static func held(_ file: StoredPart) -> Double {
         guard file.part.summary.isStrict, let times = file.part.endedAfter else { return 0 }
         return Double(times.map(\.rawValue).max() ?? 0) / 1000
     }
 
-    private static func markers(_ file: SnapshotPartFile) -> [SpaceTime.Marker] {
+    private static func markers(_ file: StoredPart) -> [SpaceTime.Marker] {
         file.part.summary.sources.enumerated().map { index, source in
             SpaceTime.Marker(
                 from: Int(source.from.rawValue), to: Int(file.part.nodeIncarnation.node.rawValue),
@@ -82,7 +82,7 @@ enum SnapshotDiagram {
         }
     }
 
-    private static func flights(_ file: SnapshotPartFile) -> [SpaceTime.InFlightFrames] {
+    private static func flights(_ file: StoredPart) -> [SpaceTime.InFlightFrames] {
         let to = file.part.nodeIncarnation.node
         return zip(file.part.summary.incoming, file.part.contents).filter { $0.0.inFlight > 0 }.map { channel, content in
             SpaceTime.InFlightFrames(

@@ -91,20 +91,23 @@ enum SnapshotDiff {
             throw Failure(
                 "'\(snapshot.path)' contains no snapshot parts\(manifest.shardCount > 1 ? " of shard \(parts.shard)" : "")")
         }
-        // Summarize first, because restoring modifies one of the parts' state machines.
         var side = SnapshotDifference.Side(
             path: snapshot.path, id: "\(manifest.id)", cluster: "\(snapshot.clusterID)",
             milliseconds: Int64(clamping: manifest.id.milliseconds), outcome: "\(manifest.outcome)", isStrict: manifest.isStrict,
-            nodes: parts.files.map { SnapshotNodeSummary($0) }, source: Int(advanced.part.nodeIncarnation.node.rawValue),
+            nodes: parts.files.map { SnapshotNodeSummary($0, parts.outline(of: $0)) },
+            source: Int(advanced.part.nodeIncarnation.node.rawValue),
             index: advanced.state.appliedIndex.rawValue)
+        let plan: Result<Restoration.Plan, RestorationError> = parts.plan(allowsMissing: true)
+        let source: NodeID = (try? plan.get().source) ?? advanced.header.nodeID
+        let machine: StateMachine = try parts.database(of: source, allowsMismatch: true)
         do throws(RestorationError) {
-            let restoration = try Restoration(manifest, parts.files, shard: parts.shard, allowsMissing: true)
+            let restoration = try Restoration(plan.get(), machine)
             side.source = Int(restoration.source.rawValue)
             side.index = restoration.index.rawValue
             return (side, restoration.machine)
         } catch {
             side.problem = "\(error)"
-            return (side, advanced.machine)
+            return (side, machine)
         }
     }
 }

@@ -1,21 +1,21 @@
 import Base
 import Client
 import Commands
+import Compression
 import Database
 import DistributedSnapshot
 import Glibc
 import Node
+import Posix
 import Restoring
 import Storage
 
-/// A snapshot as stored by `kvctl snapshot take`: `manifest`, plus `node-N.part` for each included node.
+/// A snapshot as stored by `kvctl snapshot take`: `manifest`, `node-N.part` for each included node, and their `state-N.zst`.
 struct SnapshotDirectory {
     let path: String
     let clusterID: ClusterID
     let manifest: SnapshotManifest
     private let partNames: [String]
-
-    private static let chunkBytes = 1 << 20
 
     /// Reads and verifies the manifest.
     ///
@@ -32,7 +32,7 @@ struct SnapshotDirectory {
                 )
             }
             throw Failure(
-                names.contains { $0.hasSuffix(".part") || $0.hasSuffix(".tmp") }
+                names.contains { $0.hasSuffix(".part") || $0.hasSuffix(Compressor.suffix) || $0.hasSuffix(".tmp") }
                     ? "'\(path)' is an incomplete snapshot: it has no manifest, because a 'take' or 'fetch' was interrupted"
                     : "'\(path)' is not a snapshot: it has no manifest")
         }
@@ -50,79 +50,50 @@ struct SnapshotDirectory {
         return shard.flatMap { manifest.shards.contains($0) ? $0 : nil } ?? .first
     }
 
-    /// Reads and verifies the parts of one shard.
+    /// Reads and verifies the parts of one shard and their state files, without loading a database.
     ///
     /// - Parameter toleratesDamage: list unreadable parts in `damaged` instead of throwing.
     /// - Throws: a failure that names the file.
     func parts(of shard: ShardID, isQuiet: Bool = false, toleratesDamage: Bool = false) throws(Failure) -> SnapshotParts {
-        let files = partNames.filter { self.shard(ofFile: $0) == shard }
-        var mapped: [MappedFile] = []
-        for name in files { mapped.append(try MappedFile("\(path)/\(name)")) }
-        let total = mapped.reduce(0) { $0 + $1.view.count }
-        var bar = ProgressBar(manifest.shardCount > 1 ? "reading shard \(shard)" : "reading", isWanted: !isQuiet)
+        let title: String = manifest.shardCount > 1 ? "reading shard \(shard)" : "reading"
+        var parts: SnapshotParts = SnapshotParts(directory: self, shard: shard, isQuiet: isQuiet)
+        try Self.read(path, of: clusterID, bar: ProgressBar(title, isWanted: !isQuiet)) { (files) throws(Failure) in
+            for name in partNames where self.shard(ofFile: name) == shard {
+                var misplacement: String?
+                do throws(StorageError) {
+                    let part: StoredPart = try files.part(FileName(name))
+                    misplacement = self.misplacement(of: part)
+                    if misplacement == nil { parts.add(part, try files.outline(of: part)) }
+                } catch {
+                    guard toleratesDamage, case .damaged = error else { throw Failure("\(error)") }
+                    parts.add(error)
+                }
+                if let misplacement { throw Failure("'\(path)/\(name)' \(misplacement)") }
+            }
+        }
+        return parts
+    }
+
+    private func misplacement(of part: StoredPart) -> String? {
+        if part.part.id != manifest.id {
+            return "belongs to snapshot \(part.part.id), but the manifest belongs to snapshot \(manifest.id)"
+        }
+        if part.name == StoredPart.fileName(of: part.header.nodeID) { return nil }
+        return "is the part of node \(part.header.nodeID), which does not match its file name"
+    }
+
+    /// Opens a snapshot's files for the duration of `body`. They can be read without the manifest.
+    static func read<Value>(
+        _ path: String, of clusterID: ClusterID, bar: ProgressBar, _ body: (SnapshotFiles) throws(Failure) -> Value
+    ) throws(Failure) -> Value {
+        let descriptor: Int32 = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        if descriptor < 0 { throw .system("can't open the snapshot '\(path)'") }
+        defer { close(descriptor) }
+        var bar: ProgressBar = bar
         defer { bar.clear() }
-        var done = 0
-        var parts: [SnapshotPartFile] = []
-        var damaged: [String] = []
-        for (name, file) in zip(files, mapped) {
-            defer { done += file.view.count }
-            let part: SnapshotPartFile
-            do throws(StorageError) {
-                part = try SnapshotDirectory.part(in: file, clusterID) { bar.show(bytes: done + $0, of: total) }
-            } catch {
-                guard toleratesDamage, case .damaged = error else { throw Failure("\(error)") }
-                damaged.append("\(error)")
-                continue
-            }
-            guard part.part.id == manifest.id else {
-                throw Failure(
-                    "'\(file.path)' belongs to snapshot \(part.part.id), but the manifest belongs to snapshot \(manifest.id)")
-            }
-            guard name == "node-\(part.part.nodeIncarnation.node).part" else {
-                throw Failure(
-                    "'\(file.path)' is the part of node \(part.part.nodeIncarnation.node), which does not match its file name")
-            }
-            parts.append(part)
-        }
-        return SnapshotParts(
-            directory: self, shard: shard, files: parts.sorted { $0.part.nodeIncarnation.node < $1.part.nodeIncarnation.node },
-            damaged: damaged)
-    }
-
-    /// Checks every shard, and that the shards fit together.
-    func verify(isQuiet: Bool) throws(Failure) -> [CutVerification.Check] { try verify(isQuiet: isQuiet, skips: { _ in false }) }
-
-    /// - Parameter skips: called for a shard that has no quorum of parts. Returns whether to leave it out of the checks.
-    func verify(isQuiet: Bool, skips: (ShardID) -> Bool) throws(Failure) -> [CutVerification.Check] {
-        var checks: [CutVerification.Check] = []
-        var across: CrossShardVerification = CrossShardVerification()
-        for shard in manifest.shards {
-            let parts: SnapshotParts = try parts(of: shard, isQuiet: isQuiet, toleratesDamage: true)
-            let own: [CutVerification.Check] = CutVerification(manifest, parts.files, shard: shard, damaged: parts.damaged).checks
-            if manifest.shardCount == 1 { return own }
-            do throws(RestorationError) {
-                across.add(try Restoration(manifest, parts.files, shard: shard, allowsMissing: true).machine)
-            } catch {
-                if case .noQuorum = error, parts.damaged.isEmpty, skips(shard) { continue }
-                across.add(error)
-            }
-            checks = checks.isEmpty ? own : zip(checks, own).map { $0.merged(with: $1) }
-        }
-        return checks + across.checks
-    }
-
-    static func part(
-        in file: MappedFile, _ clusterID: ClusterID, _ progress: (Int) -> Void
-    ) throws(StorageError) -> SnapshotPartFile {
-        var loader = SnapshotPartFile.Loader(file: "'\(file.path)'", clusterID: clusterID, nodeID: nil, commands: .standard)
-        var offset = 0
-        while offset < file.view.count {
-            let count = min(chunkBytes, file.view.count - offset)
-            try loader.append(file.view.slice(offset, count))
-            offset += count
-            progress(offset)
-        }
-        return try loader.finish()
+        let source: DecompressingSource = DecompressingSource(DirectoryReader(directory: descriptor, path: path))
+        return try body(
+            SnapshotFiles(source, path: path, clusterID: clusterID, commands: .standard) { bar.show(bytes: $0, of: $1) })
     }
 
     /// Decodes a manifest file and returns it with its cluster ID.

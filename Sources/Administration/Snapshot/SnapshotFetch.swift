@@ -13,7 +13,8 @@ enum SnapshotFetch {
         let target = try SnapshotTarget(values[Tool.snapshotDirectory])
         let isQuiet = values[Tool.json]
         var collector = try SnapshotCollector(cluster, SnapshotID(values[Tool.snapshotID]), isQuiet: isQuiet, stop: stop)
-        let collected = try collector.collect(into: target, allowsAbsent: values[Tool.allowMissing])
+        let collected = try collector.collect(
+            into: target, allowsAbsent: values[Tool.allowMissing], fullCopies: values[SnapshotCollector.fullCopies])
         Console.output(
             isQuiet ? SnapshotText.json(collected, target.path) + "\n" : SnapshotText.text(collected, target.path))
         return collected.manifest.outcome == .complete && collected.absent.isEmpty ? 0 : 1

@@ -1,6 +1,7 @@
 import Base
 import Database
 import Node
+import Restoring
 import Structures
 
 /// One node's state in a snapshot, as printed by `show` and `diff`.
@@ -28,15 +29,14 @@ package struct SnapshotNodeSummary: Equatable, Sendable {
         self.digest = digest
     }
 
-    init(_ file: SnapshotPartFile) {
+    init(_ file: StoredPart, _ outline: StateOutline) {
         let state = file.state
-        let digest = file.machine.contentDigest()
         self.init(
             node: Int(state.nodeIncarnation.node.rawValue), incarnation: state.nodeIncarnation.incarnation.rawValue,
             role: "\(state.role)",
             term: state.term.rawValue, commit: state.commitIndex.rawValue, applied: state.appliedIndex.rawValue,
-            keys: (0..<Execution.databases).reduce(0) { $0 + file.machine.keyCount($1) },
-            digest: SnapshotNodeSummary.text(digest))
+            keys: outline.keyCount,
+            digest: SnapshotNodeSummary.text(outline.contentDigest))
     }
 
     /// Formats a digest as 32 hexadecimal digits.

@@ -40,7 +40,7 @@ enum SnapshotRestore {
             let restoration: Restoration = try parts.restore(allowsMissing: values[Tool.allowPartial])
             across.add(restoration.machine)
             // The size of the state in the source part is an estimate for each new state file.
-            let source: SnapshotPartFile? = parts.files.first { $0.part.nodeIncarnation.node == restoration.source }
+            let source: StoredPart? = parts.files.first { $0.part.nodeIncarnation.node == restoration.source }
             let bytes: Int = try target.writeShard(
                 restoration.machine, of: layout, clusterID: clusterID,
                 stateBytes: Int(clamping: source?.part.summary.stateBytes ?? 0), isQuiet: isQuiet)

@@ -16,7 +16,7 @@ struct SnapshotSchedule {
     static let noArchive: Flag = Flag("no-archive", help: "Only take snapshots; don't archive the log between them.")
     static let options: [any Declaration] = [
         Tool.every, Tool.keep, Retention.hourly, Retention.daily, Retention.weekly, RemoteCopier.option, Tool.strict, Tool.causal,
-        Tool.snapshotTimeout, noArchive, Tool.backups,
+        Tool.snapshotTimeout, noArchive, SnapshotCollector.fullCopies, Tool.backups,
     ]
     /// The longest pause before another attempt at a snapshot that the archive needs.
     private static let retryInterval: Nanoseconds = .milliseconds(30_000)
@@ -31,6 +31,7 @@ struct SnapshotSchedule {
     private var hasLostFiles: Bool = false
     private let copier: RemoteCopier?
     private let request: SnapshotTake.Request
+    private let fullCopies: Bool
     private let isJSON: Bool
     private let stop: StopSignals
     private var archivers: ShardArchivers?
@@ -54,6 +55,7 @@ struct SnapshotSchedule {
         retention = Retention(values)
         inventory = BackupInventory(backups)
         request = SnapshotTake.Request(strict: !values[Tool.causal], milliseconds: values[ifGiven: Tool.snapshotTimeout])
+        fullCopies = values[SnapshotCollector.fullCopies]
         isJSON = values[Tool.json]
         stop = StopSignals()
         copier =
@@ -138,7 +140,7 @@ struct SnapshotSchedule {
             try requireNoRollback()
             let (id, _) = try SnapshotTake.take(&server, request, of: cluster, isQuiet: true, stop: stop)
             var collector = try SnapshotCollector(cluster, id, isQuiet: true, stop: stop)
-            let collected = try collector.collect(into: target, allowsAbsent: false)
+            let collected = try collector.collect(into: target, allowsAbsent: false, fullCopies: fullCopies)
             let lostShards: [ShardID]
             do throws(Failure) {
                 try requireNoRollback()
@@ -251,7 +253,7 @@ struct SnapshotSchedule {
     private func verify(_ path: String) throws(Failure) -> [ShardID] {
         var lost: [ShardID] = []
         let snapshot: SnapshotDirectory = try SnapshotDirectory(path)
-        let checks: [CutVerification.Check] = try snapshot.verify(isQuiet: true) { shard in
+        let checks: [CutVerification.Check] = try SnapshotVerification(snapshot: snapshot, isQuiet: true).checks { shard in
             lost.append(shard)
             return lost.count < snapshot.manifest.shardCount
         }

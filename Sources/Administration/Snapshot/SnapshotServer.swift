@@ -37,6 +37,9 @@ struct SnapshotServer {
         return reply
     }
 
+    /// The next command opens a new connection.
+    mutating func disconnect() { connection = nil }
+
     private mutating func reply(to arguments: [String], within limit: Nanoseconds) throws(Failure) -> Reply {
         let connection: Connection
         if let open = self.connection {

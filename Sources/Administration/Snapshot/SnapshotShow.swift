@@ -3,6 +3,7 @@ import Base
 import Client
 import DistributedSnapshot
 import Node
+import Restoring
 
 /// `kvctl snapshot show DIR`: prints a snapshot's nodes and channels, and decodes the frames that were in flight.
 enum SnapshotShow {
@@ -12,7 +13,7 @@ enum SnapshotShow {
         var items: Items = Items()
         for shard in snapshot.manifest.shards {
             let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isJSON, toleratesDamage: true)
-            items.nodes += parts.files.map { isJSON ? json($0) : text($0) }
+            items.nodes += parts.files.map { isJSON ? json($0, parts) : text($0, parts) }
             items.channels += parts.channels.map { isJSON ? json($0, parts) : text($0, parts) }
             items.absent += parts.absent
             items.damaged += parts.damaged
@@ -42,9 +43,9 @@ enum SnapshotShow {
         return text + items.channels.joined()
     }
 
-    private static func text(_ file: SnapshotPartFile) -> String {
+    private static func text(_ file: StoredPart, _ parts: SnapshotParts) -> String {
         let state = file.state
-        let summary = SnapshotNodeSummary(file)
+        let summary = SnapshotNodeSummary(file, parts.outline(of: file))
         var text =
             "node \(state.nodeIncarnation.node), incarnation \(state.nodeIncarnation.incarnation): \(state.role), term \(state.term), "
         text += "leader \(state.leader.map { "\($0)" } ?? "none"), log \(state.baseIndex.next) to \(state.lastIndex), "
@@ -79,9 +80,9 @@ enum SnapshotShow {
         ])
     }
 
-    private static func json(_ file: SnapshotPartFile) -> String {
+    private static func json(_ file: StoredPart, _ parts: SnapshotParts) -> String {
         let state = file.state
-        let summary = SnapshotNodeSummary(file)
+        let summary = SnapshotNodeSummary(file, parts.outline(of: file))
         return JSON.object([
             ("id", "\(state.nodeIncarnation.node)"), ("run", "\(state.nodeIncarnation.incarnation)"),
             ("role", JSON.string("\(state.role)")),

@@ -18,7 +18,9 @@ enum SnapshotTake {
         let (id, info) = try take(&server, request, of: cluster, isQuiet: isQuiet, stop: stop)
         var collector = try SnapshotCollector(cluster, id, isQuiet: isQuiet, stop: stop)
         let collected: SnapshotCollector.Collected
-        do throws(Failure) { collected = try collector.collect(into: target, allowsAbsent: false) } catch {
+        do throws(Failure) {
+            collected = try collector.collect(into: target, allowsAbsent: false, fullCopies: values[SnapshotCollector.fullCopies])
+        } catch {
             throw Failure(
                 "snapshot \(id) is \(info.state), but fetching it failed: \(error.message)\nTo retry, run 'kvctl snapshot fetch \(id) DIR'"
             )

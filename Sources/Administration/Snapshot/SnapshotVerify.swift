@@ -8,11 +8,17 @@ import Restoring
 
 /// `kvctl snapshot verify DIR`: checks the files and the invariants of a consistent cut, or the log archive of a backup directory.
 enum SnapshotVerify {
+    static let deep: Flag = Flag(
+        "deep", help: "Also load every node's database and compare its digest. Needs the RAM of a restore.")
+
     static func verify(_ values: Values) throws(Failure) -> Int32 {
         let backups = try ClusterBackup.all(at: values[Tool.snapshotDirectory])
+        if !backups.isEmpty && values[deep] { throw .usage("--deep verifies one snapshot; name one of the subdirectories") }
         if !backups.isEmpty { return try ArchiveSummary.verify(backups, isJSON: values[Tool.json]) }
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
-        let checks: [CutVerification.Check] = try snapshot.verify(isQuiet: values[Tool.json])
+        let checks: [CutVerification.Check] = try SnapshotVerification(
+            snapshot: snapshot, isDeep: values[deep], isQuiet: values[Tool.json]
+        ).checks()
         let holds: Bool = checks.allSatisfy(\.problems.isEmpty)
         if values[Tool.json] {
             Console.output(json(checks, holds: holds) + "\n")

@@ -146,18 +146,7 @@ extension StateMachine {
     /// Searches a later entry for decisions about the current entry. Pass later entries in log order, each once.
     package func scanForScriptDecisions(in payload: ByteView) {
         guard let open else { unreachable("script decisions are searched for only while an entry is being applied") }
-        var reader = ByteReader(payload)
-        reader.offset = CommandBatch.payloadHeaderBytes
-        let arguments = Arguments()
-        while let batch = CommandBatch.batchHeader(&reader) {
-            let end = reader.offset + batch.byteCount
-            while reader.offset < end {
-                guard let item = CommandBatch.item(&reader, end: end, arguments: arguments) else {
-                    unreachable("a committed item can be decoded")
-                }
-                if item.kind == .internalCommand { addScriptDecision(arguments, to: open.index) }
-            }
-        }
+        CommandBatch.forEachInternalCommand(in: payload) { addScriptDecision($0, to: open.index) }
     }
 
     private func addScriptDecision(_ arguments: Arguments, to entry: LogIndex) {

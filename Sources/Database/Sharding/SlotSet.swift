@@ -57,7 +57,7 @@ package struct SlotSet: Equatable, Sendable, CustomStringConvertible {
         return ranges.reduce(0) { $0 &+ mix($1.upperBound) &- mix($1.lowerBound) }
     }
 
-    func append(to buffer: ByteBuffer) {
+    package func append(to buffer: ByteBuffer) {
         buffer.append(variable: UInt64(ranges.count))
         for range in ranges {
             buffer.append(integer: UInt16(range.lowerBound))
@@ -65,7 +65,7 @@ package struct SlotSet: Equatable, Sendable, CustomStringConvertible {
         }
     }
 
-    init?(_ reader: inout ByteReader) {
+    package init?(_ reader: inout ByteReader) {
         guard let count = reader.variable(), count <= reader.remaining / 4 else { return nil }
         for _ in 0..<count {
             guard let first = reader.integer(UInt16.self), let end = reader.integer(UInt16.self), first < end,

@@ -15,6 +15,7 @@ package final class StateLoader {
     private let checksDigest: Bool
     /// True to build the state, false to only verify it.
     private let buildsState: Bool
+    private let survey: StateSurvey?
     /// Limits the size of an element while verifying.
     private let account: MemoryAccount
     /// Received bytes that don't form a complete block yet.
@@ -56,9 +57,12 @@ package final class StateLoader {
     /// - Parameters:
     ///   - checksDigest: false only in tests that feed it synthetic states.
     ///   - buildsState: false to verify a state without building it.
+    ///   - survey: is filled in while a state is verified.
     package init(
-        table: CommandTable, checksDigest: Bool = true, buildsState: Bool = true, account: MemoryAccount = MemoryAccount()
+        table: CommandTable, checksDigest: Bool = true, buildsState: Bool = true, account: MemoryAccount = MemoryAccount(),
+        survey: StateSurvey? = nil
     ) {
+        self.survey = survey
         self.account = account
         self.table = table
         self.checksDigest = checksDigest
@@ -95,7 +99,7 @@ package final class StateLoader {
         case .ended:
             guard let machine else { throw error(.truncated) }
             self.machine = nil
-            if buildsState {
+            if systemKeys != nil {
                 if exchange(&systemKeys, with: nil)?.finish() == false {
                     throw error(.invalid("a system key is incomplete or inconsistent with the others"))
                 }
@@ -256,7 +260,7 @@ package final class StateLoader {
         counts = [Int](repeating: 0, count: keys.count)
         keyspace = created.execution.keyspaces[0]
         machine = created
-        if buildsState { systemKeys = SystemKeyValidator(created.execution) }
+        if buildsState || survey != nil { systemKeys = SystemKeyValidator(created.execution) }
     }
 
     /// Counters at or above this are rejected, so that they can't overflow later.
@@ -313,7 +317,7 @@ package final class StateLoader {
             open = (key.array, head, builder)
             return
         }
-        if !buildsState { return try skipString(key, head, &reader) }
+        if !buildsState && survey?.keeps(key, in: database) != true { return try skipString(key, head, &reader) }
         let entry: StoredKey
         var digest = self.digest(key, head)
         switch head.form {
@@ -393,20 +397,23 @@ package final class StateLoader {
     /// Reads a string in verify-only mode, a long one in chunks.
     private func skipString(_ key: ByteView, _ head: Head, _ reader: inout StateReader) throws(StateReadError) {
         guard let seed = machine?.seed else { return }
-        var digest = self.digest(key, head)
+        let value: Digest
         switch head.form {
         case StateForm.integer:
             let integer = try reader.signed()
-            digest.append(withDecimal(integer) { Digest($0, seed: seed) })
+            value = withDecimal(integer) { Digest($0, seed: seed) }
         case StateForm.plain, StateForm.raw:
             let bytes = try reader.count()
             if bytes > Digest.chunkBytes {
                 open = (key.array, head, StringSkipper(seed: seed, bytes: bytes))
                 return
             }
-            digest.append(Digest(try reader.bytes(bytes), seed: seed))
+            value = Digest(try reader.bytes(bytes), seed: seed)
         default: throw .bad("a value has an unknown encoding")
         }
+        survey?.add(key, head, value: value, in: database, seed: seed)
+        var digest: Digest = self.digest(key, head)
+        digest.append(value)
         try skip(digest)
     }
 
@@ -414,9 +421,12 @@ package final class StateLoader {
         guard let keyspace else { throw .bad("data precedes the header") }
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
-        if !buildsState { return try skip(digest) }
         if head.type == .string, let entry = (builder as? LongStringBuilder)?.takeEntry() {
             return try insert(entry, digest, keyspace)
+        }
+        if !buildsState {
+            if let survey { key.withView { survey.add($0, head, value: builder.digest, in: database, seed: builder.seed) } }
+            return try skip(digest)
         }
         let value = builder.finish()
         let entry = key.withView { allocate($0, head, flags: [], capacity: value.entryCapacity, in: keyspace) }

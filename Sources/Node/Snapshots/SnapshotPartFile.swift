@@ -17,11 +17,13 @@ package struct SnapshotPartFile {
     package struct Loader {
         private var loader: StateFileLoader
 
-        /// - Parameter file: the file's name in error messages.
-        package init(file: String, clusterID: ClusterID, nodeID: NodeID?, commands: CommandTable) {
+        /// - Parameters:
+        ///   - file: the file's name in error messages.
+        ///   - survey: if given, the database is verified but not built.
+        package init(file: String, clusterID: ClusterID, nodeID: NodeID?, commands: CommandTable, survey: StateSurvey? = nil) {
             loader = StateFileLoader(
                 file: file, kind: .snapshotPart, others: [.group, .channels], clusterID: clusterID, nodeID: nodeID,
-                commands: commands)
+                commands: commands, buildsState: survey == nil, survey: survey)
         }
 
         /// Takes the next bytes.
@@ -40,6 +42,13 @@ package struct SnapshotPartFile {
         }
     }
 
+    package init(_ header: StateFileHeader, _ state: LocalState, _ machine: StateMachine, _ part: SnapshotPart) {
+        self.header = header
+        self.state = state
+        self.machine = machine
+        self.part = part
+    }
+
     /// Assembles a part from the sections of its file.
     ///
     /// - Parameter digest: the state's digest, computed from the bytes that were read.
@@ -47,6 +56,19 @@ package struct SnapshotPartFile {
     init(
         file: String, _ header: StateFileHeader, state: ByteView, _ machine: StateMachine, digest: Digest, channels: ByteView
     ) throws(StorageError) {
+        let (state, part): (LocalState, SnapshotPart) = try Self.decode(file: file, header, state: state, channels: channels)
+        guard digest.high ^ digest.low == part.summary.stateDigest, header.index == machine.appliedIndex,
+            header.term == machine.appliedTerm
+        else {
+            throw .damaged(file: file, offset: StateFileFormat.headerBytes, reason: "its database does not match its summary")
+        }
+        self.init(header, state, machine, part)
+    }
+
+    /// Decodes the sections other than the database, and checks them against the header.
+    package static func decode(
+        file: String, _ header: StateFileHeader, state: ByteView, channels: ByteView
+    ) throws(StorageError) -> (LocalState, SnapshotPart) {
         func damaged(_ reason: String) -> StorageError {
             .damaged(file: file, offset: StateFileFormat.headerBytes, reason: reason)
         }
@@ -59,14 +81,10 @@ package struct SnapshotPartFile {
         guard let part = SnapshotPart(decoding: channels) else {
             throw damaged("its channel section can't be read, or a channel's checksum does not match")
         }
-        guard digest.high ^ digest.low == part.summary.stateDigest else {
-            throw damaged("its database does not match its summary")
-        }
-        guard state.appliedIndex == machine.appliedIndex, header.index == machine.appliedIndex,
-            header.term == machine.appliedTerm, header.snapshot == part.id.rawValue,
+        guard state.appliedIndex == header.index, header.snapshot == part.id.rawValue,
             state.nodeIncarnation == part.nodeIncarnation,
             header.nodeID == part.nodeIncarnation.node
         else { throw damaged("its sections are from different points in time or different nodes") }
-        (self.header, self.state, self.machine, self.part) = (header, state, machine, part)
+        return (state, part)
     }
 }

@@ -22,10 +22,10 @@ package struct StateFileLoader {
     ///   - buildsState: whether to build the state in memory. If false, loading needs only as much memory as the largest element.
     package init(
         file: String, kind: StateFileKind = .state, others: [StateFileSection] = [], clusterID: ClusterID, nodeID: NodeID?,
-        commands: CommandTable, buildsState: Bool = true, account: MemoryAccount = MemoryAccount()
+        commands: CommandTable, buildsState: Bool = true, account: MemoryAccount = MemoryAccount(), survey: StateSurvey? = nil
     ) {
         reader = StateFileReader(file: file, kind: kind, clusterID: clusterID, nodeID: nodeID)
-        database = StateLoader(table: commands, buildsState: buildsState, account: account)
+        database = StateLoader(table: commands, buildsState: buildsState, account: account, survey: survey)
         self.others = others
     }
 

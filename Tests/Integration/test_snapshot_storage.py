@@ -1,0 +1,109 @@
+"""A snapshot stores one compressed database for each shard, and derives those of the other nodes."""
+
+import contextlib
+import itertools
+import shutil
+import threading
+
+import pytest
+from harness import TAGS, kvctl, require, run, until
+
+
+def states(snapshot):
+    return sorted(snapshot.glob("state-*.zst"))
+
+
+def nodes(snapshot):
+    return kvctl("snapshot", "show", "--json", snapshot).json()["nodes"]
+
+
+@contextlib.contextmanager
+def writing(node):
+    """Writes to all shards, in transactions."""
+    stop = threading.Event()
+
+    def write():
+        with node.connect() as client:
+            for step in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                client.ask("MSET", *(word for tag in TAGS for word in (f"{{{tag}}}{step % 100}", step)))
+
+    thread = threading.Thread(target=write)
+    thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        thread.join()
+
+
+@pytest.mark.parametrize("shards", [1, pytest.param(3, marks=pytest.mark.full)])
+def test_derived_databases_equal_full_copies_and_the_nodes_own_files(new_cluster, tmp_path, shards):
+    cluster = new_cluster(shards=shards).up()
+    small, full, plain = tmp_path / "small", tmp_path / "full", tmp_path / "plain"
+
+    def take():
+        shutil.rmtree(small, ignore_errors=True)
+        id = cluster.kvctl("snapshot", "take", "--json", small).json()["id"]
+        return len({node["digest"] for node in nodes(small)}) > shards and id
+
+    cluster[1].ask("RPUSH", "list", "a", 1)
+    with writing(cluster[1]):
+        id = until("the replicas of a shard record different data", take)
+    cluster.kvctl("snapshot", "fetch", "--full-copies", id, full)
+    assert (len(states(small)), len(states(full))) == (shards, 3 * shards)
+
+    # Decompressed, the full copies are a snapshot as release 0.5 stored it.
+    plain.mkdir()
+    shutil.copy(full / "manifest", plain)
+    for state in states(full):
+        run(require("zstd"), "-d", state, "-o", plain / f"{state.stem.replace('state', 'node')}.part")
+    for words in (["show"], ["verify"], ["verify", "--deep"], ["diagram"]):
+        assert len({kvctl("snapshot", *words, snapshot).stdout for snapshot in (small, full, plain)}) == 1, words
+    difference = kvctl("snapshot", "diff", "--json", small, plain).json()
+    for shard in difference.get("shards", [difference]):
+        assert [shard["data"][kind]["count"] for kind in ("added", "removed", "changed")] == [0, 0, 0]
+
+
+def test_a_damaged_state_is_named_and_full_copies_survive_it(new_cluster, tmp_path):
+    cluster = new_cluster().up()
+    cluster[1].ask("MSET", *(word for number in range(1000) for word in (f"key:{number}", f"value {number} " * 50)))
+    small, full = tmp_path / "small", tmp_path / "full"
+    cluster.kvctl("snapshot", "take", small)
+    cluster.kvctl("snapshot", "take", "--full-copies", full)
+    assert sum(file.stat().st_size for file in small.iterdir()) < 150_000
+    restore = ["--data", tmp_path / "restored", "snapshot", "restore", "--allow-partial"]
+
+    [state] = states(small)
+    intact = state.read_bytes()
+    for content, reason in [
+        (intact[: len(intact) // 2], "it is truncated"),
+        (intact[:-1], "it is truncated"),
+        (b"", "it is truncated"),
+        (intact + b"\0", "extra bytes"),
+        (bytes(4) + intact[4:], "no zstd header"),
+        (intact[:-1] + bytes([intact[-1] ^ 1]), "checksum"),
+        (intact[:2000] + bytes(100) + intact[2100:], "is damaged"),
+        ((full / state.name).read_bytes(), "it is the state of node"),
+        (None, "No such file"),
+    ]:
+        state.unlink()
+        if content is not None:
+            state.write_bytes(content)
+        for words in (["snapshot", "verify"], restore):
+            output = kvctl(*words, small, code=1).output
+            assert output.count(f"'{state}' is damaged") == 1 and reason in output
+
+    (full / "state-1.zst").write_bytes(b"")
+    report = kvctl(*restore, full).stdout
+    assert "missing: node 1" in report and "1,000 keys" in report
+
+
+@pytest.mark.full
+def test_only_a_restore_holds_the_data_in_ram(new_cluster, tmp_path):
+    cluster = new_cluster().up()
+    for batch in range(30):
+        cluster[1].ask("DEBUG", "POPULATE", 1000, f"key:{batch}", 4000)
+    data, backup = int(cluster[1].info("memory")["used_memory"]), tmp_path / "backup"
+    for words in (["take", "--timeout", 120_000], ["verify"], ["show"], ["diagram"]):
+        run("prlimit", f"--data={data // 2}", *cluster.kvctl_command("snapshot", *words, backup))
+    run("prlimit", f"--data={int(data * 1.3)}", *new_cluster().kvctl_command("snapshot", "restore", "--nodes", 1, backup))
