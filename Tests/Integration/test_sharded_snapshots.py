@@ -80,7 +80,7 @@ def injected(cluster, fault):
 
 class Scenario:
     def __init__(self, cluster, work):
-        self.cluster, self.snapshot, self.restored = (cluster, work / "snapshot", work / "restored")
+        self.cluster, self.snapshot, self.restored = cluster, work / "snapshot", work / "restored"
         with cluster[1].connect() as connection:
             bank.open_accounts(connection)
         self.writers = [Client(cluster, "writer", functools.partial(count, number)) for number in range(2)]

@@ -45,7 +45,7 @@ def test_fetch_collects_the_available_parts_and_reports_missing_ones(cluster, tm
     taken, fetched, place = tmp_path / "taken", tmp_path / "fetched", tmp_path / "place"
     took = cluster.kvctl("snapshot", "take", "--strict", "--node", 2, "--json", taken).json()
     assert (took["outcome"], took["strict"], took["initiator"]) == ("complete", True, 2)
-    id, second = (took["id"], cluster.kvctl("snapshot", "take", "--node", 2, "--json", tmp_path / "second").json()["id"])
+    id, second = took["id"], cluster.kvctl("snapshot", "take", "--node", 2, "--json", tmp_path / "second").json()["id"]
     assert "3 parts" in cluster.kvctl("snapshot", "fetch", id, fetched).stdout
     assert names(taken)[:-1] == ["manifest", "node-1.part", "node-2.part", "node-3.part"]
     for name in names(taken):
@@ -109,7 +109,7 @@ def test_take_and_fetch_clean_up_when_they_are_interrupted(new_cluster, tmp_path
 
 
 def test_diff_and_diagram_show_what_happened(cluster, tmp_path):
-    before, after, picture = (tmp_path / "before", tmp_path / "after", tmp_path / "picture.svg")
+    before, after, picture = tmp_path / "before", tmp_path / "after", tmp_path / "picture.svg"
     cluster.kvctl("snapshot", "take", before)
     changes = ["SET key:1 other", "DEL key:2 key:3", "RPUSH list a b", "SELECT 3", "SET there x PXAT 99999999999999"]
     cluster[1].connect().ask_all([change.split() for change in changes])

@@ -31,7 +31,7 @@ class Snapshots:
     """Takes a strict snapshot every second, on each node in turn."""
 
     def __init__(self, cluster, directory):
-        self.cluster, self.directory, self.taken, self.requested = (cluster, directory, [], threading.Event())
+        self.cluster, self.directory, self.taken, self.requested = cluster, directory, [], threading.Event()
 
     def run(self, stopping):
         for node in itertools.cycle(self.cluster):
