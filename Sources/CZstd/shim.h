@@ -1,5 +1,5 @@
 // The functions of libzstd that Coracle calls. Their ABI is stable since zstd 1.4. They are declared here because a machine with
-// Swift has the library, but not its headers (docs/decisions/0080-one-compressed-state.md).
+// Swift has the library, but not its headers (docs/decisions/0081-one-compressed-state.md).
 #ifndef CORACLE_CZSTD_SHIM_H
 #define CORACLE_CZSTD_SHIM_H
 
