@@ -69,12 +69,19 @@ final class ModelApplication: Application {
             if keys.oneIn(2) { send(change, keys, to: buffer) }
         }
         let id: String? = keys.oneIn(4) ? keys.client.nextToken() : nil
-        for words in [["MULTI"]] + commands.map(\.sent) { keys.client.send(words, .queued, to: buffer) }
+        // KV.ONCE can't repeat a local command.
+        let locals: LocalCommandDraw? = id == nil && keys.oneIn(3) ? LocalCommandDraw(keys, among: commands.count) : nil
+        let queued: [Words] = commands.map(\.sent)
+        for words in [["MULTI"]] + (locals?.insert(into: queued) ?? queued) { keys.client.send(words, .queued, to: buffer) }
         let content: StoreOperation.Content = .transaction(commands.map(\.modelled), watches: watches, onceID: id)
-        send((id.map { ["KV.ONCE", $0] } ?? []) + ["EXEC"], as: content, keys, to: buffer)
+        send((id.map { ["KV.ONCE", $0] } ?? []) + ["EXEC"], as: content, with: locals, keys, to: buffer)
+        if let locals { send(["CLIENT", "GETNAME"], from: keys.client, to: buffer, locals.checkName) }
     }
 
-    private func send(_ words: Words, as content: StoreOperation.Content, _ keys: PrivateKeys, to buffer: ByteBuffer) {
+    private func send(
+        _ words: Words, as content: StoreOperation.Content, with locals: LocalCommandDraw? = nil, _ keys: PrivateKeys,
+        to buffer: ByteBuffer
+    ) {
         let skipped: UInt64 = world.skippedTime.rawValue + world.jumpedMicroseconds
         let check: Client.Expectation = .checked { [unowned self, unowned keys] reply throws(Violation) in
             note("client \(keys.client.index): \(content) → \(reply)")
@@ -85,18 +92,21 @@ final class ModelApplication: Application {
             {
                 return connections.disconnect(keys.client)
             }
-            try compare(reply, with: content, keys)
+            try compare(reply, with: content, locals, keys)
         }
         keys.client.send(words, check, to: buffer)
     }
 
-    private func compare(_ reply: Reply, with content: StoreOperation.Content, _ keys: PrivateKeys) throws(Violation) {
+    private func compare(_ reply: Reply, with content: StoreOperation.Content, _ locals: LocalCommandDraw?, _ keys: PrivateKeys)
+        throws(Violation)
+    {
         if case .transaction(_, true, _) = content, world.isRefusal(reply) || reply == .null && mayLoseWatches {
             _ = keys.execute(.command(["UNWATCH"]))
             return
         }
         if world.isRefusal(reply) { return }
-        let answer: Answer = keys.execute(content)
+        var answer: Answer = keys.execute(content)
+        if let locals, case .array(let answers) = answer { answer = .array(locals.commit(with: answers)) }
         let typed: TypedReply = TypedReply(reply: keys.modelled(reply), types: keys.client.reader.types.view.array)
         if typed.matches(answer, usesRESP3: keys.usesRESP3) { return }
         // `LimitsApplication` lowers the limit in these runs.

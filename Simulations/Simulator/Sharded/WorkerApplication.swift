@@ -20,16 +20,23 @@ final class WorkerApplication: Application {
     private var workers: [Client] = []
     /// Each of these pops may have taken one task.
     private var unansweredPops: Int = 0
+    private var unblocker: Client?
+    /// By connection: the CLIENT UNBLOCK commands for it that may still explain an error.
+    private var openUnblocks: [Int: Int] = [:]
     private var queues: [String] { tags.map { "tasks" + $0 } }
     private var archives: [String] { otherTags.map { "taken" + $0 } }
 
     override func addClients() {
         workers = addClients(3)
         addClients(1)
+        unblocker = addClient(waitsForever: true)
     }
+
+    override func pause(of client: Client) -> Nanoseconds { client === unblocker ? .milliseconds(150) : super.pause(of: client) }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if workers.contains(where: { $0 === client }) { return work(client, link, to: buffer) }
+        if client === unblocker { return unblockWorker(client, link, to: buffer) }
         let (number, task): (Int, PushedTask) = (
             tasks.count, PushedTask(token: client.nextToken(), queue: client.random.choice(of: queues))
         )
@@ -51,21 +58,58 @@ final class WorkerApplication: Application {
         if client.random.chance(1, in: 6) {
             let words: [String] = ["BLMOVE", keys[0], client.random.choice(of: archives), "RIGHT", "LEFT", timeout]
             return send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
-                guard let reply, reply != .null else { return }
+                guard let reply, try hasTask(reply, on: link) else { return }
                 if reply.text.flatMap({ numbers[$0] }).map({ tasks[$0].queue }) != words[1] {
                     throw unexpected(reply, to: "BLMOVE")
                 }
             }
         }
         unansweredPops += 1
-        send(["BRPOP"] + keys + [timeout], from: client, to: buffer) { [unowned self] reply throws(Violation) in
+        let isCounted: Bool = client.random.chance(1, in: 4)
+        let pop: [String] = isCounted ? ["BLMPOP", timeout, "\(keys.count)"] + keys + ["RIGHT"] : ["BRPOP"] + keys + [timeout]
+        send(pop, from: client, to: buffer) { [unowned self] reply throws(Violation) in
             unansweredPops -= 1
-            guard let reply, reply != .null else { return }
-            guard let words = reply.texts, words.count == 2, let number = numbers[words[1]], tasks[number].queue == words[0]
-            else { throw unexpected(reply, to: "BRPOP") }
+            guard let reply, try hasTask(reply, on: link) else { return }
+            let words: [String] = (reply.texts ?? []) + (isCounted ? reply.items.last?.texts ?? [] : [])
+            guard words.count == 2, let number = numbers[words[1]], tasks[number].queue == words[0]
+            else { throw unexpected(reply, to: pop[0]) }
             try checkNoEarlierDelivery(of: tasks[number])
             tasks[number].senders.append((machine, generation))
         }
+    }
+
+    /// Ends a worker's wait, which must not cost a task. Simulated connection ids name shard 0, so other shards would reject them.
+    private func unblockWorker(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        let targets: [Link] = workers.compactMap(\.link).filter { $0.ends[1].machine.map { machines[$0].shard } == .first }
+        guard phase == .safety, let target = targets.first(where: { $0.machines[1] == link.machines[1] }),
+            let id = target.clientID
+        else {
+            return send(["PING"], from: client, to: buffer) { [unowned self, unowned client] _ in
+                guard phase == .safety, let machine = targets.first?.machines[1] else { return }
+                client.nextMachine = machine
+                connections.disconnect(client)
+            }
+        }
+        openUnblocks[target.number, default: 0] += 1
+        send(["CLIENT", "UNBLOCK", "\(id.connection)", "ERROR"], from: client, to: buffer) {
+            [unowned self] reply throws(Violation) in
+            if reply == .integer(1) { return }
+            if let reply, reply != .integer(0) { throw unexpected(reply, to: "CLIENT UNBLOCK") }
+            try closeUnblock(of: target)
+        }
+    }
+
+    private func hasTask(_ reply: Reply, on link: Link) throws(Violation) -> Bool {
+        guard reply.isError("UNBLOCKED client unblocked via") else { return reply != .null }
+        try closeUnblock(of: link)
+        return false
+    }
+
+    private func closeUnblock(of link: Link) throws(Violation) {
+        guard let count = openUnblocks[link.number], count > 0 else {
+            throw Violation(.reply, "connection \(link.number) was unblocked without a successful CLIENT UNBLOCK")
+        }
+        openUnblocks[link.number] = count - 1
     }
 
     /// Call when a task turns up. Every node that delivered it before must have failed, or been unreachable for the requeue timeout.
