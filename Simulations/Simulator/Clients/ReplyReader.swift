@@ -50,7 +50,7 @@ struct ReplyReader {
         }
 
         mutating func value(depth: Int, _ types: ByteBuffer) -> Outcome {
-            if depth > 8 { return .malformed("a reply is nested too deeply") }
+            if depth > 16 { return .malformed("a reply is nested too deeply") }
             guard let line = line() else { return .incomplete }
             if line.isEmpty { return .malformed("an empty line") }
             let rest = line.dropFirst(1)

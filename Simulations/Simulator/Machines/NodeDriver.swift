@@ -433,7 +433,7 @@ final class NodeDriver: Component {
 
     /// Reports available memory to a node, as `Server` does. Nodes differ, and all have plenty once the faults have healed.
     private func reportMemory(_ machine: Machine, _ node: Node, _ now: Now) {
-        if options.evictionPolicies.isEmpty { return }
+        if options.evictionPolicies.isEmpty && options.memoryLimit == nil { return }
         var percent: Int = phase == .safety ? machine.random.choice(of: [110, 140, 200, 100_000, 100_000]) : 100_000
         if workloads.memory.shortMachines.contains(machine.index) { percent = 110 }
         var sample = MemorySample()

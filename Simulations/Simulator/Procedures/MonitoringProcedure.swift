@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Database
 import Node
 
@@ -16,6 +17,8 @@ final class MonitoringProcedure: Procedure {
         let observer: Machine = random.choice(of: members)
         try checkKeys(at: observer)
         try checkWorkload(at: observer)
+        try checkSlotCounts(at: observer)
+        try checkIntrospection(at: observer)
         try checkShards(at: observer)
         guard members.count > 1 else { return }
         let victim: Machine = random.choice(of: members.filter { $0 !== observer })
@@ -37,6 +40,42 @@ final class MonitoringProcedure: Procedure {
             let count: Int = rows.filter { $0[0] == prefix + "*" }.reduce(0) { $0 + (Int($1[1]) ?? 0) }
             try require(count == own.count { $0.hasPrefix(prefix) }, "KV.SHARD PREFIXES gives \(rows) for \(own)")
         }
+    }
+
+    /// The first question builds the counts, and later writes must keep them current.
+    private func checkSlotCounts(at machine: Machine) throws(Violation) {
+        let client: Client = try connect(to: machine, on: .cluster)
+        let tag: String = options.isSharded ? world.tag(in: machine.shard) : "{a}"
+        let slot: Int = World.slot(of: Array(tag.utf8))
+        try converse(client, ["SET a\(tag) 1": "OK", "CLUSTER COUNTKEYSINSLOT \(slot)": "1"])
+        try converse(client, ["SET b\(tag) 1": "OK", "CLUSTER COUNTKEYSINSLOT \(slot)": "2"])
+        try converse(client, ["DEL a\(tag)": "1", "CLUSTER GETKEYSINSLOT \(slot) 9": "[b\(tag)]", "DEL b\(tag)": "1"])
+        try wait(for: "the keys on the cluster port") { () throws(Violation) in
+            write(["DBSIZE"], to: client)
+            return try read(client)?.plain == "\(keys.count { world.owner(of: $0) == machine.shard })"
+        }
+    }
+
+    /// What client libraries ask in order to route commands.
+    private func checkIntrospection(at machine: Machine) throws(Violation) {
+        let client: Client = try connect(to: machine)
+        for _ in 0..<8 {
+            let command: Command = random.choice(of: CommandTable.standard.commands)
+            let name: String = command.name
+            try converse(
+                client, ["COMMAND INFO \(name)": "[[\(name) \(command.arity) […", "COMMAND DOCS \(name)": "[\(name) [summary …"])
+        }
+        let script: String = "EVAL_RO \"return redis.call('COMMAND', 'GETKEYS', 'GET', 'a')\" 1 " + key("a", in: machine.shard)
+        try converse(client, [script: "[a]"])
+        try converse(
+            client,
+            [
+                "COMMAND GETKEYS MSET a 1 b 2": "[a b]", "COMMAND GETKEYS SORT a STORE b STORE c": "[a c]",
+                "COMMAND GETKEYSANDFLAGS GET a": "[[a [RO access]]]",
+                "COMMAND INFO sort": "[[sort -2 [write denyoom movablekeys] 1 1 1 …",
+                "COMMAND LIST FILTERBY PATTERN lpo[s]": "[lpos]", "KV.CONSISTENCY": "[mode linearizable …",
+                "KV.PIPELINE": "[order …",
+            ])
     }
 
     private func pages(_ subcommand: String, at machine: Machine) throws(Violation) -> [Reply] {

@@ -13,15 +13,17 @@ class Procedure: Component {
 
     class var name: String { unreachable("every procedure has a name") }
     class var needsShards: Bool { false }
+    /// Adapts the drawn cluster.
+    class func configure(_ options: inout RunOptions) {}
 
     static var types: [Procedure.Type] {
         [
             ImportProcedure.self, UserResetProcedure.self, BackupProcedure.self, MonitoringProcedure.self,
-            ScriptKillProcedure.self, ShardLossProcedure.self,
+            ScriptKillProcedure.self, ShardLossProcedure.self, SettingsProcedure.self, MemoryProcedure.self,
         ]
     }
 
-    private static let waitMax: Nanoseconds = .milliseconds(30_000)
+    static let waitMax: Nanoseconds = .milliseconds(30_000)
 
     final let simulation: Simulation
     final var random: RandomGenerator
@@ -43,7 +45,7 @@ class Procedure: Component {
         var random: RandomGenerator = outer.randomness.generator(for: .options, of: 1_000)
         let drawn: Procedure.Type = random.choice(of: types.filter { outer.options.isSharded || !$0.needsShards })
         let type: Procedure.Type = types.first { $0.name == outer.options.onlyProcedure } ?? drawn
-        let simulation: Simulation = Simulation(.procedure(isSharded: outer.options.isSharded || type.needsShards, &random))
+        let simulation: Simulation = Simulation(.procedure(type, isSharded: outer.options.isSharded || type.needsShards, &random))
         outer.note("another cluster runs the procedure \(type.name)")
         if let tracer = outer.tracer { simulation.tracer = { tracer("    \($0)") } }
         let (procedure, began): (Procedure, Instant) = (type.init(simulation), simulation.world.time)
@@ -128,7 +130,13 @@ class Procedure: Component {
 
     // MARK: commands
 
-    final func words(_ command: String) -> Words { command.utf8.split(separator: 0x20).map(Array.init) }
+    /// Splits at the spaces outside of double quotes.
+    final func words(_ command: String) -> Words {
+        Array(command.utf8).split(separator: 0x22, omittingEmptySubsequences: false).enumerated().flatMap {
+            index, part -> Words in
+            index % 2 == 1 ? [Array(part)] : part.split(separator: 0x20).map(Array.init)
+        }
+    }
 
     /// Sends commands on a new connection, without waiting.
     @discardableResult final func send(_ commands: [Words], to machine: Machine, on listener: ClientListener = .ordinary)
@@ -221,15 +229,20 @@ class Procedure: Component {
         if !condition { throw Violation(.procedure, text()) }
     }
 
-    /// Compares `Reply.plain`. An expected error need only match at its start.
+    /// An expected error, or text that ends in `…`, need only match at its start.
+    final func compare(_ found: String, with expected: String, after cause: @autoclosure () -> String) throws(Violation) {
+        let start: String? = expected.hasSuffix("…") ? String(expected.dropLast()) : expected.hasPrefix("-") ? expected : nil
+        try require(
+            start.map { found.hasPrefix($0) } ?? (found == expected),
+            "\(cause()) is answered with \(found.prefix(300)), expected \(expected.prefix(300))")
+    }
+
+    /// Compares `Reply.plain`.
     final func expect(_ command: Words, _ expected: String, at group: [Machine]? = nil, mayBeOvertaken: Bool = false)
         throws(Violation)
     {
         let found: String = try ask(command, at: group, mayBeOvertaken: mayBeOvertaken).plain
-        try require(
-            expected.hasPrefix("-") ? found.hasPrefix(expected) : found == expected,
-            "\(command.map(abbreviated).joined(separator: " ")) is answered with \(found.prefix(300)), expected \(expected.prefix(300))"
-        )
+        try compare(found, with: expected, after: command.map(abbreviated).joined(separator: " "))
     }
 
     final func expect(_ command: String, _ expected: String, at group: [Machine]? = nil) throws(Violation) {

@@ -6,7 +6,7 @@ extension RunOptions {
     package static var procedureNames: [String] { Procedure.types.map { $0.name } }
 
     /// The cluster of a `Procedure`: default limits, and no clients or faults but the procedure's.
-    static func procedure(isSharded: Bool, _ random: inout RandomGenerator) -> RunOptions {
+    static func procedure(_ type: Procedure.Type, isSharded: Bool, _ random: inout RandomGenerator) -> RunOptions {
         var options: RunOptions = plain(nodes: random.choice(of: isSharded ? [1, 3, 3] : [1, 3, 3, 3, 5]))
         for omission in Omission.all { omission.apply(&options) }
         options.seed = random.next() >> 1
@@ -25,6 +25,7 @@ extension RunOptions {
         options.node.scriptSlice = 500
         // A restarted node then loads what the procedure has stored from a state file.
         if random.chance(2, in: 3) { options.stateFiles.logBytesMin = random.choice(of: [1 << 12, 1 << 15]) }
+        type.configure(&options)
         return options
     }
 }
