@@ -1,4 +1,5 @@
 import Base
+import CLinux
 import Client
 import Glibc
 import Posix
