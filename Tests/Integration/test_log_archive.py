@@ -300,9 +300,12 @@ def test_schedule_continues_in_a_directory_of_release_0_5(tmp_path):
         assert "resuming at entry" in backups.schedule.output()
         backups.mark("late")
         backups.stop_schedule()
-        assert not list(backups.path.glob(".*"))
+        [archive] = backups.path.glob("*log-*")
+        assert archive.name.startswith(".log-")
         shutil.rmtree(max(backups.path.glob("2*")))
         assert backups.ask_restored("MGET early late", "--until", "latest") == ["1", "1"]
+        archive.rename(backups.path / f"0-{archive.name[1:]}")
         backups.start_schedule("--keep", 1, every="1s")
         until("retention deletes the old files", lambda: not list(backups.path.glob("0-log-*/*.log")))
         assert "did not" not in backups.schedule.output()
+        assert not list(backups.path.glob(".*"))

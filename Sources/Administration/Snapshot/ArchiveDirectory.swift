@@ -11,7 +11,8 @@ import Storage
 /// The log archive of one shard, or of an unsharded cluster, opened for reading.
 ///
 /// Its name is `0-log-<cluster ID>`, and for a shard `0-log-<cluster ID>-<shard>-<identity>`. So `*` matches it, and the newest snapshot
-/// is still the last name. Release 0.5.0 wrote `.log-` in place of `0-log-`.
+/// is still the last name. Release 0.5.0 wrote `.log-` in place of `0-log-`, and its backup directories keep that, because
+/// scripts depend on it.
 final class ArchiveDirectory {
     struct Name: Equatable {
         let clusterID: ClusterID
@@ -39,6 +40,8 @@ final class ArchiveDirectory {
     /// The backup directory.
     let backups: String
     let name: Name
+    /// `name.text` or `name.hiddenText`.
+    let folder: String
     private let descriptor: Int32
 
     var clusterID: ClusterID { name.clusterID }
@@ -48,7 +51,8 @@ final class ArchiveDirectory {
     init(_ name: Name, in backups: String) throws(Failure) {
         self.backups = backups
         self.name = name
-        path = "\(backups)/\(isAbsent("\(backups)/\(name.text)") ? name.hiddenText : name.text)"
+        folder = Self.folder(of: name, in: backups)
+        path = "\(backups)/\(folder)"
         descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         if descriptor < 0 { throw .system("can't open the log archive '\(path)'") }
     }
@@ -56,6 +60,15 @@ final class ArchiveDirectory {
     deinit { if descriptor >= 0 { close(descriptor) } }
 
     // MARK: finding archives
+
+    /// The name under which an archive exists, or is to be created.
+    static func folder(of name: Name, in backups: String) -> String {
+        if let existing = [name.text, name.hiddenText].first(where: { !isAbsent("\(backups)/\($0)") }) { return existing }
+        let names: [String] = (try? directoryEntries(backups)) ?? []
+        let setAside: [String] =
+            names.last { $0.hasPrefix(".replaced-") }.flatMap { try? directoryEntries("\(backups)/\($0)") } ?? []
+        return (setAside + names).last { Name.parsed($0) != nil }?.hasPrefix(".") == true ? name.hiddenText : name.text
+    }
 
     /// The archives that a path stands for: itself, or those in it. Empty for any other path.
     static func all(at path: String) throws(Failure) -> [ArchiveDirectory] {

@@ -36,7 +36,7 @@ final class ArchiveWriter {
     init(_ name: ArchiveDirectory.Name, in backups: String) throws(Failure) {
         self.name = name
         self.backups = backups
-        path = "\(backups)/\(name.text)"
+        path = "\(backups)/\(ArchiveDirectory.folder(of: name, in: backups))"
         format = ArchiveFormat(clusterID: name.clusterID)
         try continueUnshardedArchive()
         try createDirectory()

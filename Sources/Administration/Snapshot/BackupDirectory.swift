@@ -17,10 +17,6 @@ final class BackupDirectory {
         self.path = path
         self.clusterID = clusterID
         try lock()
-        // Release 0.5.0 hid the archives from `cp backups/*`.
-        for archive in try ArchiveDirectory.all(in: path, of: nil) where archive.path.hasSuffix(archive.name.hiddenText) {
-            if rename(archive.path, "\(path)/\(archive.name.text)") != 0 { throw .system("can't rename '\(archive.path)'") }
-        }
     }
 
     /// Does nothing unless the locked directory was deleted or moved away.

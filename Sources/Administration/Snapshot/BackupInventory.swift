@@ -34,9 +34,11 @@ struct BackupInventory {
         let names: [String] = entries(of: path)
         let setAside: String? = names.last { $0.hasPrefix(".replaced-") }
         if exchange(&lastSetAside, with: setAside) != setAside && setAside != nil { return nil }
-        let unsharded: String = ArchiveDirectory.Name(clusterID: clusterID).text
-        let renamed: String? = names.contains { $0.hasPrefix(unsharded + "-") } ? unsharded : nil
-        let lost: [String] = earlier.filter { $0.key != renamed }.flatMap { name, files in
+        let isSharded: Bool = names.compactMap(ArchiveDirectory.Name.parsed).contains {
+            $0.clusterID == clusterID && $0.identity != 0
+        }
+        let lost: [String] = earlier.filter { !isSharded || ArchiveDirectory.Name.parsed($0.key)?.identity != 0 }.flatMap {
+            name, files in
             files.subtracting(current[name] ?? []).map { "\(name)/\($0)" }
         }
         return lost.min().map { "another program deleted \(counted(lost.count, "file")) from '\(path)', such as '\($0)'" }

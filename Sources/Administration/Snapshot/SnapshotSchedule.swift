@@ -70,6 +70,11 @@ struct SnapshotSchedule {
                 "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping \(retention.text); press Ctrl-C to stop"
             )
         }
+        if try ArchiveDirectory.all(in: backups.path, of: backups.clusterID).contains(where: { $0.folder.hasPrefix(".") }) {
+            log(
+                "a copy of '\(backups.path)/*' lacks the hidden log archive. To change that, stop the schedule and rename .log-* to 0-log-*"
+            )
+        }
         if archives { archivers = ShardArchivers(backups.clusterID, in: backups.path, isJSON: isJSON) }
         try archivers?.start(for: cluster)
         try planUploads()

@@ -97,9 +97,9 @@ final class SeriesUploader {
 
     func copyLog(_ plan: UploadPlan) throws(Failure) {
         if plan.archives.isEmpty { return }
-        try listIfDue("0-log-*", plan)
+        try listIfDue("*log-*", plan)
         var missing: [(directory: String, name: String)] = []
-        for directory in plan.archives.map(\.text) where plan.has(directory) {
+        for directory in plan.archives.keys where plan.has(directory) {
             let copied: [String: Int] = files[directory] ?? [:]
             for name in try directoryEntries("\(plan.backups)/\(directory)") where copied[name] == nil {
                 if !name.hasSuffix(ArchiveFile.Kind.tail.rawValue) && ArchiveFile(name: name) != nil {
@@ -118,9 +118,8 @@ final class SeriesUploader {
         let kept: [UploadPlan.Snapshot] = plan.snapshots.filter { names.contains($0.name.text) }
         if kept.count < plan.retention.last { return }
         // The indexes of a replaced shard say nothing about its earlier archive.
-        for archive in plan.archives where plan.archives.count(where: { $0.shard == archive.shard }) == 1 {
-            let directory: String = archive.text
-            guard let index = kept.map({ $0.indexes[archive.shard] ?? .zero }).min(), trimmed[directory] != index else {
+        for (directory, shard) in plan.archives where plan.archives.values.count(where: { $0 == shard }) == 1 {
+            guard let index = kept.map({ $0.indexes[shard] ?? .zero }).min(), trimmed[directory] != index else {
                 continue
             }
             let all: [String] = files[directory, default: [:]].keys.sorted()

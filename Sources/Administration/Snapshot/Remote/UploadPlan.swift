@@ -15,7 +15,8 @@ struct UploadPlan: Sendable {
     let retention: Retention
     /// Oldest first.
     private(set) var snapshots: [Snapshot] = []
-    let archives: [ArchiveDirectory.Name]
+    /// By the name of the directory.
+    let archives: [String: ShardID]
 
     /// Nil without a snapshot.
     init?(_ directory: BackupDirectory, _ retention: Retention) throws(Failure) {
@@ -24,7 +25,7 @@ struct UploadPlan: Sendable {
         backups = backup.path
         series = try BackupSeries.continueOrBegin(in: backup.path, of: backup.clusterID)
         self.retention = retention
-        archives = backup.archives.map(\.name)
+        archives = Dictionary(uniqueKeysWithValues: backup.archives.map { ($0.folder, $0.shard) })
         for snapshot in backup.snapshots.reversed() {
             let files: [String] = try directoryEntries(snapshot.path).filter {
                 BackupDirectory.isSnapshotFile($0, includingTemporary: false)
