@@ -25,6 +25,9 @@ final class ArchiveWriter {
     /// When tail files were last deleted, and the first entry that was not sealed then.
     private var sweep: (time: Instant, index: LogIndex) = (monotonicNow(), .zero)
     private var newestPath: String?
+    /// A sealed file was deleted, perhaps before the remote got it. The caller resets this.
+    var hasLostSealedFile: Bool = false
+    private var newestOrphan: LogIndex = .zero
 
     private static let sealBytes: Int = 8 << 20
     /// Only sealed files go to the remote, so this is most of its lag.
@@ -189,6 +192,10 @@ final class ArchiveWriter {
         let directory: ArchiveDirectory = try ArchiveDirectory(name, in: backups)
         // A tail file is needed again if its sealed file was deleted.
         let needed: [ArchiveFile] = try directory.log().files.filter { $0.kind == .tail }
+        if let orphan = needed.last(where: { $0.first < index })?.first, orphan > newestOrphan {
+            newestOrphan = orphan
+            hasLostSealedFile = true
+        }
         try directory.removeFiles { $0.kind == .tail && $0.first < index && !needed.contains($0) }
     }
 

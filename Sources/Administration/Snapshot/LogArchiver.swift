@@ -191,6 +191,7 @@ private final class ArchiveLoop {
         }
         if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { try writer.seal() }
         try writer.sealIfDue()
+        if exchange(&writer.hasLostSealedFile, with: false) { shared.status.withLock { $0.needsSnapshot = true } }
         if writer.isSealed { shared.status.withLock { $0.sealedAt = $0.caughtUpAt } }
         if let free = writer.freeBytes, free < status.reserveBytes {
             throw Failure(

@@ -20,6 +20,8 @@ struct SnapshotSchedule {
     ]
     /// The longest pause before another attempt at a snapshot that the archive needs.
     private static let retryInterval: Nanoseconds = .milliseconds(30_000)
+    /// For any other snapshot.
+    private static let retriesMax: Int = 2
 
     private var cluster: ClusterFile
     /// How the operator specified the cluster, for messages.
@@ -81,6 +83,7 @@ struct SnapshotSchedule {
         var next = monotonicNow()
         // The pause before the next attempt, while an archive needs a snapshot.
         var retry: Nanoseconds?
+        var failures: Int = 0
         while true {
             cluster = cluster.rediscovered()
             try archivers?.start(for: cluster)
@@ -91,11 +94,14 @@ struct SnapshotSchedule {
                 copier?.awaitSnapshot()
                 retry = cluster.shardCount == nil ? Self.retryInterval : .milliseconds(1_000)
             }
-            if round() { retry = archivers?.lacksShard == true ? retry ?? Self.retryInterval : nil }
+            failures = round() ? 0 : failures + 1
+            if failures == 0 { retry = archivers?.lacksShard == true ? retry ?? Self.retryInterval : nil }
             // Keep a fixed schedule: a slow snapshot does not shift later ones, and missed ones are skipped.
             let now = monotonicNow()
             while next <= now { next = next + interval.duration }
-            if waitForStop(until: retry.map { min(next, now + $0) } ?? next) {
+            // Most failures pass, such as a failover. One that lasts must not keep the nodes busy with snapshots.
+            let pause: Nanoseconds? = retry ?? ((1...Self.retriesMax).contains(failures) ? Self.retryInterval : nil)
+            if waitForStop(until: pause.map { min(next, now + $0) } ?? next) {
                 archivers?.stop()
                 if !isJSON { log("stopped") }
                 return 0

@@ -8,6 +8,8 @@ import Restoring
 struct RemoteRestore {
     static let flag: Flag = Flag("from-remote", help: "The directory is on an rclone remote, as in 'snapshot schedule --remote'.")
 
+    private static let attemptsMax: Int = 3
+
     private let remote: Remote
     private let files: [String: [String: Int]]
     private let path: String
@@ -75,30 +77,36 @@ struct RemoteRestore {
                 remaining = remaining.filter { $0 == remaining.first || Self.mayPrecede($0, .time(time)) }
             }
         }
-        var hasFailed: Bool = false
+        var failures: Int = 0
         while let name = remaining.popLast() {
             let snapshot: ScheduledSnapshot? = try download(name)
-            if start == .endOfLog, !name.isPartial, let snapshot, isAheadOfLog(snapshot) {
-                Console.error("the remote has no complete log after its newest snapshot, so that snapshot is the latest point\n")
-                return try SnapshotRestore.restore(snapshot.path, values)
-            }
             // A shard may have been down for many snapshots.
             if let snapshot, snapshot.shards.count < snapshot.shardCount, !remaining.isEmpty { continue }
-            do throws(Failure) { return try ArchiveRestore.run(path, values, to: point) } catch {
+            do throws(Failure) {
+                guard start == .endOfLog, !name.isPartial, let snapshot, try isAheadOfLog(snapshot) else {
+                    return try ArchiveRestore.run(path, values, to: point)
+                }
+                Console.error("the remote has no complete log after '\(name.text)', so that snapshot is the latest point\n")
+                return try SnapshotRestore.restore(snapshot.path, values)
+            } catch {
+                failures += 1
                 // The snapshot may be damaged, or have recorded its states just after the point.
-                if hasFailed || error.exitCode != 1 || remaining.isEmpty { throw error }
-                hasFailed = true
+                if failures == Self.attemptsMax || error.exitCode != 1 || remaining.isEmpty { throw error }
                 Console.error("\(error.message)\ntrying again with an earlier snapshot\n")
             }
         }
         unreachable("the last snapshot returns or throws")
     }
 
-    private func isAheadOfLog(_ snapshot: ScheduledSnapshot) -> Bool {
-        guard let ends = try? ClusterBackup.all(at: path).first?.ends(), let end = ends.map(\.time).min() else { return true }
-        return snapshot.shards.contains {
-            snapshot.base(of: $0).map { $0.time > end || $0.time == end && ends.count > 1 } == true
+    private func isAheadOfLog(_ snapshot: ScheduledSnapshot) throws(Failure) -> Bool {
+        guard let backup = try ClusterBackup.all(at: path).first else { return true }
+        // One log can be replayed to its end, wherever that is.
+        if snapshot.shardCount == 1 { return false }
+        let recorded: WallTime? = snapshot.parts.map(\.base.time).max()
+        for shard in snapshot.shards {
+            guard let end = try backup.archives(of: shard).last?.endTime(), end > recorded ?? end else { return true }
         }
+        return false
     }
 
     /// Also downloads the log after it. Nil if it is unreadable.

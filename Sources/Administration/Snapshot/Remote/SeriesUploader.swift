@@ -80,7 +80,7 @@ final class SeriesUploader {
 
     func trimSnapshots(_ plan: UploadPlan) throws(Failure) {
         let whole: [BackupName] = snapshots
-        guard let newest = plan.snapshots.last?.name, whole.last == newest else { return }
+        guard let newest = whole.last else { return }
         let interrupted: [BackupName] = files.filter { $1["manifest"] == nil }.keys.compactMap { BackupName($0) }
         for name in BackupName.surplus(whole, plan.retention, newest: newest) + interrupted where !plan.has(name.text) {
             let names: [String] = files[name.text, default: [:]].keys.filter {
