@@ -210,16 +210,21 @@ struct ExportRun {
         }
         try connection.send(commands)
         var bytes: Int = 0
-        var large: [(name: [UInt8], expiry: Reply)] = []
+        var large: [[UInt8]] = []
         for name in names {
             let (value, expiry): (Reply, Reply) = (try connection.reply(), try connection.reply())
             if PagedValue.isTooLarge(value) {
-                large.append((name, expiry))
+                large.append(name)
             } else {
                 bytes += try take(name, value, expiry, database)
             }
         }
-        for (name, expiry) in large { bytes += try take(name, try readUnchanged(name), expiry, database) }
+        for name in large {
+            let value: Reply = try readUnchanged(name)
+            requests.command([Array("PEXPIRETIME".utf8), name])
+            try connection.send(commands)
+            bytes += try take(name, value, try connection.reply(), database)
+        }
         if bytes > ExportRun.batchBytes { batch = max(1, batch / 2) } else { batch = min(256, batch * 2) }
     }
 

@@ -641,3 +641,19 @@ def test_import_reads_standard_input_and_refuses_a_truncated_file(migration):
     assert call(migration.coracle, "DBSIZE") == 0
     assert "imported 3,000 of 3,000 keys" in shell(f"{download} | {load}")
     migration.assert_equal(source)
+
+
+def test_stream_that_waits_for_a_load_leaves_the_masters_buffer(migration):
+    """Nothing is applied until the second master has sent its file."""
+    busy, late = migration.redis_cluster((0, 8000), (8001, 16383))
+    call(late, "CONFIG SET repl-diskless-sync-delay 3600")
+    importer = migration.follow(busy, "--cut-over").wait_for("full sync")
+    until("the first file is sent", lambda: "state=online" in call(busy, "INFO replication"))
+    with busy.connect() as connection:
+        for number in range(700):
+            connection.ask_all([["SET", "{b}filler", bytes(500_000)], ["RPUSH", "{b}order", number]])
+    until("the importer has taken the stream", lambda: " events=r " in call(busy, "CLIENT LIST TYPE replica"))
+    call(late, "CONFIG SET repl-diskless-sync-delay 0")
+    importer.exits(0, "no differences")
+    assert busy.info()["sync_full"] == "1"
+    migration.assert_equal(busy, late)

@@ -143,7 +143,7 @@ def test_evictions_do_not_fail_the_cut_over(new_cluster, new_redis, mirror, miss
     scan(node, redis, "--cut-over")
     if missing:
         redis.ask("CONFIG", "SET", "maxmemory", redis.info()["used_memory"])
-        status = json.loads(scan(node, redis, "--replace", "--cut-over", "--json").splitlines()[-1])
+        status = json.loads(scan(node, redis, "--replace", "--cut-over", "--json").split("\nwarning")[0].splitlines()[-1])
     else:
         importer = mirror(node, "import", redis, "--scan", "--replace")
         redis.ask("CONFIG", "SET", "maxmemory", redis.info()["used_memory"])

@@ -122,7 +122,9 @@ final class KeyCopier {
                         "Coracle has \(counted(wanted.count, "function library", "function libraries")), but \(failure.message)\n"
                             + "Delete the libraries, or use a Redis that allows FUNCTION")
                 }
-                progress.warnOnce("\(link.name) refuses FUNCTION, so the export works only while Coracle has no function library")
+                progress.warnOnce(
+                    "\(link.name) refuses FUNCTION, so it keeps any libraries that it has, "
+                        + "and the export works only while Coracle has none")
                 continue
             }
             if case .bulk(let present) = reply, DumpedKey.libraries(in: present) == wanted { continue }
@@ -256,7 +258,9 @@ final class KeyCopier {
         } catch {
             // If a small key doesn't fit, the target is full, and the mirror waits for room.
             guard let size else { throw error }
-            if size.isStream { failures.streamFailed(bytes: size.bytes) }
+            // A single lost connection is more likely a failover.
+            let isBySize: Bool = error.failure.message.contains(": OOM ") || failures.isSuspect(name, in: database)
+            if size.isStream && isBySize { failures.streamFailed(bytes: size.bytes) }
             throw failures.failed(name, in: database, description: "\(describe(name)) (\(byteSize(Int64(size.bytes))))", error)
         }
         isWriting = false
