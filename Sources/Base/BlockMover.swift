@@ -22,7 +22,7 @@ package struct HeapUsage {
     package var dataBytes: Int = 0
     /// With buffers, caches and the old values of views.
     package var accountedBytes: Int = 0
-    /// Deleted data is still being freed.
+    /// Deleted data is still being freed, or a view may hold some, and share pages that therefore can't move.
     package var isFreeing: Bool = false
     /// The number of MEMORY PURGE commands so far.
     package var purges: UInt64 = 0

@@ -89,7 +89,7 @@ final class MemoryManager: NodeComponent {
         gauge.take(sample, data: data, buffers: buffers + machine.usedMemory - data - countedTwice, nodesInPool: nodesInPool)
         heapUsage.dataBytes = data
         heapUsage.accountedBytes = buffers + machine.usedMemory - countedTwice
-        heapUsage.isFreeing = machine.hasPendingFrees
+        heapUsage.isFreeing = machine.hasPendingFrees || machine.openViews > 0
         heapUsage.purges = context.statistics.memoryPurges
         let own: MemoryReport = gauge.report
         accountLimit.measured(own, data: data)
