@@ -75,7 +75,8 @@ final class DiskSpace: NodeComponent {
     private var logAllowance: Int {
         let state: Int = replica.usedMemory
         let parts: Int = archive.jobs.reduce(archive.partBytes) { $0 + $1.writer.byteCount }
-        let fixed: Int = 6 * context.options.stateFiles.logBytesMin + 3 * context.options.log.segmentBytes
+        let segments: Int = context.options.log.recycledSegmentsMax + 2
+        let fixed: Int = 6 * context.options.stateFiles.logBytesMin + segments * context.options.log.segmentBytes
         let available: Int = spareBytes + disk.log.diskBytes + parts - state - fixed
         return min(state / 2, max(state / 4, available / 3))
     }
@@ -219,7 +220,9 @@ final class DiskSpace: NodeComponent {
     /// if the log needs one. So parts are dropped before a write is refused.
     var deniedToSnapshots: UInt64 {
         let reserve: UInt64 = reserve(on: own)
-        return reserve + reserve / 4 + UInt64(disk.log.isSpareReady ? 0 : context.options.log.segmentBytes)
+        // The reserve shrinks while a state file fills it, but the margin is needed again afterwards.
+        let margin: UInt64 = max(reserve, UInt64(replica.usedMemory)) / 4
+        return reserve + margin + UInt64(disk.log.isSpareReady ? 0 : context.options.log.segmentBytes)
     }
 
     /// Drops stored parts, oldest first, until the disk has the space that snapshots must leave free. False if that is not enough.

@@ -133,13 +133,7 @@ final class SnapshotPartWriter {
         let (stepBefore, bytesBefore) = (job.step, job.writer.byteCount)
         job.advance(budgetBytes: budgetBytes)
         archive.noteWritten(bytes: job.writer.byteCount - bytesBefore)
-        if !space.dropSnapshotPartsForReserve() {
-            let reason: String =
-                "the part does not fit: snapshots must leave \((space.deniedToSnapshots >> 20) + 1) MiB of the disk free, and "
-                + "\(space.usageText). Free disk space or delete data. "
-                + "Snapshots must leave more space during a burst of writes, so a later retry may succeed"
-            return fail(job, reason, report)
-        }
+        if !space.dropSnapshotPartsForReserve() { return failForLackOfSpace(job, report) }
         job.operationsInFlight += disk.emit(job.writer.takeOperations())
         if job.step == .written {
             let operation: UInt64 = disk.emit(job.writer.publish)
@@ -152,6 +146,8 @@ final class SnapshotPartWriter {
     }
 
     private func verify(_ file: FileReadBack, of job: SnapshotPartJob, _ budgetBytes: Int, _ report: Report) {
+        // The log grows meanwhile, and writes take priority.
+        if !space.dropSnapshotPartsForReserve() { return failForLackOfSpace(job, report) }
         do throws(StorageError) {
             guard try file.advance(budgetBytes: budgetBytes) == .complete else { return }
             let found = try file.finish()
@@ -172,6 +168,14 @@ final class SnapshotPartWriter {
         archive.stored(part: job.id, bytes: job.writer.byteCount)
         context.channelEvents?.append(.partStored(job.id))
         report(.stored, job.id)
+    }
+
+    private func failForLackOfSpace(_ job: SnapshotPartJob, _ report: Report) {
+        let reason: String =
+            "the part does not fit: snapshots must leave \((space.deniedToSnapshots >> 20) + 1) MiB of the disk free, and "
+            + "\(space.usageText). Free disk space or delete data. "
+            + "Snapshots must leave more space during a burst of writes, so a later retry may succeed"
+        fail(job, reason, report)
     }
 
     private func fail(_ job: SnapshotPartJob, _ reason: String, _ report: Report) {

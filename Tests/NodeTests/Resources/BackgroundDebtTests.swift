@@ -69,6 +69,17 @@ import Testing
         console.expect("KV.SNAPSHOT STATUS \(id) => [… state \(outcome) …]")
     }
 
+    @Test func aPartThatIsReadBackGivesWayBeforeWritesAreRefused() throws {
+        let console = try Console()
+        console.cluster.holds = { _, action in if case .read = action { true } else { false } }
+        let id: String = console.ask("KV.SNAPSHOT TAKE")
+        console.wait(100)
+        console.report(.diskSpace(free: 1 << 30, fileSystem: 1))
+        console.report(.diskSpace(free: console.node.components.replication.space.own.needed + 1000, fileSystem: 1))
+        console.cluster.holds = { _, _ in false }
+        console.expect("wait 100\nKV.SNAPSHOT STATUS \(id) => [… state aborted …]\nSET k v => +OK")
+    }
+
     @Test func aDiskOfTheGuidesSizeRefusesNothingDuringOverwritesAndSnapshots() throws {
         let console = try Console {
             $0.stateFiles.logBytesMin = 1 << 15
