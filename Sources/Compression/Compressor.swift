@@ -27,7 +27,7 @@ package final class Compressor {
         return withExtendedLifetime(buffer) { buffer.view.array }
     }
 
-    /// Takes the next bytes of the content. The last ones complete the file.
+    /// Takes the next bytes of the content. The last ones complete the file, and no call may follow.
     package func append(_ bytes: ByteView, to buffer: ByteBuffer) {
         check(bytes.count <= remainingBytes, "the content has its announced size")
         remainingBytes -= bytes.count

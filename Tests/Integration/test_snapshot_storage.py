@@ -107,3 +107,25 @@ def test_only_a_restore_holds_the_data_in_ram(new_cluster, tmp_path):
     for words in (["take", "--timeout", 120_000], ["verify"], ["show"], ["diagram"]):
         run("prlimit", f"--data={data // 2}", *cluster.kvctl_command("snapshot", *words, backup))
     run("prlimit", f"--data={int(data * 1.3)}", *new_cluster().kvctl_command("snapshot", "restore", "--nodes", 1, backup))
+
+
+@pytest.mark.full
+def test_a_database_is_derived_across_a_script_that_needs_several_quotas(new_cluster, tmp_path):
+    cluster = new_cluster().up()
+    leader, lagging, backup = cluster.leader(), cluster.followers()[0], tmp_path / "backup"
+
+    def take():
+        shutil.rmtree(backup, ignore_errors=True)
+        with lagging.connect() as client:
+            client.ask("DBSIZE")
+            lagging.pause()
+            client.send(["KV.SNAPSHOT", "TAKE"])
+            leader.ask("EVAL", "for i = 1, 12e6 do end return redis.call('incr', 'runs')", 0)
+            lagging.resume()
+            id = client.read()
+        until("the snapshot is finished", lambda: cluster.kvctl("snapshot", "fetch", id, backup, code=None) and backup.exists())
+        return len({node["digest"] for node in nodes(backup)}) > 1
+
+    until("a node records before the script", take)
+    assert len(states(backup)) == 1
+    kvctl("snapshot", "verify", "--deep", backup)

@@ -130,8 +130,8 @@ import Testing
 
     @Test(arguments: [4, 5, 6] as [UInt64]) func aKilledScriptInBetweenGivesNoDerivation(killed: UInt64) {
         let numbers = [killed, 1].map { number in ByteBuffer.bytes { $0.append(integer: number) } }
-        let kill = entry(7, internalCommand: [[InternalCommand.killScript.rawValue]] + numbers)
-        expectEqual(derived(from: [entry(5), entry(6), kill]), killed == 4 ? [5, 6] : nil)
+        let kill = entry(9, internalCommand: [[InternalCommand.killScript.rawValue]] + numbers)
+        expectEqual(derived(from: [entry(5), entry(6), entry(7), entry(8), kill]), killed == 4 ? [5, 6] : nil)
     }
 
     @Test func anUnappliedChangeOfTheShardCountIsRecognized() {

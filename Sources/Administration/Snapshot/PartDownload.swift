@@ -15,6 +15,7 @@ final class PartDownload {
     /// The part's size on the node.
     let byteCount: Int
     private let digest: UInt64
+    private let agreesWithReplicas: Bool
     private let id: SnapshotID
     private var server: SnapshotServer
 
@@ -38,6 +39,7 @@ final class PartDownload {
         self.header = header
         byteCount = info.partBytes
         digest = part.summary.stateDigest
+        agreesWithReplicas = server.agreesWithReplicas()
         self.id = id
         // The download may begin much later, when an idle connection has been closed.
         server.disconnect()
@@ -47,6 +49,7 @@ final class PartDownload {
     /// Nil if this node's database can't be derived from the base's.
     func derivation(from base: PartDownload) -> Derivation? {
         if header.index == base.header.index { return digest == base.digest ? Derivation(base: base.header.nodeID) : nil }
+        guard agreesWithReplicas, base.agreesWithReplicas else { return nil }
         defer { server.disconnect() }
         return Derivation(of: header, from: base.header) { index in
             guard case .bulk(let records)? = (try? server.ask("LOG", "\(index)"))?.elements?.dropFirst(4).first else {

@@ -3,6 +3,7 @@ import Client
 import DistributedSnapshot
 import Glibc
 import RESP
+import Transfer
 
 /// A client for one node's KV.SNAPSHOT commands.
 struct SnapshotServer {
@@ -35,6 +36,15 @@ struct SnapshotServer {
         let reply = try reply(to: ["KV.SNAPSHOT"] + arguments, within: SnapshotServer.replyTimeout)
         if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
         return reply
+    }
+
+    /// False if the node has noticed that its data differs from another replica's, or does not say.
+    mutating func agreesWithReplicas() -> Bool {
+        guard let reply = try? reply(to: ["INFO", "everything"], within: SnapshotServer.replyTimeout), !reply.isError else {
+            return false
+        }
+        let info: ServerInfo = ServerInfo(reply.text ?? "")
+        return info.number("diverged") == 0 && info.number("digest_conflict") == 0
     }
 
     /// The next command opens a new connection.

@@ -25,7 +25,13 @@ struct SnapshotVerification {
             let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isQuiet, toleratesDamage: true)
             var own: [CutVerification.Check] = CutVerification(manifest, parts.files, shard: shard, damaged: parts.damaged).checks
             if isDeep { own.append(databaseCheck(of: parts)) }
-            if manifest.shardCount == 1 { return own }
+            if manifest.shardCount == 1 {
+                guard own.allSatisfy(\.problems.isEmpty), case .failure(let error) = parts.plan(allowsMissing: true) else {
+                    return own
+                }
+                across.add(error)
+                return own + across.checks.filter { !$0.problems.isEmpty }
+            }
             switch parts.plan(allowsMissing: true) {
             case .success(let plan): try add(parts, plan, to: &across)
             case .failure(let error):

@@ -43,6 +43,7 @@ package struct Derivation {
     /// Tools hold the entries of all of a shard's nodes in RAM. A node that is further ahead has its own database stored.
     private static let entryBytesMax: Int = 16 << 20
     private static let entryOverheadBytes: Int = 128
+    private static let laterPagesMax: Int = 64
 
     /// The node whose database is stored.
     let base: NodeID
@@ -61,7 +62,7 @@ package struct Derivation {
         guard base.index > .zero, base.index < node.index else { return nil }
         self.base = base.nodeID
         let wanted: ClosedRange<LogIndex> = base.index.next...node.index
-        // The result of a killed script depends on a later entry, so one more page than needed is searched for a kill.
+        // The result of a killed script depends on a later entry, so later pages are searched for a kill.
         func isPlain(_ entry: Entry) -> Bool {
             entry.kind != .command
                 || entry.payload.withView { CommandBatch.validatePayload($0) && !CommandBatch.killsScript(of: wanted, in: $0) }
@@ -77,7 +78,12 @@ package struct Derivation {
             if byteCount > Self.entryBytesMax { return nil }
             next = last.index.next
         }
-        guard log(next)?.allSatisfy(isPlain) == true, leads(from: base, to: node) else { return nil }
+        for _ in 0..<Self.laterPagesMax {
+            guard let page = log(next), page.allSatisfy(isPlain) else { return nil }
+            guard let last = page.last else { break }
+            next = last.index.next
+        }
+        guard leads(from: base, to: node) else { return nil }
     }
 
     /// Whether the entries are all those between the two positions, and can be applied.
