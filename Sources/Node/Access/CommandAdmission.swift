@@ -134,7 +134,8 @@ final class CommandAdmission {
         let local: LocalCommand? = context.traits.local(command)
         if connection.transaction != nil { return local == .discard }
         let wait: Nanoseconds = passes ? CommandAdmission.confirmationWait : CommandAdmission.confirmationWaitBeforeRefusal
-        let hasWaited: Bool = replica.isRefusingCommands || context.now.instant - connection.login.command.seenAt >= wait
+        let hasWaited: Bool =
+            authenticator.hasNoUsableLeader(connection) || context.now.instant - connection.login.command.seenAt >= wait
         if replica.isSuspended && hasWaited && users.hasClusterUsers
             && (local == .shutdown || busyScript.answersAtOnce(command))
         {

@@ -155,6 +155,8 @@ import Testing
         expectEqual(bench.replica.isRefusingCommands, false)
         expectEqual([admit("GET k"), admit("GET k")], [.mustWait, .taken])
         expectEqual(reply.prefix(12), "-CLUSTERDOWN")
+        connection.login.command.seenAt = bench.context.now.instant
+        expectEqual(admit("PING"), nil)
     }
 
     @Test func aClientWithoutThePasswordMayOnlyLogIn() throws {
