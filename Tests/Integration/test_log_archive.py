@@ -264,7 +264,9 @@ def test_deleted_files_are_reported_and_replaced(backups, pattern):
     run("sh", "-c", f'rm -r "$0"{pattern}', backups.path)
     backups.schedule.send_signal(signal.SIGCONT)
     backups.schedule.wait_for("another program deleted").wait_for("verified", 2)
+    until("the archive exists", backups.files)
     backups.mark("after")
+    until("a snapshot leads into it", lambda: backups.ask_restored("GET after", "--until", "latest"), ignoring=(AssertionError,))
     assert backups.ask_restored("MGET before after", "--until", "latest") == ["1", "1"]
     assert "already using" in backups.cluster.kvctl("snapshot", "schedule", "--every", "1h", backups.path, code=1).stderr
 

@@ -151,3 +151,12 @@ def test_live_directory_can_be_copied(backups, object_store, cleanup, tmp_path):
     for path, options in ((tmp_path / "copy", []), (object_store.remote, ["--from-remote"])):
         backups.path = path
         assert backups.ask_restored("GET key", *options, "--until", "latest") == "1"
+
+
+def test_remote_that_is_slower_than_retention_gets_whole_snapshots(backups, object_store, monkeypatch):
+    monkeypatch.setenv("RCLONE_TPSLIMIT", "3")
+    backups.start_schedule("--remote", object_store.remote, "--keep", 1, "--no-archive", every="1s")
+    backups.schedule.wait_for("copied '")
+    first = min(object_store.path.glob("*/2*/manifest"))
+    until("a later snapshot replaces it", lambda: not first.exists(), seconds=120, every=0.5)
+    assert list(object_store.path.glob("*/2*/manifest"))

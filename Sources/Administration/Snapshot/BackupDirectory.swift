@@ -65,10 +65,12 @@ final class BackupDirectory {
     /// Deletes the snapshots beyond `retention`, once `newest` is verified. Returns a log line for each, whether or not it succeeded.
     ///
     /// - Parameter lost: the shards of which `newest` lacks a quorum. Snapshots with more of their parts stay.
-    func trim(_ retention: Retention, newest: BackupName, lost: [ShardID]) throws(Failure) -> [String] {
+    func trim(_ retention: Retention, newest: BackupName, lost: [ShardID], sparing spared: BackupName?) throws(Failure)
+        -> [String]
+    {
         guard let replacement = snapshot(newest) else { return [] }
         var lines: [String] = []
-        for name in BackupName.surplus(try names(), retention, newest: newest) {
+        for name in BackupName.surplus(try names(), retention, newest: newest) where name != spared {
             if lost.contains(where: { snapshot(name)?.parts(of: $0).count ?? 0 > replacement.parts(of: $0).count }) { continue }
             do throws(Failure) {
                 if snapshot(name)?.isAhead(of: replacement) == true { throw Failure("it has writes that the new snapshot lacks") }

@@ -115,7 +115,7 @@ struct SnapshotSchedule {
         while !stop.wait(until: min(deadline, monotonicNow() + .milliseconds(100))) {
             // An archiver that has lost its files asks for a snapshot at once.
             let isNeeded: Bool = archivers?.needsSnapshot == true
-            if inventory.isDue || isNeeded { checkInventory() }
+            if inventory.isDue || isNeeded || isAbsent(backups.path) { checkInventory() }
             if monotonicNow() >= deadline || isNeeded || hasLostFiles { return false }
         }
         return true
@@ -173,7 +173,7 @@ struct SnapshotSchedule {
             notes += lostShards.map {
                 "shard \($0) has no quorum of parts, so its earlier snapshots and all log archives are kept"
             }
-            notes += try backups.trim(retention, newest: name, lost: lostShards)
+            notes += try backups.trim(retention, newest: name, lost: lostShards, sparing: copier?.uploading)
             archivers?.snapshotStored(bytes: collected.bytes, shardCount: collected.manifest.shardCount)
             // The whole cluster can only be restored to a time before a shard was lost, which needs every shard's log of that time.
             if lostShards.isEmpty { notes += backups.trimArchives(keep: retention.last, current: archivers?.identities ?? [:]) }

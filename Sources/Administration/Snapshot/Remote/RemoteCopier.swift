@@ -31,6 +31,7 @@ final class RemoteCopier {
         /// The snapshots on the remote.
         var copied: [BackupName] = []
         var completeAt: Instant?
+        var uploading: BackupName?
         var failures: [Lane: String] = [:]
         var stopDeadline: Instant = .never
 
@@ -71,6 +72,9 @@ final class RemoteCopier {
             }
         }
     }
+
+    /// Retention must spare this snapshot, or a slow remote would never get a whole one.
+    var uploading: BackupName? { shared.state.withLock { $0.uploading } }
 
     /// Call when the archives have a gap. The copy then ages until the next snapshot has arrived.
     func awaitSnapshot() { shared.state.withLock { $0.awaitsSnapshot = true } }
@@ -151,7 +155,8 @@ final class RemoteCopier {
     private static func copySnapshot(_ plan: UploadPlan, _ uploader: SeriesUploader, _ shared: Shared, isJSON: Bool)
         throws(Failure) -> Bool
     {
-        let name: BackupName? = try uploader.copySnapshot(plan)
+        defer { shared.state.withLock { $0.uploading = nil } }
+        let name: BackupName? = try uploader.copySnapshot(plan) { name in shared.state.withLock { $0.uploading = name } }
         let copied: [BackupName] = uploader.snapshots
         shared.state.withLock { if $0.plan?.series == plan.series { $0.copied = copied } }
         if let name { SnapshotSchedule.log("copied '\(name.text)' to '\(plan.series)' on the remote", isJSON: isJSON) }

@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import Glibc
 import Restoring
 
@@ -20,6 +21,8 @@ final class SeriesUploader {
     private var nextListing: Instant = monotonicNow()
     /// By archive: the remote has no file to delete before this entry.
     private var trimmed: [String: LogIndex] = [:]
+    /// Of the local snapshots, and of those that only the remote still has.
+    private var positions: [String: [ShardID: LogIndex]] = [:]
 
     init(_ series: String, on remote: Remote) {
         self.series = series
@@ -43,7 +46,7 @@ final class SeriesUploader {
         try remote.upload(list.map { "\($0)/\($1)" }, from: plan.backups)
         for (directory, name) in list {
             guard let size = size(of: "\(directory)/\(name)", plan) else {
-                throw Failure("'\(directory)/\(name)' was deleted before it was copied. If the remote is too slow, raise --keep")
+                throw Failure("'\(directory)/\(name)' was deleted before it was copied")
             }
             files[directory, default: [:]][name] = size
         }
@@ -64,12 +67,13 @@ final class SeriesUploader {
     }
 
     /// Copies the newest snapshot that the remote lacks, and returns its name.
-    func copySnapshot(_ plan: UploadPlan) throws(Failure) -> BackupName? {
+    func copySnapshot(_ plan: UploadPlan, willCopy: (BackupName) -> Void) throws(Failure) -> BackupName? {
         try listIfDue("*Z-*", plan)
         for snapshot in plan.snapshots.reversed() {
             let directory: String = snapshot.name.text
             let missing: [String] = snapshot.files.filter { files[directory]?[$0] == nil }
             guard !missing.isEmpty, missing.allSatisfy({ plan.has("\(directory)/\($0)") }) else { continue }
+            willCopy(snapshot.name)
             // The manifest marks a snapshot as whole.
             try upload(missing.filter { $0 != "manifest" }.map { (directory, $0) }, plan)
             try upload(missing.filter { $0 == "manifest" }.map { (directory, $0) }, plan)
@@ -110,16 +114,18 @@ final class SeriesUploader {
         try upload(missing, plan)
     }
 
-    /// Only local snapshots tell where in the log they are. If one was deleted, the log stays until retention drops its copy too.
+    /// Only local snapshots tell where in the log they are. The log stays while the remote keeps one that was never seen here.
     ///
     /// - Parameter copied: the snapshots on the remote, oldest first.
     func trimLog(_ plan: UploadPlan, copied: [BackupName]) throws(Failure) {
         let names: Set<String> = Set(copied.suffix(plan.retention.last).map(\.text))
-        let kept: [UploadPlan.Snapshot] = plan.snapshots.filter { names.contains($0.name.text) }
+        positions = positions.filter { names.contains($0.key) }
+        for snapshot in plan.snapshots { positions[snapshot.name.text] = snapshot.indexes }
+        let kept: [[ShardID: LogIndex]] = names.compactMap { positions[$0] }
         if kept.count < plan.retention.last { return }
         // The indexes of a replaced shard say nothing about its earlier archive.
         for (directory, shard) in plan.archives where plan.archives.values.count(where: { $0 == shard }) == 1 {
-            guard let index = kept.map({ $0.indexes[shard] ?? .zero }).min(), trimmed[directory] != index else {
+            guard let index = kept.map({ $0[shard] ?? .zero }).min(), trimmed[directory] != index else {
                 continue
             }
             let all: [String] = files[directory, default: [:]].keys.sorted()
