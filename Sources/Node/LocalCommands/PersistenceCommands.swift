@@ -22,7 +22,7 @@ struct PersistenceCommands: LocalCommandFamily {
 
     /// SAVE: replies when a state file of everything applied so far is durable. Only this connection waits.
     private func save() {
-        if store.isSaving {
+        if store.isSavingOnRequest {
             return replyError("ERR Background save already in progress")
         }
         if !store.hasUnsavedEntries {
@@ -37,7 +37,7 @@ struct PersistenceCommands: LocalCommandFamily {
     private func backgroundSave() {
         let isScheduled = arguments.count == 2 && arguments[1].equalsIgnoringCase("schedule")
         if arguments.count > 2 || (arguments.count == 2 && !isScheduled) { return replyError("ERR syntax error") }
-        if store.isSaving {
+        if isScheduled ? store.isSaving : store.isSavingOnRequest {
             if !isScheduled { return replyError("ERR Background save already in progress") }
             store.scheduleFile()
             return connection.writer.simple("Background saving scheduled")

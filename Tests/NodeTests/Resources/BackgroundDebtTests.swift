@@ -69,6 +69,21 @@ import Testing
         console.expect("KV.SNAPSHOT STATUS \(id) => [… state \(outcome) …]")
     }
 
+    @Test(arguments: [false, true]) func aRequestedSaveFollowsAnAutomaticOne(waits: Bool) throws {
+        let console = try Console()
+        let store: StateFileStore = console.node.components.replication.store
+        console.cluster.holds = { _, action in if case .publish = action { true } else { false } }
+        store.noteApplying(.milliseconds(3_000))
+        console.expect("wait 10\nINCR n => :1\n" + (waits ? "SAVE =>" : "BGSAVE => +Background saving started"))
+        let first: FileName? = store.writing?.writer.name
+        console.cluster.holds = { _, action in if case .publish(let name) = action { name != first } else { false } }
+        console.wait(10)
+        expectEqual([console.ask("", expectsReply: false), "\(store.files.count)"], ["", "1"])
+        console.cluster.holds = { _, _ in false }
+        console.wait(10)
+        expectEqual([console.ask("", expectsReply: false), "\(store.files.count)"], [waits ? "+OK" : "", "2"])
+    }
+
     @Test func aPartThatIsReadBackGivesWayBeforeWritesAreRefused() throws {
         let console = try Console()
         console.cluster.holds = { _, action in if case .read = action { true } else { false } }

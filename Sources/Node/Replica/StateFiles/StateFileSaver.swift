@@ -17,8 +17,9 @@ final class StateFileSaver: NodeComponent {
     private let compactor: LogCompactor
     /// How many files in a row failed verification.
     private var corruptInARow: Int = 0
-    /// Clients that wait in SAVE.
+    /// Clients that wait in SAVE, and the entry that their file must cover.
     private var waitingClients: [ConnectionID] = []
+    private var awaitedIndex: LogIndex = .zero
     /// Why the last file failed; nil if it succeeded.
     private(set) var failure: String?
     private(set) var history: SaveHistory = SaveHistory()
@@ -75,6 +76,7 @@ final class StateFileSaver: NodeComponent {
     /// Writes a file, and answers the client when it is verified.
     func save(for client: ConnectionID) {
         waitingClients.append(client)
+        awaitedIndex = replica.appliedIndex
         store.requestFile()
     }
 
@@ -214,7 +216,8 @@ final class StateFileSaver: NodeComponent {
             "state file through entry \(job.file.index): \(job.file.byteCount >> 10) KiB, \(job.record.keysTotal) keys, \(took.rawValue / 1_000_000) ms"
         )
         history = SaveHistory(savedAt: context.now.wall, lastSucceeded: true, lastDuration: took, count: history.count + 1)
-        answerClients(error: nil)
+        if !store.hasUnsavedEntries { store.dropRequest() }
+        if job.file.index >= awaitedIndex { answerClients(error: nil) }
         compactor.trim()
         verifier.beginIfReady()
         // The next file may be due already.

@@ -71,6 +71,8 @@ final class StateFileStore {
     var isPaused: Bool { context.now.instant < retryAt }
     /// Whether a file is being written, or is about to be. A retry that waits for the end of a pause does not count.
     var isSaving: Bool { writing != nil || isWanted && !isPaused }
+    /// The same without a file that fell due by itself. A client can't foresee that one, so its request follows it.
+    var isSavingOnRequest: Bool { writing?.isRequested == true || isWanted && !isPaused }
     var writingBytes: Int { writing?.writer.byteCount ?? 0 }
 
     /// The state file that precedes the log was found damaged, so this node can't send its state to a peer.
@@ -165,6 +167,7 @@ final class StateFileStore {
     func beginWriting(_ job: StateFileJob) {
         check(writing == nil, "one state file is written at a time")
         writing = job
+        job.isRequested = isWanted
         job.replayMark = replay.time
         job.cost.dataBytes = replica.machine.dataBytes
         isWanted = false

@@ -76,6 +76,8 @@ final class StateFileJob {
     /// `ReplayCost.time` when the file was begun.
     var replayMark: Nanoseconds = Nanoseconds(0)
     var cost: PassCost = PassCost()
+    /// False if the file fell due by itself.
+    var isRequested: Bool = false
 
     init(_ record: StateView, _ writer: StateFileWriter, logMark: Int, changes: UInt64, began: Instant) {
         self.record = record
