@@ -2,6 +2,7 @@
 
 import contextlib
 import http.client
+import os
 import re
 
 import pytest
@@ -134,14 +135,14 @@ def test_the_cluster_continues_with_one_full_disk_and_that_node_catches_up(new_d
 @pytest.mark.full
 def test_a_full_disk_during_a_snapshot_leaves_no_files_and_stops_no_node(new_disk, start_on, tmp_path):
     # The node's disk is so large that the node doesn't run low early and write a state file by itself.
-    operators_disk, nodes_disk = new_disk(8, "operator"), new_disk(96)
+    operators_disk, nodes_disk = new_disk(4, "operator"), new_disk(96)
     cluster = start_on(nodes_disk, nodes=3)
     for number in range(100):
-        cluster[1].ask("SET", f"large:{number}", "v" * 60_000)
+        cluster[1].ask("SET", f"large:{number}", os.urandom(60_000))
     cluster.wait_until_ready()
 
     errors = cluster.kvctl("snapshot", "take", operators_disk.path / "backup", code=1).stderr
-    assert "node-" in errors and "no space left" in errors.lower() and "snapshot fetch" in errors
+    assert "state-" in errors and "no space left" in errors.lower() and "snapshot fetch" in errors
     assert list(operators_disk.path.iterdir()) == []
 
     nodes_disk.leave_free(3)
