@@ -507,9 +507,10 @@ def test_a_new_cluster_keeps_the_certificates_and_refuses_an_old_node(new_nodes)
     old.cluster.id = OTHER_CLUSTER
     for node in new:
         restart(node, *tls(f"node{node.id}"), "--peer-cert-cluster-id", CLUSTER)
-    until("the new nodes have a quorum", lambda: cli(new[0].port, "set", "key", 1) == "OK")
-    old.process.wait_for("refused")
-    assert cli(old.port, "get", "key") != "1"
+    old.process.wait_for("it belongs to another cluster")
+    old.data = old.data.with_name("new-3")
+    restart(old, *tls("node3"), "--peer-cert-cluster-id", CLUSTER)
+    until("the new cluster serves", lambda: cli(old.port, "set", "key", 1) == "OK")
 
 
 def test_kvctl_logs_in_to_redis_over_tls(new_redis, cleanup):
