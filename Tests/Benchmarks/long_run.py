@@ -5,7 +5,7 @@ cluster   Three nodes go through a save, a restart, scheduled backups, a leader'
 valkey    One Valkey with `appendfsync always` gets the same keys, traffic, save and restart.
 snapshot  One larger node completes a verified snapshot under the same traffic.
 
-With the default sizes it takes about an hour, 20 GB of RAM and up to 80 GB of disk below TMPDIR or /var/tmp.
+For the default sizes, allow an hour, 20 GB of RAM and 80 GB of disk below TMPDIR or /var/tmp.
 """
 
 import argparse
