@@ -119,9 +119,9 @@ final class AbsentNodeTracker: NodeComponent {
 
     private var isAnyNodeAbsent: Bool { !removed.isEmpty || transport.hasUnlinkedPeer || guests?.detached.isEmpty == false }
 
-    /// A guest needs time to attach to a new leader.
+    /// A guest needs time to attach to a new leader, which announces itself only once it has applied its first entry.
     private func absenceDue(of guest: RemoteNode) -> Instant {
-        absenceDue(guest.id, since: max(guest.detachedAt, replica.leadsSince))
+        absenceDue(guest.id, since: links.acceptsGuestsSince.map { max(guest.detachedAt, $0) })
     }
 
     /// When to declare a node absent that has had no link since `since`, or to requeue its deliveries if it is absent already.

@@ -149,6 +149,9 @@ final class ShardDirectory: NodeComponent {
         if current.leads && announced?.changes != context.topology.changes { announceSlots() }
         if current == role && !isDue { return }
         if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
+        if current.leads != role.leads || current.term != role.term {
+            links.acceptsGuestsSince = current.leads ? context.now.instant : nil
+        }
         if current.leads && !role.leads { (hasUnstoredMembers, context.isTurnWanted) = (true, true) }
         if current.leads && current.settingsVersion != role.settingsVersion { announceSettings() }
         role = current

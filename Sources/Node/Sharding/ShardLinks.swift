@@ -101,6 +101,8 @@ final class ShardLinks: NodeComponent {
     private(set) var shards: [Shard] = []
     /// The nodes that have no attachment.
     private(set) var detached: [RemoteNode] = []
+    /// Since when this node tells the other shards that it leads; nil if it doesn't. `ShardDirectory` sets it.
+    var acceptsGuestsSince: Instant?
     /// Counts the changes of nodes, links and roles, so that other components know when to look again.
     private(set) var changes: UInt64 = 0
     private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)

@@ -71,6 +71,21 @@ import Testing
         #expect(shard.problem == nil)
     }
 
+    @Test func aGuestsTimeToAttachStartsWhenTheLeaderAnnouncesItself() {
+        let (guest, replication) = (bench.cluster.machines[1], bench.components.replication)
+        bench.cluster.send("BLPOP b 0\r\n", bench.cluster.connect(guest), guest)
+        bench.cluster.run(milliseconds: 1)
+        replication.replica.forgottenShard = ShardID(2)
+        replication.replica.shardFault = .rolledBack
+        bench.sharding.directory.afterProposing()
+        expectEqual(replication.absentNodes.activeDeadline, .never)
+        bench.pass(milliseconds: 300)
+        replication.replica.forgottenShard = nil
+        replication.replica.shardFault = nil
+        bench.sharding.directory.afterProposing()
+        expectEqual(replication.absentNodes.activeDeadline, bench.now + bench.context.options.absenceTimeout)
+    }
+
     @Test func nodeIsListedOnceWhileItIsDetached() throws {
         expectEqual(changes { links.add(NodeID(30_001)) }, 1)
         let node: RemoteNode = try #require(links.detached.first)
