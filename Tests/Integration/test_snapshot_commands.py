@@ -148,7 +148,7 @@ def test_a_schedule_keeps_the_newest_snapshots_and_touches_no_other_files(cluste
     def count_lines(word):
         return sum(word in line for line in schedule.output().splitlines())
 
-    command = cluster.kvctl_command("snapshot", "schedule", "--every", "1s", "--timeout", 700, "--keep", 2, backups)
+    command = cluster.kvctl_command("snapshot", "schedule", "--every", "1s", "--deep", "--timeout", 700, "--keep", 2, backups)
     schedule = Process(*command, log=tmp_path / "schedule.log")
     until("four snapshots are taken", lambda: count_lines("verified") >= 4)
     # Verified snapshots are removed from the nodes.

@@ -16,7 +16,7 @@ struct SnapshotSchedule {
     static let noArchive: Flag = Flag("no-archive", help: "Only take snapshots; don't archive the log between them.")
     static let options: [any Declaration] = [
         Tool.every, Tool.keep, Retention.hourly, Retention.daily, Retention.weekly, RemoteCopier.option, Tool.strict, Tool.causal,
-        Tool.snapshotTimeout, noArchive, SnapshotCollector.fullCopies, Tool.backups,
+        Tool.snapshotTimeout, noArchive, SnapshotCollector.fullCopies, SnapshotVerify.deep, Tool.backups,
     ]
     /// The longest pause before another attempt at a snapshot that the archive needs.
     private static let retryInterval: Nanoseconds = .milliseconds(30_000)
@@ -34,6 +34,7 @@ struct SnapshotSchedule {
     private let copier: RemoteCopier?
     private let request: SnapshotTake.Request
     private let fullCopies: Bool
+    private let isDeep: Bool
     private let isJSON: Bool
     private let stop: StopSignals
     private var archivers: ShardArchivers?
@@ -58,6 +59,7 @@ struct SnapshotSchedule {
         inventory = BackupInventory(backups)
         request = SnapshotTake.Request(strict: !values[Tool.causal], milliseconds: values[ifGiven: Tool.snapshotTimeout])
         fullCopies = values[SnapshotCollector.fullCopies]
+        isDeep = values[SnapshotVerify.deep]
         isJSON = values[Tool.json]
         stop = StopSignals()
         copier =
@@ -264,7 +266,8 @@ struct SnapshotSchedule {
     private func verify(_ path: String) throws(Failure) -> [ShardID] {
         var lost: [ShardID] = []
         let snapshot: SnapshotDirectory = try SnapshotDirectory(path)
-        let checks: [CutVerification.Check] = try SnapshotVerification(snapshot: snapshot, isQuiet: true).checks { shard in
+        let verification: SnapshotVerification = SnapshotVerification(snapshot: snapshot, isDeep: isDeep, isQuiet: true)
+        let checks: [CutVerification.Check] = try verification.checks { shard in
             lost.append(shard)
             return lost.count < snapshot.manifest.shardCount
         }
