@@ -6,7 +6,7 @@ import Storage
 /// The files of a log archive (docs/internals/log-archive.md): a header, then checksummed blocks of consecutive entries.
 package struct ArchiveFormat {
     static let version: UInt32 = 1
-    static let fileHeaderBytes: Int = 40
+    package static let fileHeaderBytes: Int = 40
     static let blockHeaderBytes: Int = 20
     /// Indexes above this are rejected, as in the WAL.
     static let indexMax: UInt64 = 1 << 62

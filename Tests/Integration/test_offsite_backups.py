@@ -7,7 +7,7 @@ import time
 import urllib.request
 
 import pytest
-from harness import Process, run, until
+from harness import Process, block, run, until
 from test_log_archive import Backups
 
 pytestmark = pytest.mark.full
@@ -59,7 +59,7 @@ def test_remote_catches_up_after_an_outage_and_restores_alone(backups, object_st
     for point, count in ((("--until", "latest"), 3), (("--until", moment), 2), (("--until-index", first), 1)):
         assert backups.ask_restored("DBSIZE", "--from-remote", *point) == count
     assert "--until latest" in backups.restore("--from-remote", code=1)
-    assert "from before that point" in backups.restore("--from-remote", "--until", "2001-01-01T00:00:00Z", code=1)
+    assert "before the oldest snapshot" in backups.restore("--from-remote", "--until", "2001-01-01T00:00:00Z", code=1)
     object_store.stop()
     assert "rclone lsf failed" in backups.restore("--from-remote", "--until", "latest", code=1)
 
@@ -147,6 +147,9 @@ def test_live_directory_can_be_copied(backups, object_store, cleanup, tmp_path):
     contents = {path: path.read_bytes() for path in backups.files()}
     run("sh", "-c", 'mkdir "$1" && cp -r "$0"/* "$1"', backups.path, tmp_path / "copy")
     run("rclone", "sync", "--retries", 1, backups.path, object_store.remote)
+    command = block("backup.md", "Copy the directory with other programs")
+    run("sh", "-c", command.replace("/backups s3:", f"{backups.path} store:"))
+    assert list(object_store.path.parent.glob("copy/2*/manifest")) and not list(object_store.path.parent.glob("copy/*/*.tail"))
     assert all(path.read_bytes() == content for path, content in contents.items())
     for path, options in ((tmp_path / "copy", []), (object_store.remote, ["--from-remote"])):
         backups.path = path
@@ -160,3 +163,37 @@ def test_remote_that_is_slower_than_retention_gets_whole_snapshots(backups, obje
     first = min(object_store.path.glob("*/2*/manifest"))
     until("a later snapshot replaces it", lambda: not first.exists(), seconds=120, every=0.5)
     assert list(object_store.path.glob("*/2*/manifest"))
+
+
+def test_snapshot_without_its_state_displaces_no_other(backups, tmp_path, object_store):
+    for _ in range(2):
+        backups.start_schedule()
+        backups.stop_schedule()
+    whole, broken = sorted(backups.path.glob("2*"))
+    (broken / "state-1.zst").unlink()
+    backups.start_schedule("--keep", 2, "--remote", tmp_path / "disk")
+    backups.stop_schedule()
+    [series] = (tmp_path / "disk").iterdir()
+    assert whole.exists() and not (series / broken.name).exists()
+    assert (series / whole.name / "manifest").stat().st_mode & 0o777 == 0o600
+
+
+def test_latest_point_is_before_a_file_that_never_arrived(backups, tmp_path, object_store):
+    indexes = []
+    for key in ("first", "second", "third"):
+        backups.start_schedule("--remote", tmp_path / "disk")
+        indexes.append(backups.mark(key))
+        backups.stop_schedule()
+    backups.path = tmp_path / "disk"
+    for snapshot in sorted(backups.path.glob("*/2*"))[1:]:
+        shutil.rmtree(snapshot)
+    max(path for path in backups.path.glob("*/0-log-*/*.zst") if int(path.name[:20]) <= indexes[1]).unlink()
+    output = backups.restore("--from-remote", "--until", "latest")
+    assert "lacks entry" in output and ": 1 key\n" in output
+    assert "name a series" in backups.kvctl("snapshot", "verify", code=1).stderr
+
+
+def test_schedule_fails_if_its_last_upload_does(backups, object_store):
+    backups.start_schedule("--remote", "unknown:bucket")
+    backups.schedule.wait_for("can't copy").terminate()
+    assert backups.schedule.wait(60) == 1

@@ -49,6 +49,9 @@ enum ExportOptions {
             throw .usage("--exclude and --allow-unreachable-nodes require --follow")
         }
         guard let path = values[ifGiven: file] else { throw .usage("give the path of an RDB file, or --follow HOST:PORT") }
+        if path.contains(":") && !path.contains("/") && Address(argument: path) != nil {
+            Console.error("warning: '\(path)' is taken as the name of a file. To copy into a server, use --follow\n")
+        }
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[replace], isJSON: values[Tool.json]
         ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads().coveringAllShards() }

@@ -70,7 +70,12 @@ final class BackupDirectory {
     {
         guard let replacement = snapshot(newest) else { return [] }
         var lines: [String] = []
-        for name in BackupName.surplus(try names(), retention, newest: newest) where name != spared {
+        // A snapshot that has lost files must not take the place of a whole one.
+        let all: [BackupName] = try names()
+        let broken: [BackupName] = all.filter { snapshot($0)?.lacksFiles == true }
+        if broken.contains(newest) { return [] }
+        let surplus: [BackupName] = BackupName.surplus(all.filter { !broken.contains($0) }, retention, newest: newest)
+        for name in surplus + BackupName.surplus(all, retention, newest: newest).filter(broken.contains) where name != spared {
             if lost.contains(where: { snapshot(name)?.parts(of: $0).count ?? 0 > replacement.parts(of: $0).count }) { continue }
             do throws(Failure) {
                 if snapshot(name)?.isAhead(of: replacement) == true { throw Failure("it has writes that the new snapshot lacks") }

@@ -39,6 +39,9 @@ struct ClusterBackup {
         for archive in try ArchiveDirectory.all(at: path) where !backups.contains(where: { $0.clusterID == archive.clusterID }) {
             backups.append(try ClusterBackup(archive.backups, of: archive.clusterID))
         }
+        if backups.isEmpty, let series = (try? directoryEntries(path))?.last(where: BackupSeries.isName) {
+            throw Failure("'\(path)' is a copy of a remote; name a series in it, such as '\(path)/\(series)'")
+        }
         return backups
     }
 

@@ -23,6 +23,13 @@ struct ScheduledSnapshot {
             } catch { return fileExists(path) ? error.message : nil }
         }
 
+        /// A part of release 0.5.0 contains its state. So does any large one, as far as this check goes.
+        fileprivate var needsStateFile: Bool {
+            guard let size = try? MappedFile(path).view.count, size < 4 << 20 else { return false }
+            return (try? read(isQuiet: true) { (files) throws(StorageError) in try files.part(name).stateFileName != name })
+                == true
+        }
+
         /// The node's database.
         func load(isQuiet: Bool) throws(Failure) -> StateMachine {
             try read(isQuiet: isQuiet) { (files) throws(StorageError) in try files.wholePart(name).machine }
@@ -50,6 +57,16 @@ struct ScheduledSnapshot {
 
     /// The shards that have a part.
     var shards: Set<ShardID> { shardCount > 1 ? Set(parts.map(\.header.nodeID.shard)) : [.first] }
+
+    /// Whether a file was deleted from it. This reads no state, so it finds no damage.
+    var lacksFiles: Bool {
+        guard let manifest = try? SnapshotDirectory(path).manifest, parts.count >= manifest.parts.count else { return true }
+        return shards.contains { shard in
+            let own: [Part] = parts(of: shard)
+            return !own.contains { fileExists("\(path)/\(StoredPart.stateFileName(of: $0.header.nodeID))") }
+                && own.contains(where: \.needsStateFile)
+        }
+    }
 
     /// Whether it has entries that `other` lacks.
     func isAhead(of other: ScheduledSnapshot) -> Bool {

@@ -80,6 +80,13 @@ struct ShardedArchiveRestore {
                     + "\(CommandText.text(last)) are left out. To keep them, use 'kvctl shard replace \(ends[0].shard)' instead\n"
             )
         }
+        if let newest = backup.snapshots.first(where: { $0.shards.count == $0.shardCount }),
+            newest.parts.allSatisfy({ $0.base.time.microseconds - first.microseconds > spreadMax })
+        {
+            Console.error(
+                "the log archive ends at \(CommandText.text(first)), but '\(newest.path)' is newer. To keep its writes, restore it "
+                    + "without --until\n")
+        }
         // Only a later entry proves that an archive is complete.
         return WallTime(microseconds: first.microseconds - 1)
     }

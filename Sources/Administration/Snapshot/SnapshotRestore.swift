@@ -13,6 +13,7 @@ enum SnapshotRestore {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[RemoteRestore.flag] { return try RemoteRestore.run(values) }
         let path: String = values[Tool.snapshotDirectory]
+        Remote.warnIfMeant(by: path, advice: "For a remote, add --from-remote")
         if let point = try ArchiveRestore.point(values) { return try ArchiveRestore.run(path, values, to: point) }
         if try !ArchiveDirectory.all(at: path).isEmpty {
             throw Failure(

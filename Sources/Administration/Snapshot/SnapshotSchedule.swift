@@ -42,6 +42,7 @@ struct SnapshotSchedule {
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         if values[Tool.causal] && values[Tool.strict] { throw SnapshotTake.exclusive }
+        Remote.warnIfMeant(by: values[Tool.backups], advice: "For an off-site copy, use --remote")
         var schedule = try SnapshotSchedule(values)
         defer {
             schedule.copier?.stop()
@@ -105,8 +106,9 @@ struct SnapshotSchedule {
             let pause: Nanoseconds? = retry ?? ((1...Self.retriesMax).contains(failures) ? Self.retryInterval : nil)
             if waitForStop(until: pause.map { min(next, now + $0) } ?? next) {
                 archivers?.stop()
+                let isCopied: Bool = copier?.stop() ?? true
                 if !isJSON { log("stopped") }
-                return 0
+                return isCopied ? 0 : 1
             }
             retry = retry.map { min(Nanoseconds(2 * $0.rawValue), Self.retryInterval) }
         }

@@ -7,6 +7,7 @@ import Glibc
 /// `kvctl snapshot take DIR`: starts a snapshot, waits for it to finish, and downloads it into a directory.
 enum SnapshotTake {
     static func run(_ values: Values) throws(Failure) -> Int32 {
+        Remote.warnIfMeant(by: values[Tool.snapshotDirectory], advice: "Copy the snapshot with rclone afterwards")
         if values[Tool.causal] && values[Tool.strict] { throw exclusive }
         let cluster = try ClusterFile.chosen(values)
         let stop = StopSignals()

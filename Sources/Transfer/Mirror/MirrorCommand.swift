@@ -106,7 +106,8 @@ package struct MirrorCommand {
     private var mustBeEmpty: Bool { !hasConnected && !options.replaces }
 
     private var stopped: Failure {
-        Failure("stopped by a signal; \(targetName) may lack the latest writes. To continue, add --replace")
+        if !hasConnected { return Failure("stopped by a signal before both sides had responded; nothing was copied") }
+        return Failure("stopped by a signal; \(targetName) may lack the latest writes. To continue, add --replace")
     }
 
     private mutating func connect() throws(MirrorError) -> MirrorSession {

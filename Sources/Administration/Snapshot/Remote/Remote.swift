@@ -14,6 +14,13 @@ struct Remote: Sendable {
         Remote(path: path + (path.hasSuffix(":") || path.hasSuffix("/") ? "" : "/") + name, isCancelled: isCancelled)
     }
 
+    /// Only a warning, because a directory may have such a name. A time of day in it doesn't count.
+    static func warnIfMeant(by path: String, advice: String) {
+        let rest: Substring = path.drop { $0 != ":" && $0 != "/" }
+        guard rest.first == ":", rest.dropFirst().first?.isNumber != true else { return }
+        Console.error("warning: '\(path)' is taken as a local directory, not as an rclone remote. \(advice)\n")
+    }
+
     func requireProgram() throws(Failure) { try run(["version"], []) }
 
     /// The names of its files and subdirectories, sorted.

@@ -55,6 +55,8 @@ final class RemoteCopier {
         let shared: Shared = shared
         let remote: Remote = Remote(path: path) { shared.state.withLock { $0.stopDeadline } < monotonicNow() }
         try remote.requireProgram()
+        // rclone does not copy permissions, and the remote may be a mounted disk.
+        umask(0o077)
         for lane in Lane.allCases {
             do throws(PosixError) {
                 threads.append(
@@ -89,10 +91,11 @@ final class RemoteCopier {
         }
     }
 
-    /// Copies what is left, for a limited time.
-    func stop() {
+    /// Copies what is left, for a limited time. Returns whether that succeeded.
+    @discardableResult func stop() -> Bool {
         shared.state.withLock { $0.stopDeadline = monotonicNow() + Self.stopTimeMax }
-        for thread in threads { thread.stop() }
+        for thread in exchange(&threads, with: []) { thread.stop() }
+        return shared.state.withLock { $0.failures.isEmpty }
     }
 
     // MARK: the threads
@@ -115,7 +118,10 @@ final class RemoteCopier {
                         continue
                     }
                     failingSince = nil
-                    if shared.state.withLock({ $0.failures.removeValue(forKey: lane) }) != nil {
+                    // An outage is over only when the newest entries can be restored again.
+                    if isLast || state.hasRequiredSnapshot,
+                        shared.state.withLock({ $0.failures.removeValue(forKey: lane) }) != nil
+                    {
                         SnapshotSchedule.log("copying the \(lane) to the remote again", isJSON: isJSON)
                     }
                 }
@@ -124,7 +130,7 @@ final class RemoteCopier {
                 uploader = nil
                 if lane == .log { shared.state.withLock { $0.required = $0.plan?.snapshots.last?.name } }
                 failingSince = failingSince ?? began
-                if isLast || monotonicNow() - (failingSince ?? began) >= grace,
+                if isLast || state.copied.isEmpty || monotonicNow() - (failingSince ?? began) >= grace,
                     shared.state.withLock({ $0.failures.updateValue(error.message, forKey: lane) }) == nil || isLast
                 {
                     SnapshotSchedule.warn("can't copy the \(lane) to the remote: \(error.message)")
@@ -148,7 +154,7 @@ final class RemoteCopier {
             else { return }
             current.completeAt = sealed.min() ?? now
         }
-        try uploader.trimLog(plan, copied: state.copied)
+        uploader.trimLog(plan, copied: state.copied)
     }
 
     /// Returns whether it has copied one.
@@ -160,7 +166,7 @@ final class RemoteCopier {
         let copied: [BackupName] = uploader.snapshots
         shared.state.withLock { if $0.plan?.series == plan.series { $0.copied = copied } }
         if let name { SnapshotSchedule.log("copied '\(name.text)' to '\(plan.series)' on the remote", isJSON: isJSON) }
-        try uploader.trimSnapshots(plan)
+        uploader.trimSnapshots(plan)
         return name != nil
     }
 }

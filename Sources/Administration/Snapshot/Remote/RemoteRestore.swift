@@ -23,6 +23,7 @@ struct RemoteRestore {
         _ = try RestoreTarget(values[Tool.data])
         let remote: Remote = Remote(path: values[Tool.snapshotDirectory])
         let names: [String] = try remote.names()
+        if names.isEmpty { throw Failure("'\(remote.path)' is empty or does not exist; 'rclone lsf' lists a remote") }
         guard let point else {
             if !names.contains("manifest") {
                 throw Failure(
@@ -33,9 +34,15 @@ struct RemoteRestore {
             return try SnapshotRestore.restore(path, values)
         }
         let series: [Remote] = names.filter(BackupSeries.isName).map(remote.appending)
-        for candidate in series.isEmpty ? [remote] : series.reversed() {
+        let candidates: [Remote] = series.isEmpty ? [remote] : series.reversed()
+        for candidate in candidates {
             let files: [String: [String: Int]] = try candidate.files(in: "*")
-            let snapshots: [BackupName] = SeriesUploader.snapshots(in: files).filter { mayPrecede($0, point) }
+            // Without a log, only a complete snapshot can be restored.
+            let hasLog: Bool = files.keys.contains { ArchiveDirectory.Name.parsed($0) != nil }
+            let all: [BackupName] = SeriesUploader.snapshots(in: files).filter { hasLog || !$0.isPartial }
+            // The state of an idle cluster is older than its snapshot. Otherwise the restore names the earliest point.
+            let oldest: BackupName? = candidate.path == candidates.last?.path ? all.first : nil
+            let snapshots: [BackupName] = all.filter { $0 == oldest || mayPrecede($0, point) }
             if snapshots.isEmpty { continue }
             let others: [String] = series.map(\.path).filter { $0 != candidate.path }
             if !others.isEmpty {
@@ -47,7 +54,9 @@ struct RemoteRestore {
                 remote: candidate, files: files, path: try downloadDirectory(for: candidate, values), remaining: snapshots)
             return try restore.run(values, to: point)
         }
-        throw Failure("'\(remote.path)' has no scheduled snapshot\(point == .endOfLog ? "" : " from before that point")")
+        throw Failure(
+            "'\(remote.path)' has no scheduled snapshot\(point == .endOfLog ? "" : " from before that point"). "
+                + "Use the path that the schedule had in --remote")
     }
 
     /// It stays, so that `log inspect` can read it, and another attempt downloads only what is missing.
@@ -79,7 +88,7 @@ struct RemoteRestore {
         }
         var failures: Int = 0
         while let name = remaining.popLast() {
-            let snapshot: ScheduledSnapshot? = try download(name)
+            let snapshot: ScheduledSnapshot? = try download(name, stopsAtGap: start == .endOfLog)
             // A shard may have been down for many snapshots.
             if let snapshot, snapshot.shards.count < snapshot.shardCount, !remaining.isEmpty { continue }
             do throws(Failure) {
@@ -91,11 +100,16 @@ struct RemoteRestore {
             } catch {
                 failures += 1
                 // The snapshot may be damaged, or have recorded its states just after the point.
-                if failures == Self.attemptsMax || error.exitCode != 1 || remaining.isEmpty { throw error }
-                Console.error("\(error.message)\ntrying again with an earlier snapshot\n")
+                if failures == Self.attemptsMax || error.exitCode != 1 || remaining.isEmpty || isAfterLog(point) { throw error }
+                Console.error("can't start from '\(name.text)'; trying an earlier snapshot\n")
             }
         }
         unreachable("the last snapshot returns or throws")
+    }
+
+    private func isAfterLog(_ point: PointInTimeRecovery.Target) -> Bool {
+        guard case .time(let time) = point, let ends = try? ClusterBackup.all(at: path).first?.ends() else { return false }
+        return ends.contains { $0.time <= time }
     }
 
     private func isAheadOfLog(_ snapshot: ScheduledSnapshot) throws(Failure) -> Bool {
@@ -109,8 +123,18 @@ struct RemoteRestore {
         return false
     }
 
+    /// rclone uploads several files at once, so the loss of the site can leave a gap before the last ones.
+    private static func firstGap(in files: [ArchiveFile], _ sizes: [String: Int], after index: LogIndex) -> LogIndex? {
+        for (file, following) in zip(files, files.dropFirst()) {
+            let isEmpty: Bool = sizes[file.name] == ArchiveFormat.fileHeaderBytes
+            guard let next = file.last?.next ?? (isEmpty ? file.first : nil) else { continue }
+            if max(next, index.next) < following.first { return max(next, index.next) }
+        }
+        return nil
+    }
+
     /// Also downloads the log after it. Nil if it is unreadable.
-    private mutating func download(_ name: BackupName) throws(Failure) -> ScheduledSnapshot? {
+    private mutating func download(_ name: BackupName, stopsAtGap: Bool) throws(Failure) -> ScheduledSnapshot? {
         let names: [String] = files[name.text, default: [:]].keys.filter {
             BackupDirectory.isSnapshotFile($0, includingTemporary: false)
         }
@@ -118,18 +142,24 @@ struct RemoteRestore {
         let snapshot: ScheduledSnapshot? = (try? SnapshotDirectory("\(path)/\(name.text)")).flatMap {
             ScheduledSnapshot(named: name.text, in: path, of: $0.clusterID)
         }
-        try downloadLog { snapshot?.parts(of: $0).last?.base.index ?? .zero }
+        try downloadLog(contiguousWith: stopsAtGap ? snapshot : nil) { snapshot?.parts(of: $0).last?.base.index ?? .zero }
         return snapshot
     }
 
-    private mutating func downloadLog(after index: (ShardID) -> LogIndex) throws(Failure) {
+    private mutating func downloadLog(contiguousWith snapshot: ScheduledSnapshot? = nil, after index: (ShardID) -> LogIndex)
+        throws(Failure)
+    {
         var wanted: [String] = []
         for (directory, sizes) in files {
             guard let archive = ArchiveDirectory.Name.parsed(directory) else { continue }
             let needed: [ArchiveFile] = ArchiveFile.needed(among: Array(sizes.keys))
             // The snapshot's own entry shows that it belongs to this log.
             let first: LogIndex = ArchiveFile.firstKept(of: needed, after: max(index(archive.shard), LogIndex(1)).previous)
-            wanted += needed.filter { $0.first >= first }.map { "\(directory)/\($0.name)" }
+            let gap: LogIndex? = snapshot?.base(of: archive.shard).flatMap { Self.firstGap(in: needed, sizes, after: $0.index) }
+            if let gap {
+                Console.error("warning: '\(directory)' on the remote lacks entry \(gap), so the entries after it are left out\n")
+            }
+            wanted += needed.filter { $0.first >= first && $0.first <= gap ?? $0.first }.map { "\(directory)/\($0.name)" }
         }
         try remote.download(wanted.filter { !downloaded.contains($0) }, to: path)
         downloaded.formUnion(wanted)

@@ -19,6 +19,8 @@ final class SeriesUploader {
     /// The sizes of the remote's files, by directory and name.
     private var files: [String: [String: Int]] = [:]
     private var nextListing: Instant = monotonicNow()
+    /// False from a failed deletion until the next listing.
+    private var mayDelete: Bool = true
     /// By archive: the remote has no file to delete before this entry.
     private var trimmed: [String: LogIndex] = [:]
     /// Of the local snapshots, and of those that only the remote still has.
@@ -33,6 +35,7 @@ final class SeriesUploader {
         if monotonicNow() < nextListing { return }
         files = try remote.files(in: pattern)
         nextListing = monotonicNow() + Self.listInterval
+        mayDelete = true
         // Some remotes keep an interrupted upload. A shorter local file is damaged, and must not replace its copy.
         for (directory, sizes) in files { files[directory] = sizes.filter { $1 >= size(of: "\(directory)/\($0)", plan) ?? 0 } }
     }
@@ -55,6 +58,15 @@ final class SeriesUploader {
     private func delete(_ names: [String], in directory: String) throws(Failure) {
         try remote.delete(names.map { "\(directory)/\($0)" })
         for name in names { files[directory]?[name] = nil }
+    }
+
+    /// A remote may forbid deletions, and still has a current copy.
+    private func trim(_ body: () throws(Failure) -> Void) {
+        if !mayDelete { return }
+        do throws(Failure) { try body() } catch {
+            mayDelete = false
+            SnapshotSchedule.warn("can't delete old backups from the remote, trying again later: \(error.message)")
+        }
     }
 
     // MARK: snapshots
@@ -82,13 +94,15 @@ final class SeriesUploader {
         return nil
     }
 
-    func trimSnapshots(_ plan: UploadPlan) throws(Failure) {
+    func trimSnapshots(_ plan: UploadPlan) { trim { () throws(Failure) in try removeSurplusSnapshots(plan) } }
+
+    private func removeSurplusSnapshots(_ plan: UploadPlan) throws(Failure) {
         let whole: [BackupName] = snapshots
         guard let newest = whole.last else { return }
         let interrupted: [BackupName] = files.filter { $1["manifest"] == nil }.keys.compactMap { BackupName($0) }
         for name in BackupName.surplus(whole, plan.retention, newest: newest) + interrupted where !plan.has(name.text) {
             let names: [String] = files[name.text, default: [:]].keys.filter {
-                BackupDirectory.isSnapshotFile($0, includingTemporary: false)
+                BackupDirectory.isSnapshotFile($0, includingTemporary: false) || $0.hasSuffix(".partial")
             }
             try delete(names.filter { $0 == "manifest" }, in: name.text)
             try delete(names.filter { $0 != "manifest" }, in: name.text)
@@ -117,7 +131,9 @@ final class SeriesUploader {
     /// Only local snapshots tell where in the log they are. The log stays while the remote keeps one that was never seen here.
     ///
     /// - Parameter copied: the snapshots on the remote, oldest first.
-    func trimLog(_ plan: UploadPlan, copied: [BackupName]) throws(Failure) {
+    func trimLog(_ plan: UploadPlan, copied: [BackupName]) { trim { () throws(Failure) in try removeSurplusLog(plan, copied) } }
+
+    private func removeSurplusLog(_ plan: UploadPlan, _ copied: [BackupName]) throws(Failure) {
         let names: Set<String> = Set(copied.suffix(plan.retention.last).map(\.text))
         positions = positions.filter { names.contains($0.key) }
         for snapshot in plan.snapshots { positions[snapshot.name.text] = snapshot.indexes }

@@ -30,7 +30,7 @@ struct UploadPlan: Sendable {
             let files: [String] = try directoryEntries(snapshot.path).filter {
                 BackupDirectory.isSnapshotFile($0, includingTemporary: false)
             }
-            guard files.contains("manifest"), let name = BackupName(String(snapshot.path.dropFirst(backups.count + 1))) else {
+            guard !snapshot.lacksFiles, let name = BackupName(String(snapshot.path.dropFirst(backups.count + 1))) else {
                 continue
             }
             var indexes: [ShardID: LogIndex] = [:]
