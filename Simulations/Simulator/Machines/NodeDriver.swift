@@ -183,7 +183,8 @@ final class NodeDriver: Component {
             let local: String = Addressing(machine.id, seed: options.seed).localHost + ":7000"
             handle(.clientOpened(id, address: address, local: local, listener: link.listener), machine, node, now)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
-            if options.planted != nil || options.faultWeights.isEmpty && !options.isSharded && !workloads.composed.owns(link) {
+            let isPlain: Bool = options.faultWeights.isEmpty && !options.isSharded && !options.belongsToProcedure
+            if options.planted != nil || isPlain && !workloads.composed.owns(link) {
                 node.confirmUsers(for: id)
             }
         case .peerDialled(let link, let peer):
