@@ -85,7 +85,9 @@ import Testing
         // Twice the time to write the state and read it back.
         let limit = UInt64(10_000 + 4 * console.node.machine.usedMemory / 100)
         let id: String = console.ask("KV.SNAPSHOT TAKE CAUSAL")
-        let isOpen: [Bool] = [limit - 1, 2].map { (milliseconds: UInt64) in
+        // The part is encoded by then, and makes no further progress.
+        console.wait(100)
+        let isOpen: [Bool] = [limit - 101, 2].map { (milliseconds: UInt64) in
             console.wait(milliseconds)
             return console.ask("KV.SNAPSHOT STATUS \(id)").contains("state open")
         }
