@@ -111,7 +111,7 @@ import Testing
 
     @Test func evictionRoundsGrowWhileWritersOutrunThem() throws {
         try bench.execute("DEBUG POPULATE 20000")
-        try bench.execute("KV.SET-PARAMETER maxmemory 255 maxmemory-policy allkeys-random")
+        try bench.execute("KV.SET-PARAMETER maxmemory 255 maxmemory-policy allkeys-lru")
         var governor: MemoryGovernor = MemoryGovernor()
         let areLarger: [Bool] = [1 << 30, 1 << 29, 1 << 30, 0, 1 << 31].map { (data: Int) in
             encodedBytes {

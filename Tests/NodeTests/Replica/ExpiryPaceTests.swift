@@ -81,10 +81,11 @@ import Testing
     }
 
     @Test func noLiveKeyIsEvictedWhileExpiryIsBehind() {
-        load(3000, spacing: 0)
+        // The paced steps alone must not get below the limit.
+        load(10_000, spacing: 0)
         _ = cluster.ask("MSET " + (0..<100).map { "{b}live\($0) v" }.joined(separator: " "), cluster.machines[0])
         run(to: 1)
-        _ = cluster.ask("CONFIG SET maxmemory \(state.keyBytes - 50_000) maxmemory-policy allkeys-random", cluster.machines[0])
+        _ = cluster.ask("CONFIG SET maxmemory \(state.keyBytes / 5 * 3) maxmemory-policy allkeys-random", cluster.machines[0])
         expectEqual(state.keyCount(0), 100)
         expectEqual(state.execution.statistics.evictedKeys, 0)
     }
