@@ -170,6 +170,7 @@ import Testing
         state_file_bytes:0
         state_file_index:0
         log_first_index:0
+        state_file_fetch:
         state_files_installed:0
         storage_warning:
         access_warning:

@@ -153,10 +153,10 @@ import Testing
 
     @Test(arguments: 0...3) func anyInputKeepsALeaderOnlyAfterALongTurn(steps: Int) {
         let (busy, link) = (bench.components.replication.busyKeepalive, bench.link(to: 1))
-        busy.begin = { _ in }
-        busy.end = { true }
         bench.joinCluster()
         bench.lead()
+        busy.begin = { _ in }
+        busy.end = { true }
         for step in [busy.enter, busy.leave, busy.prepareTurn].prefix(steps) { step() }
         for _ in 0..<30 {
             bench.pass(milliseconds: 50)
