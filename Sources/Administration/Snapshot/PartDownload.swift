@@ -51,7 +51,7 @@ final class PartDownload {
         if header.index == base.header.index { return digest == base.digest ? Derivation(base: base.header.nodeID) : nil }
         guard agreesWithReplicas, base.agreesWithReplicas else { return nil }
         defer { server.disconnect() }
-        return Derivation(of: header, from: base.header) { index in
+        return Derivation(of: header, from: base.header, partBytes: byteCount) { index in
             guard case .bulk(let records)? = (try? server.ask("LOG", "\(index)"))?.elements?.dropFirst(4).first else {
                 return nil
             }

@@ -268,7 +268,8 @@ struct SnapshotSchedule {
     private func verify(_ path: String) throws(Failure) -> [ShardID] {
         var lost: [ShardID] = []
         let snapshot: SnapshotDirectory = try SnapshotDirectory(path)
-        let verification: SnapshotVerification = SnapshotVerification(snapshot: snapshot, isDeep: isDeep, isQuiet: true)
+        let verification: SnapshotVerification = SnapshotVerification(
+            snapshot: snapshot, isDeep: isDeep || SnapshotVerification.isSmall(snapshot), isQuiet: true)
         let checks: [CutVerification.Check] = try verification.checks { shard in
             lost.append(shard)
             return lost.count < snapshot.manifest.shardCount

@@ -9,6 +9,10 @@ struct SnapshotVerification {
     /// A state of this size can be loaded within the RAM that a verification may use.
     private static let loadableBytesMax: UInt64 = 16 << 20
 
+    static func isSmall(_ snapshot: SnapshotDirectory) -> Bool {
+        snapshot.manifest.parts.allSatisfy { $0.summary.stateBytes <= loadableBytesMax }
+    }
+
     let snapshot: SnapshotDirectory
     /// Whether to load each node's database, one at a time.
     var isDeep: Bool = false
@@ -46,10 +50,10 @@ struct SnapshotVerification {
         }
         if isCertain || across.checks.allSatisfy(\.problems.isEmpty) { return checks + across.checks }
         // After a failover, the entries that make the shards fit may be in the logs, but not applied yet.
-        if manifest.parts.allSatisfy({ $0.summary.stateBytes <= Self.loadableBytesMax }) {
+        if Self.isSmall(snapshot) {
             return try SnapshotVerification(snapshot: snapshot, isDeep: true, isQuiet: isQuiet).checks(skips: skipped.contains)
         }
-        let hint: String = " (unapplied entries may resolve this; 'kvctl snapshot verify --deep' applies them)"
+        let hint: String = " (unapplied entries may resolve this; --deep applies them)"
         return checks
             + across.checks.map {
                 CutVerification.Check($0.name, items: $0.items, count: $0.count, problems: $0.problems.map { $0 + hint })

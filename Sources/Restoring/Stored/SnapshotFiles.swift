@@ -129,10 +129,6 @@ package final class SnapshotFiles {
     }
 
     private func stateFile(_ name: FileName, survey: StateSurvey?) throws(StorageError) -> SnapshotPartFile {
-        // Without this file, other parts of the shard may still be usable.
-        do throws(StorageError) { _ = try source.size(of: name) } catch {
-            if case .system(_, _, let reason) = error { throw damaged(name, "it can't be read: \(reason)") }
-        }
         var loader: SnapshotPartFile.Loader = SnapshotPartFile.Loader(
             file: label(name), clusterID: clusterID, nodeID: nil, commands: commands, survey: survey)
         try read(name) { (bytes) throws(StorageError) in
@@ -155,9 +151,13 @@ package final class SnapshotFiles {
                 progress(offset + buffer.count, size)
             }
         } catch {
+            switch error {
             // The source knows only the file's name.
-            guard case .damaged(_, let offset, let reason) = error else { throw error }
-            throw .damaged(file: label(name), offset: offset, reason: reason)
+            case .damaged(_, let offset, let reason): throw .damaged(file: label(name), offset: offset, reason: reason)
+            // The shard's other files may still be usable.
+            case .system(_, _, let reason): throw damaged(name, "it can't be read: \(reason)")
+            default: throw error
+            }
         }
     }
 

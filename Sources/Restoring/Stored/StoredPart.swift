@@ -57,8 +57,10 @@ package struct Derivation {
 
     /// For a node that is ahead of the base. Nil if its database must be stored instead.
     ///
-    /// - Parameter log: returns some of the node's committed entries from an index on; nil if that fails.
-    package init?(of node: StateFileHeader, from base: StateFileHeader, log: (LogIndex) -> [Entry]?) {
+    /// - Parameters:
+    ///   - partBytes: the size of the node's whole part. Compressed, that may be smaller than the entries.
+    ///   - log: returns some of the node's committed entries from an index on; nil if that fails.
+    package init?(of node: StateFileHeader, from base: StateFileHeader, partBytes: Int = .max, log: (LogIndex) -> [Entry]?) {
         guard base.index > .zero, base.index < node.index else { return nil }
         self.base = base.nodeID
         let wanted: ClosedRange<LogIndex> = base.index.next...node.index
@@ -75,7 +77,7 @@ package struct Derivation {
                 entries.append(entry)
                 byteCount += entry.payload.count + Self.entryOverheadBytes
             }
-            if byteCount > Self.entryBytesMax { return nil }
+            if byteCount > min(Self.entryBytesMax, max(256 << 10, partBytes / 8)) { return nil }
             next = last.index.next
         }
         for _ in 0..<Self.laterPagesMax {
