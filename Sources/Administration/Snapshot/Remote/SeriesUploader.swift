@@ -125,6 +125,8 @@ final class SeriesUploader {
                 }
             }
         }
+        // Another history's archive may have taken this one's name while the remote was listed. The series ends before that.
+        guard try plan.isCurrent() else { throw Failure("the backups were moved or deleted before they were copied") }
         try upload(missing, plan)
     }
 
