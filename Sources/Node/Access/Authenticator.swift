@@ -55,12 +55,7 @@ final class Authenticator: NodeComponent {
 
     /// Whether the current command should stop waiting for the users to be confirmed.
     func cannotConfirm(_ connection: ClientConnection) -> Bool {
-        hasNoUsableLeader(connection) || users.awaitsFirstUsers && hasWaitedTooLong(connection)
-    }
-
-    /// Also true if the node keeps finding a leader and losing it before it answers.
-    func hasNoUsableLeader(_ connection: ClientConnection) -> Bool {
-        replica.isRefusingCommands || connection.login.command.place < connection.login.overdue
+        replica.isRefusingCommands || users.awaitsFirstUsers && hasWaitedTooLong(connection)
     }
 
     private func hasWaitedTooLong(_ connection: ClientConnection) -> Bool {

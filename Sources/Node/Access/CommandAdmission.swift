@@ -134,8 +134,7 @@ final class CommandAdmission {
         let local: LocalCommand? = context.traits.local(command)
         if connection.transaction != nil { return local == .discard }
         let wait: Nanoseconds = passes ? CommandAdmission.confirmationWait : CommandAdmission.confirmationWaitBeforeRefusal
-        let hasWaited: Bool =
-            authenticator.hasNoUsableLeader(connection) || context.now.instant - connection.login.command.seenAt >= wait
+        let hasWaited: Bool = replica.isRefusingCommands || context.now.instant - connection.login.command.seenAt >= wait
         if replica.isSuspended && hasWaited && users.hasClusterUsers
             && (local == .shutdown || busyScript.answersAtOnce(command))
         {
@@ -155,9 +154,12 @@ final class CommandAdmission {
     }
 
     private func awaitOrRefuse(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch {
+        // The node keeps losing its leader before it answers. Local commands have their own waits (`knownUsersDecide`).
+        if connection.login.command.place < connection.login.overdue && context.traits.local(command) == nil {
+            return refuse(command, arguments, connection, replica.refusal)
+        }
         if !authenticator.cannotConfirm(connection) { return authenticator.awaitConfirmation(connection) }
-        return refuse(
-            command, arguments, connection, authenticator.hasNoUsableLeader(connection) ? replica.refusal : loadingError)
+        return refuse(command, arguments, connection, replica.isRefusingCommands ? replica.refusal : loadingError)
     }
 
     private var loadingError: String {

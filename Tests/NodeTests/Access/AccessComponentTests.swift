@@ -156,7 +156,7 @@ import Testing
         expectEqual([admit("GET k"), admit("GET k")], [.mustWait, .taken])
         expectEqual(reply.prefix(12), "-CLUSTERDOWN")
         connection.login.command.seenAt = bench.context.now.instant
-        expectEqual(admit("PING"), nil)
+        expectEqual(admit("PING"), .mustWait)
     }
 
     @Test func aClientWithoutThePasswordMayOnlyLogIn() throws {
