@@ -48,7 +48,7 @@ package enum ProcessInformation {
     /// Exits immediately.
     package static func end(_ code: Int32) -> Never { exit(code) }
 
-    /// Exits without running the libraries' exit handlers, because another thread is still at work.
+    /// Exits without running the libraries' exit handlers, because another thread is still running.
     package static func abandon(_ code: Int32) -> Never { _exit(code) }
 
     /// Writes to standard error.

@@ -33,7 +33,7 @@ final class LogWriter: NodeComponent {
         gate = clients.gate
     }
 
-    /// Until when Raft is not told of durable writes; nil if it is told at once. The throttle delays no election.
+    /// Durable writes are reported to Raft at this time, or at once if it is nil. The throttle delays no election.
     private var holdEnd: Instant? {
         if snapshotHold?.isHolding == true { return .never }
         guard let end = context.throttle.holdsUntil, let leader = replica.raft.leader, leader != context.id else { return nil }

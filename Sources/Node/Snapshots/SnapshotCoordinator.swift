@@ -139,7 +139,7 @@ final class SnapshotCoordinator: NodeComponent {
         }
     }
 
-    /// Every node is told, because those that have finished must still wait for the outcome.
+    /// Notifies every node, because those that have finished must still wait for the outcome.
     private func announceProgress(_ id: SnapshotID) {
         participant.partProgressed(id, on: context.id, now: context.now.instant)
         guard replica.clusterVersion >= .snapshotProgress else { return }

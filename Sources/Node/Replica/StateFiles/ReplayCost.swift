@@ -8,7 +8,7 @@ struct ReplayCost {
     private let timeMin: Nanoseconds
     /// The time spent on the entries after the newest file.
     private(set) var time: Nanoseconds = Nanoseconds(0)
-    /// Saving the state stands in for loading it, which a node may never have done.
+    /// The save time estimates the load time, because a node may never have loaded a state.
     private var save: PassCost = PassCost()
 
     init(_ options: StateFileOptions) {
