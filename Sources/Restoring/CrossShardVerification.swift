@@ -8,6 +8,8 @@ import DistributedSnapshot
 package struct CrossShardVerification {
     private var summaries: [ShardOutline] = []
     private var failures: [String] = []
+    /// The shards whose outlines may be older than what the others have seen of them.
+    private var failingOver: [ShardID] = []
 
     package init() {}
 
@@ -24,7 +26,25 @@ package struct CrossShardVerification {
         if plan.mayChangeShardCount(after: index) {
             return failures.append("the snapshot was taken while a shard was added or removed")
         }
-        if let outline = state.shard { summaries.append(outline) }
+        guard let outline = state.shard else { return }
+        summaries.append(outline)
+        if plan.mayHaveApplied(after: index) { failingOver.append(outline.shard) }
+    }
+
+    /// Leaves out the shards whose outlines lag behind another shard because of a failover, and returns them. Only their restored
+    /// states can be compared.
+    package mutating func removeLaggingShards() -> [ShardID] {
+        var lagging: [ShardID] = []
+        for (from, to) in pairs {
+            if Self.mismatch(from, to) != nil { return [] }
+            let box: ShardOutline.Peer = from.peers[to.shard.rawValue]
+            let received: UInt64 = to.transactions.received[from.shard.rawValue]
+            if received > box.last { lagging.append(from.shard) }
+            if received < box.acknowledged { lagging.append(to.shard) }
+        }
+        guard lagging.allSatisfy(failingOver.contains) else { return [] }
+        summaries.removeAll { lagging.contains($0.shard) }
+        return failingOver.filter(lagging.contains)
     }
 
     /// Notes a shard that can't be restored.

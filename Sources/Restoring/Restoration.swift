@@ -87,6 +87,8 @@ package struct Restoration {
         fileprivate let missing: [NodeID]
         private let shard: ShardID
         private let shardCount: Int
+        /// Whether a part is that of the latest leader, which has applied all entries of the earlier ones.
+        private let hasCurrentLeader: Bool
 
         package init(_ manifest: SnapshotManifest, _ parts: [any RecordedPart], shard: ShardID, allowsMissing: Bool)
             throws(RestorationError)
@@ -110,7 +112,12 @@ package struct Restoration {
             self.missing = missing
             self.shard = shard
             shardCount = manifest.shardCount
+            let term: Term? = parts.map { $0.state.term }.max()
+            hasCurrentLeader = parts.contains { $0.state.role == .leader && $0.state.appliedTerm == term }
         }
+
+        /// Whether a leader that has failed may have applied later entries, and sent their effects to other shards.
+        func mayHaveApplied(after index: LogIndex) -> Bool { !hasCurrentLeader && index < end }
 
         /// Checks a state's shard and number of shards, which are nil if it is unsharded.
         func require(shard found: ShardID?, of count: Int?) throws(RestorationError) {

@@ -16,6 +16,9 @@ struct SnapshotVerification {
     let snapshot: SnapshotDirectory
     /// Whether to load each node's database, one at a time.
     var isDeep: Bool = false
+    /// Whether to only warn of a large shard that can't be compared with the others without loading it. The schedule takes another
+    /// snapshot instead, because it deletes older ones.
+    var allowsLaggingShards: Bool = false
     let isQuiet: Bool
 
     /// - Parameter skips: called once for a shard that has no quorum of parts. Returns whether to leave it out of the checks.
@@ -52,6 +55,11 @@ struct SnapshotVerification {
         // After a failover, the entries that make the shards fit may be in the logs, but not applied yet.
         if Self.isSmall(snapshot) {
             return try SnapshotVerification(snapshot: snapshot, isDeep: true, isQuiet: isQuiet).checks(skips: skipped.contains)
+        }
+        for shard in allowsLaggingShards ? across.removeLaggingShards() : [] {
+            Console.error(
+                "warning: shard \(shard) was recorded during a failover, and is not compared with the other shards; --deep does that\n"
+            )
         }
         let hint: String = " (unapplied entries may resolve this; --deep applies them)"
         return checks

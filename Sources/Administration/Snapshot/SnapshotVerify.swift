@@ -17,7 +17,7 @@ enum SnapshotVerify {
         if !backups.isEmpty { return try ArchiveSummary.verify(backups, isJSON: values[Tool.json]) }
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
         let checks: [CutVerification.Check] = try SnapshotVerification(
-            snapshot: snapshot, isDeep: values[deep], isQuiet: values[Tool.json]
+            snapshot: snapshot, isDeep: values[deep], allowsLaggingShards: true, isQuiet: values[Tool.json]
         ).checks()
         let holds: Bool = checks.allSatisfy(\.problems.isEmpty)
         if values[Tool.json] {

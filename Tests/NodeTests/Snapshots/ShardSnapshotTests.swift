@@ -1,12 +1,12 @@
 import Base
 import Commands
-import Restoring
 import Storage
 import Testing
 
 @testable import Database
 @testable import DistributedSnapshot
 @testable import Node
+@testable import Restoring
 @testable import TestSupport
 
 /// Snapshots of two shards. The key `b` belongs to shard 0, and the key `a` to shard 1.
@@ -175,6 +175,28 @@ import Testing
             [
                 "shard 0 has sent 2 messages to shard 1 and removed 2 of them, but shard 1 has received 1, so message 2 was lost"
             ])
+    }
+
+    /// The outline of one shard is from before a message that the other one knows of.
+    @Test(arguments: [0, 1]) func outlineMayLagOnlyInAShardWithoutALeader(lagging: Int) throws {
+        let cluster = try start(nodes: 1)
+        cluster.skip(milliseconds: 200)
+        let earlier = try take(cluster)
+        try #require(cluster.ask("ACL SETUSER second", cluster.machines[0]) == "+OK\r\n")
+        cluster.skip(milliseconds: 200)
+        let later = try take(cluster)
+        for leaderless in 0..<2 {
+            var verification = CrossShardVerification()
+            for shard in 0..<2 {
+                var parts = try cluster.parts(of: later.id).filter { $0.header.nodeID.shard == ShardID(shard) }
+                if shard == leaderless { parts[0].state.role = .follower }
+                let plan = try Restoration.Plan(later, parts, shard: ShardID(shard), allowsMissing: false)
+                let machine = try restore(shard, shard == lagging ? earlier : later, cluster).machine
+                verification.add(StateOutline(StateSurvey(), machine), at: machine.appliedIndex, of: plan)
+            }
+            expectEqual(verification.removeLaggingShards(), leaderless == lagging ? [ShardID(lagging)] : [])
+            expectEqual(verification.checks.flatMap(\.problems).isEmpty, leaderless == lagging)
+        }
     }
 
     @Test func shardThatStartedAgainEmptyIsNeitherAskedNorAccepted() throws {
