@@ -80,7 +80,12 @@ package enum Directories {
         return try entries(takingOver: descriptor, path)
     }
 
+    /// Swift does not import O_NOATIME. It is the same on x86-64 and Arm.
+    private static let keepsAccessTime: Int32 = 0x4_0000
+
     static func entries(takingOver descriptor: Int32, _ path: String) throws(DiskFailure) -> [Entry] {
+        // The access time of a log archive shows that another program is copying it. Only the owner may set this flag.
+        _ = fcntl(descriptor, F_SETFL, keepsAccessTime)
         guard let stream = fdopendir(descriptor) else {
             let code = coracle_errno()
             close(descriptor)

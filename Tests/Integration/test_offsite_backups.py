@@ -156,6 +156,21 @@ def test_live_directory_can_be_copied(backups, object_store, cleanup, tmp_path):
         assert backups.ask_restored("GET key", *options, "--until", "latest") == "1"
 
 
+def test_tail_files_stay_while_another_program_may_be_copying_them(backups, object_store):
+    backups.start_schedule("--remote", object_store.remote)
+    [archive] = backups.path.glob("0-log-*")
+    if os.statvfs(archive).f_flag & (os.ST_NOATIME | os.ST_NODIRATIME):
+        pytest.skip("the file system records no access times")
+    os.utime(archive, (0, 0))
+    backups.mark("key")
+    tails = list(archive.glob("*.tail"))
+    # Otherwise they would be deleted after two minutes.
+    time.sleep(130)
+    assert tails and all(path.exists() for path in tails)
+    os.utime(archive, (0, 0))
+    until("they are deleted", lambda: not any(path.exists() for path in tails), seconds=120, every=0.5)
+
+
 def test_remote_that_is_slower_than_retention_gets_whole_snapshots(backups, object_store, monkeypatch):
     monkeypatch.setenv("RCLONE_TPSLIMIT", "3")
     backups.start_schedule("--remote", object_store.remote, "--keep", 1, "--no-archive", every="1s")

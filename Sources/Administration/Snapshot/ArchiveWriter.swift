@@ -22,8 +22,10 @@ final class ArchiveWriter {
     private let format: ArchiveFormat
     /// The next sealed file.
     private var unsealed: (first: LogIndex, since: Instant, content: ByteBuffer)?
-    /// When tail files were last deleted, and the first entry that was not sealed then.
+    /// When tail files were last checked, and the first entry that was not sealed then.
     private var sweep: (time: Instant, index: LogIndex) = (monotonicNow(), .zero)
+    /// Of the tail files that were written since the last deletion.
+    private var tailBytes: Int = 0
     private var newestPath: String?
     /// A sealed file was deleted, perhaps before the remote got it. The caller resets this.
     var hasLostSealedFile: Bool = false
@@ -34,6 +36,11 @@ final class ArchiveWriter {
     private static let sealInterval: Nanoseconds = .milliseconds(20_000)
     /// A tail file outlives its sealing by at least this time, for a copying tool that has listed it but not the sealed file.
     private static let sweepInterval: Nanoseconds = .milliseconds(60_000)
+    /// How long a program that has listed the archive may take to copy it.
+    private static let copyMilliseconds: Int64 = 600_000
+    /// Beyond this, tail files are deleted even during a copy. Each counts as at least `tailFileBytesMin`, which bounds their number.
+    private static let tailBytesMax: Int = 1 << 30
+    private static let tailFileBytesMin: Int = 64 << 10
 
     /// Creates the archive's directory, or finds the last intact entry in it.
     init(_ name: ArchiveDirectory.Name, in backups: String) throws(Failure) {
@@ -147,6 +154,7 @@ final class ArchiveWriter {
         defer { withExtendedLifetime(buffer) {} }
         let file: ArchiveFile = ArchiveFile(entries[0].index...entries[entries.count - 1].index, isSealed: false)
         try write(file) { output throws(Failure) in try output.write(buffer.view) }
+        tailBytes += max(buffer.count, Self.tailFileBytesMin)
         addToUnsealed(entries)
     }
 
@@ -166,11 +174,21 @@ final class ArchiveWriter {
     var isSealed: Bool { unsealed == nil }
 
     /// Call before each `append`.
-    func sealIfDue() throws(Failure) {
+    ///
+    /// - Parameter reserveBytes: the free disk space below which archiving pauses.
+    func sealIfDue(reserveBytes: Int) throws(Failure) {
         let now: Instant = monotonicNow()
         if let unsealed, unsealed.content.count >= Self.sealBytes || now - unsealed.since >= Self.sealInterval { try seal() }
         if now - sweep.time < Self.sweepInterval { return }
-        try removeTailFiles(before: exchange(&sweep, with: (now, unsealed?.first ?? next ?? .zero)).index)
+        let index: LogIndex = exchange(&sweep, with: (now, unsealed?.first ?? next ?? .zero)).index
+        let hasSpace: Bool = tailBytes < min(Self.tailBytesMax, (freeBytes ?? .max) - reserveBytes)
+        try removeTailFiles(before: index, waitsForCopy: hasSpace)
+    }
+
+    /// Whether another program has listed the archive lately. Coracle's own listings don't change the access time.
+    private var mayBeCopied: Bool {
+        var status: stat = stat()
+        return stat(path, &status) == 0 && Int64(status.st_atim.tv_sec) > (wallMilliseconds() - Self.copyMilliseconds) / 1000
     }
 
     /// Writes the entries of the tail files as one compressed file.
@@ -184,10 +202,10 @@ final class ArchiveWriter {
     /// Leaves no tail files.
     func close() throws(Failure) {
         try seal()
-        if let next { try removeTailFiles(before: next) }
+        if let next { try removeTailFiles(before: next, waitsForCopy: false) }
     }
 
-    private func removeTailFiles(before index: LogIndex) throws(Failure) {
+    private func removeTailFiles(before index: LogIndex, waitsForCopy: Bool) throws(Failure) {
         if index == .zero { return }
         let directory: ArchiveDirectory = try ArchiveDirectory(name, in: backups)
         // A tail file is needed again if its sealed file was deleted.
@@ -196,6 +214,8 @@ final class ArchiveWriter {
             newestOrphan = orphan
             hasLostSealedFile = true
         }
+        if waitsForCopy && mayBeCopied { return }
+        tailBytes = 0
         try directory.removeFiles { $0.kind == .tail && $0.first < index && !needed.contains($0) }
     }
 

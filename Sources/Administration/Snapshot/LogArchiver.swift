@@ -190,7 +190,7 @@ private final class ArchiveLoop {
             return true
         }
         if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { try writer.seal() }
-        try writer.sealIfDue()
+        try writer.sealIfDue(reserveBytes: status.reserveBytes)
         if exchange(&writer.hasLostSealedFile, with: false) { shared.status.withLock { $0.needsSnapshot = true } }
         if writer.isSealed { shared.status.withLock { $0.sealedAt = $0.caughtUpAt } }
         if let free = writer.freeBytes, free < status.reserveBytes {
