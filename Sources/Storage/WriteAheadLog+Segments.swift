@@ -52,7 +52,9 @@ extension WriteAheadLog {
     /// could never shrink.
     private var isLastSpareKept: Bool {
         // The current segment cannot be removed until another one is in use.
-        if !keepsFewSpares || segments.count < 2 || spares.count(where: { $0.creation == nil }) > 1 { return false }
+        if !keepsFewSpares || segments.count < 2 { return false }
+        // A small spare may not hold the frames that wait before those records.
+        if spares.count(where: { $0.creation == nil && $0.file.byteCount >= options.segmentBytes }) > 1 { return false }
         return !(waiting + [building].compactMap { $0 }).contains { !$0.retiredSegments.isEmpty }
     }
 

@@ -109,7 +109,9 @@ def test_writes_that_add_no_data_cannot_fill_the_disk_permanently(new_disk, star
     cluster.check_serving()
 
 
-def test_the_cluster_continues_with_one_full_disk_and_that_node_catches_up(new_disk, start_on):
+@pytest.mark.parametrize("count", [300, 1200])
+def test_the_cluster_continues_with_one_full_disk_and_that_node_catches_up(new_disk, start_on, count):
+    """With the larger count, the entries that the node has missed don't fit on its disk."""
     disk = new_disk(48)
     filler = disk.path / "filler"
     filler.write_bytes(bytes(26 << 20))
@@ -122,13 +124,11 @@ def test_the_cluster_continues_with_one_full_disk_and_that_node_catches_up(new_d
 
     with contextlib.suppress(OSError), filler.open("ab") as file:
         file.write(bytes(48 << 20))
-    for _ in range(30):
-        if "no space left for the next log segment" not in cluster[3].log():
-            write(range(50))
-    assert "no space left for the next log segment" in cluster[3].log()
-    write(range(100, 200))
+    write(range(200))
+    cluster[3].process.wait_for("no space left for the next log segment")
+    write(range(200, count))
     filler.unlink()
-    until("node 3 has caught up", lambda: cluster[3].ask("GET", "large:9") == "199-" + "v" * 100_000)
+    until("node 3 has caught up", lambda: cluster[3].ask("GET", "large:9") == f"{count - 1}-" + "v" * 100_000)
     cluster.check_serving()
 
 

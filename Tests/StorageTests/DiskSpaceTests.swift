@@ -86,6 +86,22 @@ import Testing
         #expect(rig.log.isIdle && sizes(rig).count == 4 && rig.disk.errors.isEmpty)
     }
 
+    @Test func aSmallSpareDoesNotReplaceTheOneThatIsKept() throws {
+        let rig: LogRig = try LogRig(options: LogOptions(segmentBytes: 512 << 10))
+        let payload = [UInt8](repeating: 0, count: 300 << 10)
+        for (index, allowed): (UInt64, Int?) in [(1, nil), (2, 0), (3, 1), (4, 0)] {
+            (rig.log.segmentsAllowed, rig.log.keepsFewSpares) = (allowed, index > 2)
+            if rig.log.isIdle {
+                rig.append(entries: [Entry(term: Term(1), index: LogIndex(index), kind: .command, payload: payload)])
+            }
+            rig.settle()
+        }
+        #expect(rig.log.isOutOfSegments && sizes(rig).contains(256))
+        rig.log.compact(group: .first, through: LogIndex(2), term: Term(1))
+        rig.settle()
+        #expect(rig.log.isIdle && rig.disk.errors.isEmpty)
+    }
+
     @Test func withLittleSpaceExtraSparesAreRemoved() throws {
         let rig: LogRig = try LogRig(options: LogOptions(segmentBytes: 16 << 10, recycledSegmentsMax: 4, frameBytesMax: 8 << 10))
         fill(rig, 1...16)

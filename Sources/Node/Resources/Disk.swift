@@ -37,6 +37,8 @@ final class Disk: NodeComponent {
 
     func noteLog(isBlocked: Bool) { blockedSince = isBlocked ? blockedSince ?? context.now.instant : nil }
 
+    var isLogBlocked: Bool { blockedSince != nil }
+
     /// Whether the disk has been full for so long that clients should try another node.
     var isStuck: Bool { blockedSince.map { context.now.instant - $0 > context.options.noLeaderGrace } ?? false }
 

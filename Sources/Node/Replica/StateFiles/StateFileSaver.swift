@@ -165,8 +165,8 @@ final class StateFileSaver: NodeComponent {
     }
 
     private func publishIfReady(_ job: StateFileJob) {
-        // The file's entries must be durable in this node's log first, so that the log and the state files never contradict each other.
-        if job.isEncoded, job.publication == nil, replica.raft.durableIndex >= job.record.appliedIndex {
+        // Recovery discards a log that ends before the file, so the file waits for the log, unless the log waits for the file's space.
+        if job.isEncoded, job.publication == nil, replica.raft.durableIndex >= job.record.appliedIndex || disk.isLogBlocked {
             let operation: UInt64 = disk.emit(job.writer.publish)
             job.publication = operation
             job.operationsInFlight.append(operation)
