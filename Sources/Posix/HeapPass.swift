@@ -31,7 +31,7 @@ final class HeapPass: BlockMover {
     }
 
     private let start: Int
-    /// A little before the end of the heap, so that a request that no free block satisfies doesn't grow the heap.
+    /// The very end of the heap: the allocator would offer a free block beyond this again and again, in place of larger ones.
     private let end: Int
     private var collected: Blocks = Blocks()
     private var collectedCount: Int = 0
@@ -47,7 +47,7 @@ final class HeapPass: BlockMover {
 
     init(heapStart: Int) {
         start = heapStart
-        end = Int(bitPattern: sbrk(0)) - 2 * HeapPass.blockBytesMax
+        end = Int(bitPattern: sbrk(0))
     }
 
     deinit { while release() {} }

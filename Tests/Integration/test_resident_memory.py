@@ -30,6 +30,16 @@ def test_flushall_returns_the_memory(node):
     until("the memory is returned", lambda: node.ask("MEMORY", "PURGE") and node.resident_bytes() < 64 << 20, every=0.2)
 
 
+def test_a_gap_at_the_end_of_the_heap_hides_no_larger_gap(node):
+    with node.connect() as kept:
+        kept.ask("SELECT", 1)
+        for count in (30_000, 10_000):
+            node.ask("DEBUG", "POPULATE", count, count, 4000)
+            kept.ask("DEBUG", "POPULATE", 100, count, 4000)
+    node.ask("FLUSHDB")
+    until("the memory is returned", lambda: node.ask("MEMORY", "PURGE") and node.resident_bytes() < 64 << 20, every=0.2)
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("shape", SHAPES)
 def test_scattered_deletes_return_the_memory(node, shape, seed):
