@@ -6,18 +6,21 @@ valkey    One Valkey with `appendfsync always` gets the same keys, traffic, save
 snapshot  One larger node completes a verified snapshot under the same traffic.
 
 For the default sizes, allow an hour, 20 GB of RAM and 80 GB of disk below TMPDIR or /var/tmp.
+The results so far go to stderr every minute. A part that fails or is terminated still prints what it has measured.
 """
 
 import argparse
 import contextlib
 import json
+import os
 import shutil
 import sys
 import threading
 import time
+import traceback
 from pathlib import Path
 
-from harness import Cluster, Process, ReplyError, kvctl, require, until
+from harness import Cluster, Process, kvctl, require, until
 from support import directory_on_disk, memory_bytes, pages, running_redis
 from support.traffic import Traffic, fill, has_sample
 
@@ -73,9 +76,18 @@ def disk_bytes(directory):
     return total
 
 
-def measure_latency_and_save(server, traffic, seconds):
+def wipe(directory):
+    """Frees the files in steps. The other nodes share this disk, and deleting gigabytes at once would stall their logs."""
+    for path in filter(Path.is_file, directory.iterdir()):
+        for size in reversed(range(0, path.stat().st_size, 32 << 20)):
+            os.truncate(path, size)
+            time.sleep(0.01)
+    shutil.rmtree(directory)
+
+
+def measure_latency_and_save(server, traffic, seconds, figures):
     say("steady traffic")
-    figures = {"dataGigabytes": used_memory(server) / GB}
+    figures["dataGigabytes"] = used_memory(server) / GB
     hold(traffic, time.monotonic() + seconds)
     figures |= {"p99": traffic.percentile(0.99, 0), "p999": traffic.percentile(0.999, 0)}
     wait(traffic, "no save is running", lambda: not is_saving(server))
@@ -85,13 +97,14 @@ def measure_latency_and_save(server, traffic, seconds):
         server.ask("BGSAVE")
         wait(traffic, "it has saved", lambda: server.info("persistence")["rdb_saves"] != saves and not is_saving(server))
 
-    return figures | {"saveSeconds": timed("BGSAVE", save), "p99Saving": traffic.percentile(0.99, first)}
+    figures |= {"saveSeconds": timed("BGSAVE", save), "p99Saving": traffic.percentile(0.99, first)}
 
 
 class Peaks:
-    """Samples the largest disk use and resident size of any node."""
+    """Samples the largest disk use and resident size of any node, and reports the progress."""
 
-    def __init__(self, nodes):
+    def __init__(self, nodes, figures):
+        self.figures = figures
         self.nodes, self.disk, self.resident, self.ending = nodes, 0, 0, threading.Event()
 
     def __enter__(self):
@@ -102,19 +115,23 @@ class Peaks:
         self.ending.set()
 
     def _run(self):
+        samples = 0
         while not self.ending.wait(1):
             for node in self.nodes:
                 # A process that is exiting has no sizes.
                 with contextlib.suppress(OSError, TypeError):
                     self.disk = max(self.disk, disk_bytes(node.data))
                     self.resident = max(self.resident, memory_bytes(node.pid, "VmHWM"))
+            self.figures |= {"peakDiskGigabytes": self.disk / GB, "peakResidentGigabytes": self.resident / GB}
+            if (samples := samples + 1) % 60 == 0:
+                free = shutil.disk_usage(self.nodes[0].data.parent).free
+                say(f"{free / GB:.0f} GB of disk free; {json.dumps(self.figures.copy())}")
 
-    def judge(self, data, figures):
-        figures |= {"peakDiskGigabytes": self.disk / GB, "peakResidentGigabytes": self.resident / GB}
+    def judge(self, data):
         if self.disk > 5 * data + (1 << 30):
-            figures["problems"].append("a node used more disk than 5 times its data plus 1 GiB")
+            self.figures["problems"].append("a node used more disk than 5 times its data plus 1 GiB")
         if self.resident > 2 * data + (256 << 20):
-            figures["problems"].append("a node used more RAM than twice its data plus 256 MiB")
+            self.figures["problems"].append("a node used more RAM than twice its data plus 256 MiB")
 
 
 class Faults:
@@ -140,7 +157,7 @@ class Faults:
         if was_leader:
             self.term = current_term(self.cluster)
         if wipes:
-            shutil.rmtree(node.data)
+            wipe(node.data)
 
         def serves():
             node.check_no_crash()
@@ -175,21 +192,25 @@ def measure_flush(cluster, figures):
         return all(node.resident_bytes() <= 1.3 * used_memory(node) + (64 << 20) < limit for node in cluster)
 
     limit = figures["dataGigabytes"] * GB / 2 + (64 << 20)
-    cluster.leader().ask("FLUSHALL")
-    figures["flushSeconds"] = timed("FLUSHALL", lambda: until("the memory is returned", is_returned, seconds=60, every=0.5))
+    cluster.leader().ask("FLUSHALL", timeout=300)
+    figures["flushSeconds"] = timed("FLUSHALL", lambda: until("the memory is returned", is_returned, seconds=300, every=0.5))
+    if figures["flushSeconds"] > 60:
+        figures["problems"].append("the memory was not returned within a minute of FLUSHALL")
 
 
 def run_cluster(work, options, figures):
     step = options.minutes * 60 / 6
-    with Cluster(work / "cluster", segment_bytes=None).start() as cluster, Peaks(cluster.nodes) as peaks:
+    with Cluster(work / "cluster", segment_bytes=None).start() as cluster, Peaks(cluster.nodes, figures) as peaks:
         term = current_term(cluster)
         options.blocks = figures["blocks"] = fill(cluster.leader(), lambda _, used: used >= options.gigabytes * GB)
+        # The writer has waited only for a quorum.
+        cluster.wait_until_ready(seconds=3600)
         until("the saves have ended", lambda: not any(map(is_saving, cluster)), seconds=3600, every=1)
         leader, began = cluster.leader(), time.monotonic()
-        with Traffic([leader, *cluster.followers()], has_once=True) as traffic:
+        with Traffic([leader, *cluster.followers()], has_once=True, problems=figures["problems"]) as traffic:
             faults = Faults(cluster, traffic, term, figures["problems"])
             faults.check_term("while the data was written")
-            figures |= measure_latency_and_save(leader, traffic, step)
+            measure_latency_and_save(leader, traffic, step, figures)
             figures["stopSeconds"], figures["startSeconds"] = faults.restart(leader)
             words = ["--json", "snapshot", "schedule", "--every", f"{max(1, round(1.5 * step))}s", "--keep", 1, work / "backups"]
             with Process(*cluster.kvctl_command(*words), log=work / "backups.log") as schedule:
@@ -198,7 +219,10 @@ def run_cluster(work, options, figures):
                     assert schedule.poll() is None, f"the schedule has exited: {schedule.output()[-1000:]}"
                     return any(backup["time"] / 1000 > since for backup in backups_of(schedule))
 
+                first = len(traffic.latencies) - 1
                 wait(traffic, "the first backup has ended", lambda: has_backup(0))
+                figures["firstBackupSeconds"] = backups_of(schedule)[0].get("seconds")
+                figures["p99DuringBackup"] = traffic.percentile(0.99, first)
                 hold(traffic, began + 2 * step)
                 figures["startAfterKillSeconds"] = faults.restart(cluster.leader(), kills=True)[1]
                 hold(traffic, began + 3 * step)
@@ -218,7 +242,7 @@ def run_cluster(work, options, figures):
                 figures["problems"].append(f"{node} has lost data")
             if "has diverged" in node.log():
                 figures["problems"].append(f"{node} has reported a divergence")
-        peaks.judge(min(map(used_memory, cluster)), figures)
+        peaks.judge(min(map(used_memory, cluster)))
         measure_flush(cluster, figures)
         faults.check_term("after the last restart")
 
@@ -226,8 +250,8 @@ def run_cluster(work, options, figures):
 def run_valkey(work, options, figures):
     with running_redis(work, aof=True, program=options.valkey) as server:
         fill(server, lambda blocks, used: blocks == options.blocks if options.blocks else used >= options.gigabytes * GB)
-        with Traffic([server], has_once=False) as traffic:
-            figures |= measure_latency_and_save(server, traffic, options.minutes * 60 / 6)
+        with Traffic([server], has_once=False, problems=figures["problems"]) as traffic:
+            measure_latency_and_save(server, traffic, options.minutes * 60 / 6, figures)
             # It starts from its AOF, so this gives it what BGSAVE gives a node.
             server.ask("BGREWRITEAOF")
             wait(traffic, "the AOF is rewritten", lambda: not is_saving(server))
@@ -238,17 +262,33 @@ def run_valkey(work, options, figures):
 
 
 def run_snapshot(work, options, figures):
-    with Cluster(work / "cluster", nodes=1, segment_bytes=None).start() as cluster, Peaks(cluster.nodes) as peaks:
+    with Cluster(work / "cluster", nodes=1, segment_bytes=None).start() as cluster, Peaks(cluster.nodes, figures) as peaks:
         fill(node := cluster[1], lambda _, used: used >= options.snapshot_gigabytes * GB)
         until("the saves have ended", lambda: not is_saving(node), seconds=3600, every=1)
         figures["dataGigabytes"] = used_memory(node) / GB
-        with Traffic([node], has_once=True) as traffic:
+        with Traffic([node], has_once=True, problems=figures["problems"]) as traffic:
             figures["takeSeconds"] = timed("taking", lambda: cluster.kvctl("snapshot", "take", work / "backup", timeout=None))
             figures["verifySeconds"] = timed("verifying", lambda: kvctl("snapshot", "verify", work / "backup", timeout=None))
         traffic.check()
         figures["p99"] = traffic.percentile(0.99, 0)
-        peaks.judge(used_memory(node), figures)
+        peaks.judge(used_memory(node))
         figures["stopSeconds"] = timed("stopping", node.stop)
+
+
+def run_part(run, options, figures):
+    with directory_on_disk() as work:
+        try:
+            run(Path(work), options, figures)
+        except BaseException as error:
+            figures["problems"].append(str(error) or repr(error))
+            if not isinstance(error, Exception):
+                raise
+            traceback.print_exc()
+        finally:
+            print(json.dumps(figures.copy()), flush=True)
+            for log in [*Path(work).glob("*.log"), *Path(work).glob("*/*.log")] if options.logs else []:
+                options.logs.mkdir(parents=True, exist_ok=True)
+                shutil.copy(log, options.logs / f"{figures['part']}-{log.name}")
 
 
 def main():
@@ -268,16 +308,8 @@ def main():
         if name not in options.only:
             continue
         say(f"== {name}")
-        results[name] = figures = {"part": name, "problems": []}
-        with directory_on_disk() as work:
-            try:
-                run(Path(work), options, figures)
-            except (AssertionError, OSError, ReplyError) as error:
-                figures["problems"].append(str(error))
-            for log in [*Path(work).glob("*.log"), *Path(work).glob("cluster/*.log")] if options.logs else []:
-                options.logs.mkdir(parents=True, exist_ok=True)
-                shutil.copy(log, options.logs / f"{name}-{log.name}")
-        print(json.dumps(figures), flush=True)
+        results[name] = {"part": name, "problems": []}
+        run_part(run, options, results[name])
     sides = [results.get(name, {}) for name in ("cluster", "valkey")]
     if not options.json and all(field in side for field in ROWS for side in sides):
         rows = ([text, *(pages.number(side[field]) for side in sides)] for field, text in ROWS.items())

@@ -1,12 +1,12 @@
 """Gigabytes of data, and steady traffic whose every reply is known in advance. That finds a lost write, and needs no parsing."""
 
-import contextlib
 import itertools
 import random
+import struct
 import threading
 import time
 
-from harness import packed
+from harness import ReplyError, packed
 
 SMALL_KEYS, LARGE_KEYS = 5000, 500
 TICKS_PER_SECOND = 100
@@ -15,23 +15,32 @@ SESSIONS_PER_TICK = 10
 BACKLOG = 100
 PAGE_BYTES = 40_000
 COUNT_SCRIPT = "redis.call('ZINCRBY', KEYS[1], 1, ARGV[1]) return redis.call('INCR', KEYS[2])"
+# A block takes about 1 MB of RAM, half of it in small values. Its number replaces ######.
+KEYS = [b"user:######%04d" % i for i in range(SMALL_KEYS)] + [b"item:######%04d" % i for i in range(LARGE_KEYS)]
+SIZES = [48] * SMALL_KEYS + [1000] * LARGE_KEYS
+VALUES = struct.Struct("".join(f"{size}s" for size in SIZES))
+PAIRS = b"".join(b"$15\r\n%s\r\n$%d\r\n%%s\r\n" % pair for pair in zip(KEYS, SIZES, strict=True))
+
+
+def block_values(number):
+    return VALUES.unpack(random.Random(number).randbytes(VALUES.size // 2).hex().encode())
 
 
 def block(number):
-    """Keys and values for about 1 MB of RAM: half of it in values of 48 bytes, and half in values of 1,000."""
-    text = random.Random(number).randbytes(SMALL_KEYS * 24 + LARGE_KEYS * 500).hex().encode()
-    pairs = [(b"user:%06d%04d" % (number, i), text[i * 48 : i * 48 + 48]) for i in range(SMALL_KEYS)]
-    text = text[SMALL_KEYS * 48 :]
-    return pairs + [(b"item:%06d%04d" % (number, i), text[i * 1000 : i * 1000 + 1000]) for i in range(LARGE_KEYS)]
+    return zip((key.replace(b"######", b"%06d" % number) for key in KEYS), block_values(number), strict=True)
+
+
+def block_command(number):
+    return b"*%d\r\n$4\r\nMSET\r\n" % (1 + 2 * len(KEYS)) + PAIRS.replace(b"######", b"%06d" % number) % block_values(number)
 
 
 def fill(server, is_enough):
     """Writes blocks until `is_enough(blocks, used_memory)`. Returns their number."""
     with server.connect(timeout=600) as client:
-        blocks = 0
+        blocks, command = 0, block_command(0)
         while not is_enough(blocks, int(client.info("memory")["used_memory_dataset"])):
-            pairs = [b"$15\r\n%s\r\n$%d\r\n%s\r\n" % (key, len(value), value) for key, value in block(blocks)]
-            client.socket.sendall(b"*%d\r\n$4\r\nMSET\r\n" % (1 + 2 * len(pairs)) + b"".join(pairs))
+            client.socket.sendall(command)
+            command = block_command(blocks + 1)
             assert (reply := client.read()) == "OK", f"block {blocks} was refused: {reply}"
             blocks += 1
         return blocks
@@ -47,10 +56,12 @@ class Traffic:
     """One pipeline every 10 ms: it writes and reads sessions, adds and takes a job, runs a script and overwrites a cached page.
 
     After a broken connection it repeats the pipeline on the next server. `has_once` makes that safe, with KV.ONCE.
+    It does the same after a wrong or missing reply, which it adds to `problems`, so that the rest of a run is still measured.
     """
 
-    def __init__(self, servers, has_once):
+    def __init__(self, servers, has_once, problems):
         self.servers, self.has_once = itertools.cycle(servers), has_once
+        self.problems = problems
         self.text = random.Random(0).randbytes(1 << 20).hex().encode()
         # For each pipeline, the seconds from when it was due to its last reply.
         self.latencies = []
@@ -102,19 +113,25 @@ class Traffic:
                 raise ConnectionResetError
             if not expected.startswith(data):
                 at = next((i for i, pair in enumerate(zip(data, expected, strict=False)) if pair[0] != pair[1]), 0)
-                self.problem = f"expected {expected[at : at + 40]}, got {data[at : at + 300]}"
-                return
+                raise ReplyError(f"expected {expected[at : at + 40]}, got {data[at : at + 300]}")
             expected = expected[len(data) :]
 
     def _send(self, commands, expected):
-        for _ in range(3):
-            with contextlib.suppress(ConnectionError):
+        deadline, problem = time.monotonic() + 90, None
+        for attempt in itertools.count(1):
+            try:
                 self._exchange(commands, expected)
                 return
+            except (OSError, ReplyError) as error:
+                if not problem and (attempt >= 3 or not isinstance(error, ConnectionError)):
+                    problem = f"pipeline {len(self.latencies)} at {time.strftime('%T')}: {error}"
+                    self.problems.append(problem)
             if self.client:
                 self.client.close()
             self.client = None
-        self.problem = "no server is reachable"
+            if problem and (self.ending.wait(1) or time.monotonic() > deadline):
+                self.problem = problem
+                return
 
     def _run(self):
         began = time.monotonic()
@@ -125,8 +142,5 @@ class Traffic:
             commands, replies = map(b"".join, zip(*(pair for tick in ticks for pair in self._pipeline(tick)), strict=True))
             if self.ending.wait(max(0, began + first / TICKS_PER_SECOND - time.monotonic())):
                 break
-            try:
-                self._send(commands, replies)
-            except TimeoutError:
-                self.problem = "no reply for 30 s"
+            self._send(commands, replies)
             self.latencies += [time.monotonic() - began - tick / TICKS_PER_SECOND for tick in ticks]
