@@ -35,6 +35,16 @@ import Testing
         return try finish(cluster)
     }
 
+    /// Two snapshots, between which shard 0 sends one message to shard 1.
+    private func takeAroundAMessage(_ cluster: MiniCluster) throws -> (earlier: SnapshotManifest, later: SnapshotManifest) {
+        // Messages are acknowledged after a delay.
+        cluster.skip(milliseconds: 200)
+        let earlier = try take(cluster)
+        try #require(cluster.ask("ACL SETUSER second", cluster.machines[0]) == "+OK\r\n")
+        cluster.skip(milliseconds: 200)
+        return (earlier, try take(cluster))
+    }
+
     private func restore(_ shard: Int, _ manifest: SnapshotManifest, _ cluster: MiniCluster) throws -> Restoration {
         let parts = try cluster.parts(of: manifest.id).filter { $0.header.nodeID.shard == ShardID(shard) }
         return try Restoration(manifest, parts, shard: ShardID(shard), allowsMissing: true)
@@ -159,12 +169,7 @@ import Testing
 
     @Test func shardsOfDifferentSnapshotsDoNotFit() throws {
         let cluster = try start(nodes: 1)
-        // Messages are acknowledged after a delay.
-        cluster.skip(milliseconds: 200)
-        let earlier = try take(cluster)
-        try #require(cluster.ask("ACL SETUSER second", cluster.machines[0]) == "+OK\r\n")
-        cluster.skip(milliseconds: 200)
-        let later = try take(cluster)
+        let (earlier, later) = try takeAroundAMessage(cluster)
         expectEqual(
             problems([try restore(0, earlier, cluster), try restore(1, later, cluster)]),
             [
@@ -180,11 +185,7 @@ import Testing
     /// The outline of one shard is from before a message that the other one knows of.
     @Test(arguments: [0, 1]) func outlineMayLagOnlyInAShardWithoutALeader(lagging: Int) throws {
         let cluster = try start(nodes: 1)
-        cluster.skip(milliseconds: 200)
-        let earlier = try take(cluster)
-        try #require(cluster.ask("ACL SETUSER second", cluster.machines[0]) == "+OK\r\n")
-        cluster.skip(milliseconds: 200)
-        let later = try take(cluster)
+        let (earlier, later) = try takeAroundAMessage(cluster)
         for leaderless in 0..<2 {
             var verification = CrossShardVerification()
             for shard in 0..<2 {
