@@ -67,6 +67,8 @@ def test_derived_databases_equal_full_copies_and_the_nodes_own_files(new_cluster
 def test_a_damaged_state_is_named_and_full_copies_survive_it(new_cluster, tmp_path):
     cluster = new_cluster().up()
     cluster[1].ask("MSET", *(word for number in range(1000) for word in (f"key:{number}", f"value {number} " * 50)))
+    # A node that had not applied the write would record it as a log entry, and have a state of its own.
+    cluster.wait_until_ready()
     small, full = tmp_path / "small", tmp_path / "full"
     cluster.kvctl("snapshot", "take", small)
     cluster.kvctl("snapshot", "take", "--full-copies", full)
