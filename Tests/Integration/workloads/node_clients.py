@@ -34,7 +34,10 @@ class NodeClient:
                 process = self.node.process
                 with self.node.connect() as connection:
                     # The port of a killed process briefly accepts connections. With this PING, a kill costs at most one command.
-                    connection.refusal("PING")
+                    if connection.refusal("PING").startswith("LOADING this node is loading"):
+                        # The node closes the connection when it has loaded its data.
+                        connection.read_to_end()
+                        continue
                     serving = process
                     while not stopping.is_set():
                         self.step(connection)
