@@ -13,6 +13,8 @@ def cluster(new_cluster):
     cluster = new_cluster().up()
     for number in range(20):
         cluster[1].ask("SET", f"key:{number}", f"value {number}")
+    # No database is derived from that of a node that has applied nothing yet.
+    cluster.wait_until_ready()
     return cluster
 
 

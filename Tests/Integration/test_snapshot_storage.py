@@ -44,11 +44,16 @@ def test_derived_databases_equal_full_copies_and_the_nodes_own_files(new_cluster
     def take():
         shutil.rmtree(small, ignore_errors=True)
         id = cluster.kvctl("snapshot", "take", "--json", small).json()["id"]
-        return len({node["digest"] for node in nodes(small)}) > shards and id
+        recorded = nodes(small)
+        applied = [[node["appliedIndex"] for node in recorded[first : first + 3]] for first in range(0, 3 * shards, 3)]
+        # A node that is 256 KiB of log ahead has its own database stored.
+        is_close = all(max(indexes) - min(indexes) < 200 for indexes in applied)
+        return is_close and len({node["digest"] for node in recorded}) > shards and id
 
     cluster[1].ask("RPUSH", "list", "a", 1)
+    cluster.wait_until_ready()
     with writing(cluster[1]):
-        id = until("the replicas of a shard record different data", take)
+        id = until("the replicas of a shard record slightly different data", take)
     cluster.kvctl("snapshot", "fetch", "--full-copies", id, full)
     assert (len(states(small)), len(states(full))) == (shards, 3 * shards)
 
