@@ -134,4 +134,6 @@ extension ClusterVersion {
     @inlinable package static var versionedSettingsCopy: Self { seventh }
     /// KV.ONCE keeps its ids for a time, if need be without their replies, and refuses no new id.
     @inlinable package static var onceWindow: Self { seventh }
+    /// The seal of a move says which KV.ONCE ids may name a slot from earlier placement rules.
+    @inlinable package static var staleRepliesInSeal: Self { seventh }
 }

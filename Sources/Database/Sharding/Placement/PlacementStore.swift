@@ -35,6 +35,21 @@ final class PlacementStore {
         staleRepliesExpiry = execution.nowMilliseconds + Int64(execution.indexes.onceReplies.limits.seconds) * 1000
     }
 
+    /// Each shard commits new rules at its own log time. So the target of a move needs the source's `staleRepliesExpiry`, or it
+    /// would trust the slots of the source's last replies before the change.
+    func sealPayload(_ execution: Execution) -> [UInt8] {
+        guard execution.clusterVersion >= .staleRepliesInSeal, staleRepliesExpiry > 0 else { return [] }
+        return ByteBuffer.bytes { $0.append(integer: staleRepliesExpiry) }
+    }
+
+    func receive(sealPayload payload: [UInt8], _ execution: Execution) {
+        guard execution.clusterVersion >= .staleRepliesInSeal, payload.count == 8 else { return }
+        let expiry: Int64 = payload.withView { $0.integer(at: 0, as: Int64.self) }
+        if expiry <= staleRepliesExpiry { return }
+        staleRepliesExpiry = expiry
+        save(execution)
+    }
+
     /// Gives a new shard the rules of shard 0.
     func copy(_ value: ByteView, _ execution: Execution) {
         guard execution.clusterVersion >= .placementRules, let record = Record(value), record.change.phase == .finished else {

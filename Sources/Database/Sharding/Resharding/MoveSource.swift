@@ -198,7 +198,7 @@ final class MoveSource {
         if execution.shardState.outboxes[.first].acknowledged + 1 < store.move.relayedEnd { return }
         large.verifyOutdated(execution)
         store.move.phase = .sealed
-        store.send(.seal, execution)
+        store.send(.seal, payload: execution.indexes.placement.sealPayload(execution), execution)
         store.save(execution)
     }
 

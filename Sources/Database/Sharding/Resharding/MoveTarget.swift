@@ -21,6 +21,7 @@ final class MoveTarget {
         case (.edits, .receiving): message.payload.withView { applyEdits($0, execution) }
         case (.seal, .receiving):
             large.seal(execution)
+            execution.indexes.placement.receive(sealPayload: message.payload, execution)
             store.move.phase = .ready
             store.send(.ready, payload: ByteBuffer.bytes { $0.append(integer: execution.now.microseconds) }, execution)
             store.save(execution)

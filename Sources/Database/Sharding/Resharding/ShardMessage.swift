@@ -12,7 +12,7 @@ struct ShardMessage {
         case begin = 1
         /// The payload is `ShippedValues`. Database 16 holds the replies of KV.ONCE, and 17 its compact ids.
         case keys = 2
-        /// Everything has been sent.
+        /// Everything has been sent. The payload is empty, or since cluster version 7 `PlacementStore.staleRepliesExpiry` (Int64).
         case seal = 3
         /// The source has given up the slots. The payload is its log time (Int64), their new epoch (UInt64) and the
         /// `MovedSubscribers`.

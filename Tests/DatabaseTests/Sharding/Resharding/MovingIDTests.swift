@@ -21,7 +21,10 @@ import Testing
     }
 
     private func move(back: Bool = false, eachStep: () -> Void = {}) {
-        let (from, to) = back ? (target, source) : (source, target)
+        move(from: back ? target : source, to: back ? source : target, eachStep: eachStep)
+    }
+
+    private func move(from: ShardDriver, to: ShardDriver, eachStep: () -> Void = {}) {
         #expect(ask(.move(SlotSet([15495..<15496]), to: to.id, rate: 0, pauseLimit: 1000), from).hasPrefix(":"))
         for _ in 0..<200 where !from.state.moves.isIdle || !to.state.moves.isIdle {
             for shard in [from, to] { shard.tell(.moveStep, shard.state.moves.move.id, 8, 1 << 20) }
@@ -90,6 +93,30 @@ import Testing
         source.execution.indexes.placement.commit(source.execution)
         move()
         expectEqual(OnceRetention(target.execution).compactIDCount, 2)
+    }
+
+    /// The source stores the ids at a later log time than that at which the first target takes the rules.
+    @Test(arguments: [[7, 7, 7], [6, 7, 7], [7, 7, 6]] as [[UInt64]])
+    func idsFromJustBeforeAChangeOfTheRulesSurviveASecondMove(versions: [UInt64]) throws {
+        let isUpgraded = !versions.contains(6)
+        start(versions: versions)
+        cluster.advance(milliseconds: 50, in: [2])
+        // Version 6 can't hold a compact id.
+        if isUpgraded { source.run("kv.once compact del d") }
+        source.run("set d 1")
+        expectEqual(source.run("kv.once whole del d"), ":1")
+        #expect(ask(.place(PlacementRules(texts: ["d=a"]), removing: []), target).hasPrefix(":"))
+        cluster.settle()
+        for shard in cluster.shards { shard.tell(.ruleStep, shard.execution.ruleChange.id, 1000) }
+        cluster.settle()
+        expectEqual(source.execution.rules, PlacementRules(texts: ["d=a"]))
+        cluster.advance(milliseconds: 100, in: [0])
+        cluster.advance(milliseconds: 200, in: [1])
+        move()
+        try target.reload()
+        move(from: target, to: cluster[1])
+        expectEqual(cluster[1].run("kv.once whole del d"), isUpgraded ? ":1" : ":0")
+        if isUpgraded { expectEqual(cluster[1].run("kv.once compact del d"), dropped) }
     }
 
     @Test func aTransactionAcrossShardsIsNotRepeated() {
