@@ -20,6 +20,7 @@ class Procedure: Component {
         [
             ImportProcedure.self, UserResetProcedure.self, BackupProcedure.self, MonitoringProcedure.self,
             ScriptKillProcedure.self, ShardLossProcedure.self, SettingsProcedure.self, MemoryProcedure.self,
+            InterleavingProcedure.self,
         ]
     }
 
@@ -43,7 +44,10 @@ class Procedure: Component {
     /// Runs the procedure of the run that `outer` belongs to.
     static func run(after outer: World) throws(Violation) {
         var random: RandomGenerator = outer.randomness.generator(for: .options, of: 1_000)
-        let drawn: Procedure.Type = random.choice(of: types.filter { outer.options.isSharded || !$0.needsShards })
+        let usual: [Procedure.Type] = types.filter {
+            $0 != InterleavingProcedure.self && (outer.options.isSharded || !$0.needsShards)
+        }
+        let drawn: Procedure.Type = random.choice(of: outer.options.endsWithInterleavings ? [InterleavingProcedure.self] : usual)
         let type: Procedure.Type = types.first { $0.name == outer.options.onlyProcedure } ?? drawn
         let simulation: Simulation = Simulation(.procedure(type, isSharded: outer.options.isSharded || type.needsShards, &random))
         outer.note("another cluster runs the procedure \(type.name)")

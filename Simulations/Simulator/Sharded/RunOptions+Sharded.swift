@@ -23,6 +23,8 @@ extension RunOptions {
     var addsShard: Bool { movesSlots && layoutChanges.adds }
     var startsUnsharded: Bool { addsShard && shardCount == 2 }
     var removesShard: Bool { movesSlots && layoutChanges.removes }
+    /// Whether the run's procedure is `InterleavingProcedure`. These seeds draw no other.
+    var endsWithInterleavings: Bool { isSharded && seed % 7 == 3 }
     var shards: [ShardID] { (0..<shardCount).map(ShardID.init) }
 
     /// Draws the options of a sharded run: those of the unsharded seed, without the features that assume a single log.
@@ -56,6 +58,7 @@ extension RunOptions {
         // Nor does a node have that many writes in flight. With 0, every write waits for others.
         if random.chance(3, in: 4) { options.node.limits.ungroupedWritesMax = random.choice(of: [0, 0, 1, 2]) }
         options.delaysRaces = random.chance(3, in: 4)
+        if options.endsWithInterleavings { options.endsWithProcedure = true }
         options.duration = duration ?? options.duration
         options.constrainNodeOptions()
         return options

@@ -53,6 +53,7 @@ final class ContinuationRunner: Component {
         if !options.isSharded, manifest.missing.isEmpty, hasAllMembers(manifest), planner.drawWhetherToResume(manifest.id) {
             try resume(manifest, parts)
         } else {
+            if manifest.shardCount > 1 { try checkMinoritiesAreRefused(manifest, parts) }
             let shardSize: Int? = options.isSharded ? planner.random.choice(of: [1, 3]) : nil
             guard let restorations = try restore(manifest, parts, shardSize: shardSize) else { return }
             if continues { try runOn(from: restorations.map(\.machine), "from snapshot \(manifest.id)", shardSize: shardSize) }
@@ -78,6 +79,16 @@ final class ContinuationRunner: Component {
     }
 
     // MARK: restored clusters
+
+    /// A minority rarely lacks an acknowledged write, so this checks the refusal itself.
+    private func checkMinoritiesAreRefused(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile]) throws(Violation) {
+        for file in parts {
+            let node: NodeID = file.part.nodeIncarnation.node
+            if file.header.configuration.isQuorum({ $0 == node }) { continue }
+            if (try? Restoration.Plan(manifest, [file], shard: node.shard, allowsMissing: true)) == nil { continue }
+            throw Violation(.restoration, "snapshot \(manifest.id) restores shard \(node.shard) from node \(node) alone")
+        }
+    }
 
     /// Restores and checks the state of each shard. Returns nil if the parts are too few for any guarantee.
     private func restore(_ manifest: SnapshotManifest, _ parts: [SnapshotPartFile], shardSize: Int?) throws(Violation)
