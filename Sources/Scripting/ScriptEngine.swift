@@ -303,6 +303,7 @@ final class ScriptEngine {
         isRunning = false
         host.end()
         engine.end()
+        execution.commitScript()
         execution.select(database)
     }
 
@@ -365,7 +366,7 @@ final class ScriptEngine {
             text.append(" script: ")
             text.append(label)
         }
-        reply.error(text.view)
+        host.execution.failScript(with: text.view, reply)
     }
 
     /// The error text for an uncaught error or an exceeded limit.

@@ -3,7 +3,7 @@
 package enum DeclaredError: CaseIterable, Sendable {
     case clusterDown, moved, loading, ownDiskFull, disksFull, busy, notLeader, tryAgain, noQuorum
     case maxmemory, nodeMemory, stateShare, largeRequest, largeReadReply, largeWriteReply, largeAcrossShards, memoryContention
-    case lostReply, lostRepliesAcrossShards, scriptMemory, stoppedTransaction
+    case lostReply, lostRepliesAcrossShards, scriptRolledBack, scriptMemory, stoppedTransaction
     case noAuthentication, wrongPassword, noPermission, denied
     case generic, wrongType, crossSlot, execAbort, noScript, notBusy, unkillable, unblocked
     case noGroup, busyGroup, busyKey, invalidObject, testFailed, noProtocol
@@ -152,6 +152,11 @@ package enum DeclaredError: CaseIterable, Sendable {
                 cause: "Below cluster version 6, the replies of the shards together exceed "
                     + "[`cross-shard-max-bytes`](../guides/cross-shard-commands.md#limits).",
                 advice: "Don't retry. Use fewer keys next time.")
+        case .scriptRolledBack:
+            Facts(
+                .outOfMemory, "the script ran out of memory and was rolled back ...", executed: .no,
+                cause: "A script removed data and then ran out of memory. All its writes were undone.",
+                advice: "Retry with a smaller batch.")
         case .scriptMemory:
             Facts(
                 .outOfMemory, "the script was stopped...", "node ... uses ... Its earlier writes stay.", executed: .partly,

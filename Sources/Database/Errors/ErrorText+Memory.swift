@@ -145,6 +145,13 @@ extension ErrorText {
             "\(usage(budget)), not counting this script, which has used up the memory available to it. Its earlier writes stay.")
     }
 
+    static func scriptRolledBack(_ budget: MemoryBudget) -> String {
+        text(
+            .scriptRolledBack,
+            "the script ran out of memory and was rolled back (\(usage(budget))); nothing was executed. "
+                + "Take the data in smaller parts")
+    }
+
     package static func scriptHeap(limit: Int) -> String {
         text(.scriptMemory, "the script was stopped: the nodes can spare only \(size(limit)) for its Lua heap.")
     }

@@ -6,7 +6,7 @@ extension Execution {
     /// Growth up to this size is allowed whenever the command itself is, so the last write may cross a limit by this much.
     private static let smallGrowthBytes: Int = 64 << 10
     /// A running script or transaction may exceed the node budget by this much, so that an ordinary one is not stopped between two writes.
-    private static let overdraftBytes: Int = 1 << 20
+    static let overdraftBytes: Int = 1 << 20
 
     /// What a write is charged for its own arguments.
     @inline(__always)
@@ -92,6 +92,7 @@ extension Execution {
     func refuse(_ error: String, _ reply: ReplyWriter) -> Bool {
         statistics.memoryRefusals += 1
         onceCapture.noteMemoryRefusal()
+        scripting.undo?.noteOutOfMemory()
         shard?.gathering?.memoryError = error
         reply.error(text: error)
         return true
@@ -149,6 +150,7 @@ extension Execution {
     package func admits(_ command: Command, _ arguments: Arguments.Views, afterScriptWrite hasWritten: Bool, _ reply: ReplyWriter)
         -> Bool
     {
+        willCallFromScript(command, arguments, hasWritten: hasWritten)
         if hasWritten { scripting.memory.noteWrite() }
         // Each call's report and each published message stays in memory until the script has ended (`Deliveries`).
         scripting.memory.hold(bytes: 2 * MemoryBudget.overheadBytes)
@@ -185,12 +187,13 @@ extension Execution {
     }
 
     /// Scripts that begin by removing data may add data until they are a twentieth of the node's limit above its ceiling.
+    /// Consumers get a tenth, so that they can still drain a queue when other scripts have used up their part.
     private var scriptMayOverdraw: Bool {
         let excessAtStart: Int = budget.nodeLimitBytes / 10 - scripting.memory.drainRemaining
         // System keys may have taken that part of the reserve already.
         let usedReserve: Int = budget.nodeUsedBytes - budget.nodeLimitBytes / 5 * 4
-        return max(excessAtStart, usedReserve)
-            < max(Execution.overdraftBytes, budget.nodeLimitBytes / 20 - Execution.overdraftBytes)
+        let allowed: Int = budget.nodeLimitBytes / (scripting.memory.isConsumer ? 10 : 20)
+        return max(excessAtStart, usedReserve) < max(Execution.overdraftBytes, allowed - Execution.overdraftBytes)
     }
 
     /// What the running script may still add, however far the node budget was exceeded when it started.

@@ -31,9 +31,6 @@ final class ReplyForecaster {
     private static let copiedStringBytesMax: Int = 64 << 10
     /// Shorter replies count as this. The number from OBJECT IDLETIME differs between replicas, and so may its length.
     private static let replyBytesMin: Int = 32
-    /// Estimates for the pages that a write copies: for each of its arguments, and for each element if it may change all.
-    private static let argumentCostBytes: Int = 2 << 10
-    private static let elementCostBytes: Int = 256
 
     /// Those of the current step.
     private let arguments: Arguments = Arguments()
@@ -91,6 +88,8 @@ final class ReplyForecaster {
             if usesCopies && !lacksString { continue }
             if isRead {
                 read(step, limit: limit, &forecast, execution)
+            } else if let (source, count) = scatteredPop(step, on: keys, execution) {
+                forecast.bytes += ReplyForecaster.replyBytes(ofFirst: count, in: source, limit: limit)
             } else if step.command.repliesWithStoredData(arguments) {
                 let entry: StoredKey? = keys[0].withView { execution.keyspaces[step.database].find($0) }
                 if let entry, entry.isString { forecast.bytes += entry.stringCount }
@@ -180,7 +179,12 @@ final class ReplyForecaster {
 
     /// Whether the pages that a step may copy fit into the working memory.
     private func hasMemory(toTry step: Step, on keys: [[UInt8]], _ execution: Execution) -> Bool {
-        copiedBytes += arguments.count * ReplyForecaster.argumentCostBytes
+        copiedBytes += arguments.count * PageCopies.pageBytes
+        if let (source, count) = scatteredPop(step, on: keys, execution) {
+            let bytes: Int = min(count * PageCopies.pageBytes, source.count * PageCopies.elementBytes)
+            if copiedBytes + bytes > execution.budget.workBytes { return false }
+            copiedBytes += bytes
+        }
         var elements: Int = 0
         // LREM and ZREMRANGEBYSCORE may change every page.
         if step.command.keyFlags == [.readWrite, .delete] && !step.command.flags.contains(.fast),
@@ -188,7 +192,33 @@ final class ReplyForecaster {
         {
             elements = execution.storedElementCount(of: entry)
         }
-        return copiedBytes + elements * ReplyForecaster.elementCostBytes <= execution.budget.workBytes
+        return copiedBytes + elements * PageCopies.elementBytes <= execution.budget.workBytes
+    }
+
+    /// The set or sorted set from which a step pops with a count, and how many members it gets.
+    private func scatteredPop(_ step: Step, on keys: [[UInt8]], _ execution: Execution) -> (CollectionValue, Int)? {
+        let count: Int = PageCopies.scatteredPops(of: step.command, arguments)
+        for name in keys where count > 0 {
+            let holder: Execution = copied.contains(name) ? trial ?? execution : execution
+            guard let entry = name.withView({ holder.keyspaces[step.database].find($0) }),
+                entry.holds(step.command.definition.group == .set ? .set : .sortedSet), execution.isAlive(entry)
+            else { continue }
+            return (entry.collection, min(count, entry.elementCount))
+        }
+        return nil
+    }
+
+    /// Estimates the reply of a pop that is too large to try. The first members stand for those that it will take.
+    private static func replyBytes(ofFirst count: Int, in source: CollectionValue, limit: Int) -> Int {
+        var (bytes, left): (Int, Int) = (0, count)
+        func add(_ member: PackedElement) -> Bool {
+            bytes += member.replyBytes
+            left -= 1
+            return left > 0 && bytes <= limit
+        }
+        if let set = source as? SetValue { set.forEach { add($0) } }
+        if let sortedSet = source as? SortedSetValue { sortedSet.forEach { member, _ in add(member) } }
+        return bytes
     }
 
     private func prepareTrial(streamBytesMax: Int, _ execution: Execution) {

@@ -162,17 +162,24 @@ extension Execution {
     package func admitsScriptReply(bytes: Int, _ reply: ReplyWriter) -> Bool {
         let limit: Int = max(MemoryAccount.shareBytesMin, budget.workBytes + scriptHeapCredit)
         if bytes > limit {
-            reply.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: true))
-            scriptRanOutOfMemory()
+            refuseScriptReply(limit: limit, reply)
             return false
         }
+        // The reply needs the memory of the removed data.
+        commitScript()
         count(replyBytes: bytes, reply)
         reply.reserve(bytes)
         return true
     }
 
+    private func refuseScriptReply(limit: Int, _ reply: ReplyWriter) {
+        scriptRanOutOfMemory()
+        Array(ErrorText.replyTooLarge(limit: limit, wasExecuted: true).utf8).withView { failScript(with: $0, reply) }
+    }
+
     /// Keeps the rest of a transaction from deleting what its script could not return.
     package func scriptRanOutOfMemory() {
+        scripting.undo?.noteOutOfMemory()
         indexes.replyAllowances.transaction?.stop = ErrorText.transactionStopped(limit: budget.workBytes)
         if clusterVersion >= .wholeReplies {
             shard?.gathering?.memoryError = ErrorText.repliesWouldNotFit(limit: budget.workBytes)

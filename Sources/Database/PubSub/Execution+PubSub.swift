@@ -25,6 +25,10 @@ extension Execution {
             gathering.hold(channel, message, isEvent: isEvent)
             return 0
         }
+        if let undo = scripting.undo, undo.isRecording {
+            undo.hold(channel, message, isShard: isShard, isEvent: isEvent)
+            return !isShard && relaysMessages ? 0 : receiverCount(of: channel, isShard: isShard)
+        }
         if !isShard && relaysMessages {
             relay(channel, message, isEvent: isEvent)
             return 0
@@ -37,6 +41,16 @@ extension Execution {
             && !isVolatile(channel)
         {
             appendToHistory(isShard ? .shard : .channel, channel, message)
+        }
+        return receivers
+    }
+
+    /// What `deliver` will return.
+    private func receiverCount(of channel: ByteView, isShard: Bool) -> Int {
+        var receivers: Int = pubSub.subscriptions.find(isShard ? .shard : .channel, channel).map { receiverCount($0) } ?? 0
+        if isShard { return receivers }
+        for topic in pubSub.subscriptions.patterns where topic.name.withView({ globMatch($0, channel) }) {
+            receivers += receiverCount(topic)
         }
         return receivers
     }

@@ -87,6 +87,7 @@ extension Execution {
     /// Discards the suspended script and its continuations. The state is unusable afterwards.
     func dropSuspended() {
         if !isSuspended { return }
+        scripting.undo = nil
         if let runner = scripting.runner, runner.isRunning { runner.drop() }
         scripting.suspension = Suspension()
     }

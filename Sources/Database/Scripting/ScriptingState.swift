@@ -11,6 +11,8 @@ import Base
     package var quota: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
     @usableFromInline var suspension: Suspension = Suspension()
+    /// Set while a script runs with little free memory.
+    var undo: ScriptUndo?
 
     /// Sets or drops the runner. After a drop, the next script creates a new runner and is compiled again.
     mutating func setRunner(_ runner: (any ScriptRunner)?) { self.runner = runner }

@@ -39,6 +39,12 @@ struct OnceCapture {
 
     mutating func noteMemoryRefusal() { wasRefusedMemory = true }
 
+    /// Notes the changes of a script that was rolled back, including those of the rollback.
+    mutating func noteRollback(changes: UInt64) {
+        wasRefusedMemory = true
+        changesWithoutEffect += changes
+    }
+
     /// Notes changes that only cached a script. They don't count as an effect of the command.
     mutating func noteScriptCached(changes: UInt64) { changesWithoutEffect += changes }
 

@@ -60,6 +60,7 @@ import Testing
             (.memoryContention, ErrorText.otherLargeCommands),
             (.lostReply, ErrorText.replyTooLarge(limit: 1, wasExecuted: true)),
             (.lostRepliesAcrossShards, ErrorText.repliesLostAcrossShards(limit: 1)),
+            (.scriptRolledBack, ErrorText.scriptRolledBack(budget)),
             (.scriptMemory, ErrorText.scriptHeap(limit: 1)),
             (.scriptMemory, ErrorText.scriptGrowth(budget)),
             (.tooManyClients, ErrorText.tooManyClients),

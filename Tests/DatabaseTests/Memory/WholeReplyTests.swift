@@ -158,6 +158,109 @@ import Testing
         expectEqual(driver.run("exists done"), ":1")
     }
 
+    // MARK: rollback of scripts
+
+    private static let rolledBack = "-OOM the script ran out of memory and was rolled back…nothing was executed…"
+    private static let exhaustHeap = "local t = {} for i = 1, 999 do t[i] = string.rep('x', 30000) .. i end"
+
+    private func eval(_ source: String) -> String { String(driver.run(["eval", source, "0"]).prefix(300)) }
+
+    @Test(arguments: [
+        "'rpop', 'q', 2", "'spop', 'set', 2", "'zpopmin', 'sorted'", "'del', 'long', 'set', 'q'", "'incr', 'new'",
+        "'append', 'long', 'y'", "'expire', 'set', 100", "'rename', 'q', 'set'", "'move', 'q', 1", "'rpoplpush', 'q', 'new'",
+        "'copy', 'set', 'new', 'db', 2", "'xack', 'stream', 'g', '1-0'", "'xtrim', 'stream', 'maxlen', 0", "'lrem', 'q', 0, 'x'",
+    ])
+    func aScriptThatRunsOutOfMemoryAfterAPopChangesNothing(call: String) {
+        let source = "redis.call('lpop', 'q') redis.call(\(call)) \(Self.exhaustHeap)"
+        driver.run(["script", "load", source])
+        let (digest, charged) = (driver.machine.contentDigest(), driver.execution.budget.charged)
+        expectLines([eval(source)], Self.rolledBack)
+        expectEqual(driver.machine.contentDigest(), digest)
+        expectEqual(driver.execution.budget.charged, charged)
+        driver.checkInvariants()
+    }
+
+    @Test(arguments: [
+        "pcall(function() \(exhaustHeap) end)", "redis.call('setrange', 's', 9000000, 'x')", "redis.call('get', 'long')",
+        "redis.call('lpop', 'q', 7)", "local t = {} for i = 1, 99 do t[i] = job end return t",
+    ])
+    func eachMemoryLimitRollsAScriptBack(rest: String) {
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged + 100_000
+        expectLines([eval("local job = redis.call('rpop', 'q') \(rest)")], Self.rolledBack)
+        expectEqual(driver.run("llen q"), ":9")
+    }
+
+    @Test(arguments: [
+        "error('failed')", "redis.pcall('lpop', 'q', 8) return 1", "redis.call('swapdb', 1, 2) \(exhaustHeap)",
+        "redis.call('setbit', 'bitmap', 0, 1) \(exhaustHeap)",
+    ])
+    func aScriptWhoseWritesStayIsNotReportedAsRolledBack(rest: String) {
+        driver.run("setrange bitmap 300000 x")
+        #expect(!eval("redis.call('lpop', 'q') \(rest)").contains("rolled back"))
+        expectEqual(driver.run("llen q"), ":8")
+    }
+
+    @Test func aScriptIsNotRolledBackInClusterVersion6() {
+        let old = LogDriver(version: .sixth)
+        old.run("rpush q a b")
+        old.execution.budget.workBytes = 100_000
+        #expect(old.run(["eval", "redis.call('lpop', 'q') \(Self.exhaustHeap)", "0"]).hasPrefix("-OOM the script was stopped"))
+        expectEqual(old.run("llen q"), ":1")
+    }
+
+    @Test func aRolledBackScriptReachesNoOtherClient() {
+        driver.run("kv.set-parameter notify-keyspace-events KEA")
+        driver.run("psubscribe *", client: 2)
+        driver.run("blpop done 0", client: 3)
+        driver.takeDeliveries()
+        let start = "redis.call('rpush', 'done', redis.call('lpop', 'q')) local n = redis.call('publish', 'c', 'news')"
+        func received() -> [String] {
+            let all = driver.takeDeliveries().filter { $0.contains("pmessage") }.joined() + driver.takeReplies(of: 3)
+            return ["news", "rpush", "small"].filter { all.contains($0) }
+        }
+        expectLines([eval("\(start) \(Self.exhaustHeap)")], Self.rolledBack)
+        expectEqual(received(), [])
+        expectEqual(eval("\(start) return n"), ":1")
+        expectEqual(received(), ["news", "rpush", "small"])
+    }
+
+    @Test func aRolledBackScriptCanBeRetriedWithItsID() {
+        for _ in 0..<32 { driver.run("rpush q \(Self.job)") }
+        let command = ["kv.once", "id", "eval", Self.popper, "1", "q", "41"]
+        expectLines([String(driver.run(command).prefix(300))], Self.rolledBack)
+        driver.execution.budget.workBytes = 4 << 20
+        expectEqual(jobs(in: driver.run(command)), 40)
+    }
+
+    @Test func aRolledBackScriptStopsItsTransaction() {
+        let reply = driver.exec("eval redis.call('lpop','q')redis.call('lpop','q',8) 0", "del q")
+        expectLines([reply], "*2|\(Self.rolledBack)|-OOM the transaction was stopped…")
+        expectEqual(driver.run("llen q"), ":9")
+    }
+
+    // MARK: other limits
+
+    @Test(arguments: ["redis.call('lpop', 'q')", "redis.call('lrange', 'q', 0, 0) redis.call('ltrim', 'q', 1, -1)"])
+    func onlyConsumersAddDataBetween85And90Percent(take: String) {
+        let count = "return redis.call('incr', 'n')"
+        driver.execution.budget.nodeLimitBytes = 100 << 20
+        driver.execution.budget.nodeCeiling = driver.execution.budget.charged - 8 << 20
+        expectEqual(eval("\(take) \(count)"), ":1")
+        expectLines([eval("redis.call('del', 'long') \(count)")], "-OOM…not executed…")
+        driver.execution.budget.nodeCeiling -= 2 << 20
+        expectLines([eval("\(take) \(count)")], "-OOM…not executed…")
+        expectEqual([driver.run("llen q"), driver.run("exists long")], [":8", ":1"])
+    }
+
+    /// A tried pop would be counted by its exact reply, which has less than 20 bytes for each member.
+    @Test(arguments: ["spop", "zpopmin"]) func aPopThatWouldCopyTooManyPagesIsEstimated(pop: String) {
+        for number in 0..<4000 { driver.run("\(pop == "spop" ? "sadd many" : "zadd many 1") m\(number)") }
+        expectLines([String(driver.exec("incr n", "\(pop) many 3000").prefix(300))], "-EXECABORT…OOM…")
+        let reply = driver.exec("incr n", "\(pop) many 1000")
+        #expect(reply.hasPrefix("*2|:1|"))
+        expectEqual(reply.count { $0 == "m" }, 1000)
+    }
+
     @Test func aShardVotesAgainstATransactionWhoseRepliesDoNotFit() {
         let cluster = ThreeShards.withOptions()
         for _ in 0..<8 { cluster.run("rpush a \(Self.job)") }

@@ -168,8 +168,7 @@ final class Gathering {
 
     private func isChanged(_ entry: StoredKey?, existed: Bool) -> Bool {
         guard let entry else { return existed }
-        return entry.version > before.changes
-            || entry.type == .stream && unsafeDowncast(entry.collection, to: StreamValue.self).metadataVersion > before.changes
+        return entry.hasChanged(since: before.changes)
     }
 
     // MARK: afterwards
