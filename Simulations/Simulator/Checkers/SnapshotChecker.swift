@@ -163,6 +163,9 @@ final class SnapshotChecker: Component {
         case .error where reply.isError("ERR this node has no link to any node") && options.changesMembers: return
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
         case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
+        // Under a flapping leader that second never passes. The node's clock may run 5 % fast.
+        case .error
+        where reply.isError("CLUSTERDOWN ") && (time - client.sentAt).rawValue > options.noLeaderGrace.rawValue / 20 * 19: return
         default: break
         }
         throw Violation(.reply, "KV.SNAPSHOT TAKE is answered with \(reply)")

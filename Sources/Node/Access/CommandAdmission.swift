@@ -79,7 +79,7 @@ final class CommandAdmission {
             let denial = replica.users[id: connection.login.user]?.denial(of: command, arguments, replica.table)
         {
             // The permission may have been granted through another node just now.
-            if !isConfirmed && !isCutOff { return authenticator.awaitConfirmation(connection) }
+            if !isConfirmed && !isCutOff { return awaitUnlessOverdue(command, arguments, connection) }
             return deny(command, arguments, connection, denial)
         }
         return context.traits.mayHoldSecrets(command.index) ? keepPasswordsOutOfLog(command, arguments, connection) : nil
@@ -154,12 +154,23 @@ final class CommandAdmission {
     }
 
     private func awaitOrRefuse(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch {
-        // The node keeps losing its leader before it answers. Local commands have their own waits (`knownUsersDecide`).
+        // The node keeps losing its leader before it answers. A local command first waits for its own fallback.
         if connection.login.command.place < connection.login.overdue && context.traits.local(command) == nil {
             return refuse(command, arguments, connection, replica.refusal)
         }
-        if !authenticator.cannotConfirm(connection) { return authenticator.awaitConfirmation(connection) }
+        if !authenticator.cannotConfirm(connection) { return awaitUnlessOverdue(command, arguments, connection) }
         return refuse(command, arguments, connection, replica.isRefusingCommands ? replica.refusal : loadingError)
+    }
+
+    /// Bounds the wait on a node that finds a leader too often to count as cut off. The waits in `knownUsersDecide` end earlier.
+    @inline(never)
+    private func awaitUnlessOverdue(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Dispatch {
+        let waitMax: Nanoseconds = max(context.options.noLeaderGrace, CommandAdmission.cutOffAfter)
+        if replica.leader != nil || context.now.instant - connection.login.command.seenAt <= waitMax {
+            return authenticator.awaitConfirmation(connection)
+        }
+        connection.login.overdue = connection.bytesIn
+        return refuse(command, arguments, connection, replica.refusal)
     }
 
     private var loadingError: String {

@@ -145,18 +145,33 @@ import Testing
         #expect(admit("GET k") == .taken && reply.hasPrefix("-CLUSTERDOWN"))
     }
 
-    @Test func aDataCommandIsRefusedWhenEachLeaderIsLostBeforeItConfirmsTheUsers() {
-        bench.joinCluster()
+    /// Offers a command that waits beyond the grace period, during which the node has a leader that doesn't answer.
+    private func expectRefusalAfterLostLeader(_ line: String) {
         bench.replica.trackLeader()
-        expectEqual(admit("GET k"), .mustWait)
+        expectEqual(admit(line), .mustWait)
         bench.pass(milliseconds: 5_001)
         bench.loseLeader()
         bench.replica.trackLeader()
         expectEqual(bench.replica.isRefusingCommands, false)
-        expectEqual([admit("GET k"), admit("GET k")], [.mustWait, .taken])
+        expectEqual(admit(line), .taken)
         expectEqual(reply.prefix(12), "-CLUSTERDOWN")
+    }
+
+    @Test(arguments: ["GET k", "CONFIG SET timeout 1", "CLIENT TRACKING on", "MONITOR", "BGSAVE"])
+    func aCommandIsRefusedWhenEachLeaderIsLostBeforeItConfirmsTheUsers(line: String) {
+        bench.joinCluster()
+        expectRefusalAfterLostLeader(line)
         connection.login.command.seenAt = bench.context.now.instant
-        expectEqual(admit("PING"), .mustWait)
+        expectEqual([admit("PING"), admit("GET k")], [.mustWait, .taken])
+    }
+
+    @Test(arguments: ["AUTH default any", "SET k v"])
+    func aSecondLoginOrADenialDoesNotWaitForeverUnderAFlappingLeader(line: String) throws {
+        bench.joinCluster()
+        try bench.execute("ACL SETUSER default -set")
+        confirmUsers()
+        connection.bytesIn += 100
+        expectRefusalAfterLostLeader(line)
     }
 
     @Test func aClientWithoutThePasswordMayOnlyLogIn() throws {

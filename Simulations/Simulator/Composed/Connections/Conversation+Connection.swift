@@ -42,6 +42,10 @@ extension Conversation {
                 false
             } else if error.hasPrefix("CLUSTERDOWN") || error.hasPrefix("DISKFULL this node") {
                 session.queued == nil && ["PING", "ECHO", "SELECT", "MULTI"].contains(name)
+                    // A denial needs confirmed users.
+                    && timeline.users.states(from: request.applied.rawValue).allSatisfy {
+                        $0[id: session.userID]?.denial(of: request.words) == nil
+                    }
             } else {
                 // XREAD BLOCK goes through the log, which takes nothing while the disks are exhausted.
                 error.hasPrefix("DISKFULL") && DataCommand.named(name)?.isWrite == false && !request.words.contains("BLOCK")
