@@ -79,6 +79,8 @@ final class Machine {
     var peerLinks: [Link] = []
     var seen = Seen()
     var logLineCount: UInt64 = 0
+    /// Kept only in a procedure's cluster.
+    var logLines: [String] = []
     /// The logged addresses of the subscribers that were closed because the node learned of a move too late.
     var laggingSubscribers: [Substring] = []
     var whiteBox = WhiteBoxState()

@@ -303,6 +303,7 @@ final class NodeDriver: Component {
         swap(&effects, &machine.effects)
         for line in effects.log { observer.noteLogged(line.message, by: machine) }
         machine.logLineCount += UInt64(effects.log.count)
+        if options.belongsToProcedure { machine.logLines += effects.log.map(\.message) }
         for line in effects.log where line.level >= .warning {
             if line.message.hasPrefix("a state file failed verification") { noteCorruptFile(machine) }
             if line.message.hasSuffix("overtaken the subscription")

@@ -29,7 +29,7 @@ final class MemoryProcedure: Procedure {
         try wait(for: "the memory budgets") {
             members.allSatisfy { $0.node?.machine.execution.budget.nodeLimitBytes == Self.memoryLimit }
         }
-        try performSome(of: [sendLargeCommand, stopTransactions, holdReply, runScriptsAtMaxmemory])
+        try performSome(of: [sendLargeCommand, stopTransactions, holdReply, runScriptsAtMaxmemory, exceedShares, evictChannels])
         // Each of these costs as much as all the others.
         try performSome(of: [random.choice(of: [floodSubscriber, stallReaders, fillOnceShare])])
         try expect("LRANGE \(jobs) 0 -1", "[a]")
@@ -43,6 +43,33 @@ final class MemoryProcedure: Procedure {
 
     private func sendLargeCommand() throws(Violation) {
         try expect(words("RPUSH \(jobs)") + [[UInt8](repeating: 0x61, count: 3 << 20)], "-OOM the command")
+    }
+
+    /// Asks for too much temporary memory, too many watches, and too much growth in a script that has already written.
+    private func exceedShares() throws(Violation) {
+        let text: String = key("text", in: shard)
+        try expect("SETRANGE \(text) 10999 x", "11000")
+        try expect("LCS \(text) \(text)", "-OOM the command needs about")
+        try expect(words("WATCH") + Words(repeating: [0x6B], count: 33_000), "-OOM the watches are limited")
+        try expect(
+            "EVAL \"redis.call('SET', KEYS[1], 'a') redis.call('SETRANGE', KEYS[1], 99000000, 'b')\" 1 \(text)", "-OOM node")
+        try expect("GETDEL \(text)", "a")
+        noteReached("sharesExceeded")
+    }
+
+    /// Idle channels with long names push out an older one. Its offsets must not start again, and its subscriber must get a gap.
+    private func evictChannels() throws(Violation) {
+        let client: Client = try connect(to: random.choice(of: world.group(.first)))
+        try converse(client, ["CONFIG SET pubsub-history-seconds 1": "OK", "PUBLISH news a": "0"])
+        write((0..<130).map { "PUBLISH \($0)\(filler("c", count: 4_000)) a" }, to: client)
+        for _ in 0..<130 { try receive("0", by: client, after: "PUBLISH") }
+        try wait(2_100)
+        try expect("CONFIG SET pubsub-history-seconds 300", "OK")
+        write(["KV.SUBSCRIBE news FROM 1"], to: client)
+        let next: Int64 = try read(client)?.items.last?.wholeNumber ?? 0
+        try require(next > 2, "a channel that must have been evicted continues at offset \(next)")
+        try receive("[message __kv__:gap \(next) news]", by: client, after: "resuming an evicted channel")
+        noteReached("channelEvicted")
     }
 
     /// No forecast can know these replies. Once one is lost, the rest of the transaction must not run.

@@ -94,6 +94,22 @@ final class MonitoringProcedure: Procedure {
         try expect("SUNION friends:1 groups:2", "[]", at: [machine])
         let groups: [Reply] = try ask("KV.SHARD WORKLOAD", at: [machine]).items.last?.items ?? []
         try require(groups.map { $0.items[6].plain } == ["[friends:1 groups:2]"], "KV.SHARD WORKLOAD has the groups \(groups)")
+        if random.chance(1, in: 2) { try overfillWorkload(at: machine) }
+    }
+
+    /// A full table drops the oldest groups whose keys share a slot, and keeps the others.
+    private func overfillWorkload(at machine: Machine) throws(Violation) {
+        let pairs: [String] = (0..<540).map { (number: Int) -> String in
+            let letters: [UInt8] = [UInt8(97 + number / 26), UInt8(97 + number % 26)]
+            return String(decoding: letters, as: UTF8.self) + ":{t} other:{t}"
+        }
+        // These commands have a sampler each, and one alone has too little credit.
+        _ = try replies(of: send(pairs.enumerated().map { words(($0 % 2 == 0 ? "MGET " : "SUNION ") + $1) }, to: machine))
+        let groups: [String] = try ask("KV.SHARD WORKLOAD", at: [machine]).items.last?.items.map { $0.items[6].plain } ?? []
+        try require(
+            (449...512).contains(groups.count) && groups.first == "[friends:1 groups:2]" && !groups.contains("[\(pairs[0])]"),
+            "KV.SHARD WORKLOAD keeps \(groups.count) groups, starting with \(groups.prefix(3))")
+        noteReached("workloadPruned")
     }
 
     /// All views must come to agree with the machines that run.

@@ -20,6 +20,7 @@ class Procedure: Component {
         [
             ImportProcedure.self, UserResetProcedure.self, BackupProcedure.self, MonitoringProcedure.self,
             ScriptKillProcedure.self, ShardLossProcedure.self, SettingsProcedure.self, MemoryProcedure.self,
+            MaintenanceProcedure.self, SlotMoveProcedure.self,
             InterleavingProcedure.self,
         ]
     }
@@ -55,6 +56,7 @@ class Procedure: Component {
         let (procedure, began): (Procedure, Instant) = (type.init(simulation), simulation.world.time)
         defer {
             outer.trace.add(simulation.world.trace.value)
+            outer.statistics.reached = simulation.world.statistics.reached
             outer.statistics.events += simulation.world.statistics.events
             outer.statistics.simulatedMicroseconds += (simulation.world.time - began).rawValue / 1000
         }
@@ -227,7 +229,23 @@ class Procedure: Component {
         }
     }
 
+    /// Starts to move a key's slot, and runs until `isFarEnough`, which is called after each event.
+    final func move(_ key: String, from source: ShardID, to target: ShardID, until isFarEnough: () -> Bool) throws(Violation) {
+        let command: Words = words("KV.SHARD MOVE \(World.slot(of: Array(key.utf8))) \(target) MAXPAUSE 10000")
+        try wait(for: "the move of \(key)") { () throws(Violation) in
+            if let leader = world.leader(of: source) { send([command], to: leader) }
+            return try simulation.advance(by: .milliseconds(3_000), until: isFarEnough)
+        }
+    }
+
+    final func movePhase(of shard: ShardID) -> SlotMove.Phase? { world.leader(of: shard)?.node?.machine.shard?.moves.move.phase }
+
+    final func follower(in shard: ShardID) -> Machine? { world.group(shard).first { $0 !== world.leader(of: shard) } }
+
     // MARK: checks
+
+    /// Names a rare mechanism in the seed's line. Call it after seeing an effect that only this mechanism has.
+    final func noteReached(_ name: String) { world.statistics.reached.append(name) }
 
     final func require(_ condition: Bool, _ text: @autoclosure () -> String) throws(Violation) {
         if !condition { throw Violation(.procedure, text()) }

@@ -29,12 +29,12 @@ final class ScriptKillProcedure: Procedure {
         try expect("GET \(busyKey)", "a")
     }
 
-    private func drawScript() -> String { random.choice(of: ["EVAL", "EVAL_RO"]) + " \"while true do end\" 1 \(busyKey)" }
+    private func endlessScript(_ command: String) -> String { command + " \"while true do end\" 1 \(busyKey)" }
 
     private func killFromOtherShard() throws(Violation) {
         let others: [Machine] = members.filter { $0.shard != shard }
         let client: Client = try connect(to: random.choice(of: others))
-        write([drawScript()], to: client)
+        write([endlessScript(random.choice(of: ["EVAL", "EVAL_RO"]))], to: client)
         try wait(for: "the script") { world.leader(of: shard)?.node?.machine.isSuspended == true }
         try expect("SCRIPT KILL", "OK", at: others)
         try receive("-ERR Script killed", by: client, after: "the killed script")
@@ -42,7 +42,7 @@ final class ScriptKillProcedure: Procedure {
 
     /// A follower pauses in a read-only script until it needs a state file. The script must then run again, on the new state.
     private func replaceStateUnderScript() throws(Violation) {
-        guard let leader = world.leader(of: shard), let follower = world.group(shard).first(where: { $0 !== leader }) else {
+        guard let leader = world.leader(of: shard), let follower = follower(in: shard) else {
             return
         }
         let (client, flag): (Client, String) = (try connect(to: follower), key("flag", in: shard))
@@ -62,11 +62,18 @@ final class ScriptKillProcedure: Procedure {
 
     /// Meanwhile the node describes the script, and serves the keys of other shards.
     private func killFromOwnNode() throws(Violation) {
+        try killFromOwnNode(running: "EVAL_RO")
+        noteReached("readScriptKilled")
+        try settle()
+        try killFromOwnNode(running: "EVAL")
+    }
+
+    private func killFromOwnNode(running command: String) throws(Violation) {
         let machine: Machine = random.choice(of: world.group(shard))
         let (client, killer): (Client, Client) = (try connect(to: machine), try connect(to: machine))
         let other: String = key("free", in: random.choice(of: options.shards.filter { $0 != shard }))
         try converse(killer, ["SET \(other) b": "OK"])
-        write([drawScript()], to: client)
+        write([endlessScript(command)], to: client)
         try wait(for: "the script") { machine.node?.machine.isSuspended == true }
         try wait(6)
         try converse(

@@ -28,7 +28,10 @@ final class ShardLossProcedure: Procedure {
         try expect(setAll("kept", to: "new"), "OK")
         try ask("ACL SETUSER added on nopass +ping")
         try settle()
-        if random.chance(1, in: 2) {
+        var moving: String?
+        if random.chance(2, in: 5) {
+            moving = try loseDuringMove()
+        } else if random.chance(1, in: 2) {
             try switchOff(group)
             try checkOutOfService(older, field: "shard_rolled_back")
         } else {
@@ -43,9 +46,24 @@ final class ShardLossProcedure: Procedure {
         for shard in options.shards {
             try expect("GET \(key("kept", in: shard))", shard != lost ? "new" : backup == nil ? "null" : "old")
         }
+        if let moving { try expect("GET \(moving)", "new") }
         try expect("AUTH added any", "OK", at: group)
         try expect(setAll("open", to: "b"), "OK")
         for shard in options.shards { try expect("GET \(key("open", in: shard))", "b") }
+    }
+
+    /// Loses the source of a move whose target is ready, or the target of one that has just begun. Returns the moving key, which
+    /// no backup has and which must survive.
+    private func loseDuringMove() throws(Violation) -> String {
+        let (other, losesSource): (ShardID, Bool) = (random.choice(of: healthy), random.chance(2, in: 3))
+        let (source, target): (ShardID, ShardID) = losesSource ? (lost, other) : (other, lost)
+        let moving: String = "moving" + world.tag(in: source, number: 1)
+        try expect("SET \(moving) new", "OK")
+        try settle()
+        try move(moving, from: source, to: target) { movePhase(of: other) == (losesSource ? .ready : .copying) }
+        try switchOff(group)
+        noteReached(losesSource ? "moveSourceLost" : "moveTargetLost")
+        return moving
     }
 
     private func setAll(_ name: String, to value: String) -> String {

@@ -21,6 +21,7 @@ final class UserResetProcedure: Procedure {
             try restart([last], resettingTo: "new\(round)")
             try checkLogins(refusing: exchange(&password, with: "new\(round)") ?? "")
             try change(to: "later\(round)")
+            if round == 0 { try editUsersFile(at: last) }
             try restart(random.chance(1, in: 2) ? voters : minority + [last], resettingTo: "new\(round)")
             try checkLogins(refusing: "new\(round)")
             try restart(voters, resettingTo: nil)
@@ -32,6 +33,19 @@ final class UserResetProcedure: Procedure {
         try ask("ACL SETUSER default resetpass >\(new)")
         password = new
         try settle()
+    }
+
+    /// Adds a user to the file of ACL SAVE. After ACL LOAD, every shard must have that user and the saved password.
+    private func editUsersFile(at machine: Machine) throws(Violation) {
+        let client: Client = send([words("AUTH \(password ?? "")"), words("ACL SAVE")], to: machine)
+        client.download = []
+        for command in ["AUTH", "ACL SAVE"] { try receive("OK", by: client, after: command) }
+        if let link = client.link { link.usersToLoad = link.savedUsers + "\nuser added on >word" }
+        try converse(client, ["ACL LOAD": "OK"])
+        simulation.connections.disconnect(client)
+        for shard in options.shards { try expect("AUTH added word", "OK", at: world.group(shard)) }
+        try settle()
+        noteReached("usersFileLoaded")
     }
 
     private func restart(_ group: [Machine], resettingTo new: String?) throws(Violation) {

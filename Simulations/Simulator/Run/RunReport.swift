@@ -74,6 +74,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var installs: UInt64 = 0
     /// The value encodings that were read back from state files.
     package var forms = StoredForms()
+    /// The rare mechanisms whose effects the run's procedure has seen.
+    var reached: [String] = []
     package init() {}
 }
 
@@ -129,6 +131,7 @@ package struct RunReport: Sendable {
         if s.stateFiles > 0 { text += ", \(s.stateFiles) state files, \(s.installs) installed" }
         if s.refusedStarts > 0 { text += ", \(s.refusedStarts) damaged disks refused" }
         if s.undecided > 0 { text += ", \(s.undecided) keys undecided" }
+        if !s.reached.isEmpty { text += ", reached " + s.reached.joined(separator: " ") }
         if variant != 0 { text += " (variant \(variant)\(fork == 0 ? "" : " from step \(fork)"))" }
         if let violation { text += "\n  \(violation)" }
         return text

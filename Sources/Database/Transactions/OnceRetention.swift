@@ -30,6 +30,9 @@ package struct OnceRetention {
         isNodeSizeKnown || !isActive ? execution.share(of: .onceReplies) : store.limits.fallbackShareBytes
     }
 
+    /// For the simulator, whose runs are too short to fill a real share. All replicas must get it at the same index.
+    package func setFallbackShare(bytes: Int) { store.limits.fallbackShareBytes = bytes }
+
     /// The replies from before cluster version 4 don't count, because they can only expire.
     private var excessBytes: Int { execution.storedBytes(of: .onceReplies) - store.sharedWindow.storedBytes - shareBytes }
     private var hasTooManyReplies: Bool { parameters.repliesMax > 0 && replyCount > parameters.repliesMax }
