@@ -10,7 +10,7 @@ enum DiskJob: Sendable {
     case rename(number: UInt64, from: FileName, to: FileName)
     case remove(number: UInt64, name: FileName)
 
-    func perform(writer: BlockWriter, steps: FileSteps) -> DiskQueue.Report {
+    func perform(writer: BlockWriter, steps: FileSteps, trash: FileTrash) -> DiskQueue.Report {
         do throws(DiskFailure) {
             switch self {
             case .write(let number, let name, let offset, let block):
@@ -24,13 +24,18 @@ enum DiskJob: Sendable {
                 return .changedNames(number: number)
             case .remove(let number, let name):
                 writer.forget(name)
-                // A file that is already gone counts as removed.
-                do throws(DiskFailure) { try steps.remove(name) } catch { if error.code != ENOENT { throw error } }
+                try DiskJob.delete(name, steps: steps, trash: trash)
                 return .changedNames(number: number)
             }
         } catch {
             return .failed(error)
         }
+    }
+
+    private static func delete(_ name: FileName, steps: FileSteps, trash: FileTrash) throws(DiskFailure) {
+        if trash.take(name) { return try steps.syncDirectory(name, operation: "remove") }
+        // A file that is already gone counts as removed.
+        do throws(DiskFailure) { try steps.remove(name) } catch { if error.code != ENOENT { throw error } }
     }
 }
 
@@ -47,16 +52,19 @@ enum FileJob: Sendable {
 /// Runs the file thread's jobs. New files are written in chunks, so that log writes can run in between.
 final class FileJobs: Sendable {
     private let steps: FileSteps
+    private let trash: FileTrash
     private let reports: Mailbox<DiskQueue.Report>
     private let growing: GrowingFiles
 
-    init(steps: FileSteps, reports: Mailbox<DiskQueue.Report>) {
+    init(steps: FileSteps, trash: FileTrash, reports: Mailbox<DiskQueue.Report>) {
         self.steps = steps
+        self.trash = trash
         self.reports = reports
-        growing = GrowingFiles(steps: steps)
+        growing = GrowingFiles(steps: steps, trash: trash)
     }
 
-    var reusedBytes: Int { growing.reusedBytes }
+    /// Used space that counts as free, because a new segment gets it on demand.
+    var reclaimableBytes: Int { growing.reusedBytes + trash.byteCount }
 
     func perform(_ job: FileJob) {
         let isTaken = reports.post(report(of: job))
@@ -95,11 +103,13 @@ final class FileJobs: Sendable {
 
     /// Creates a log segment. The log can't continue without it, so the spare state file is deleted if space is short.
     private func create(_ name: FileName, byteCount: Int, writesZeros: Bool) throws(DiskFailure) {
-        do throws(DiskFailure) {
-            try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
-        } catch {
-            guard error.isOutOfSpace, growing.releaseSpace() else { throw error }
-            try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
+        trash.makeRoom(for: byteCount)
+        while true {
+            do throws(DiskFailure) {
+                return try steps.create(name, byteCount: byteCount, writesZeros: writesZeros)
+            } catch {
+                guard error.isOutOfSpace, growing.releaseSpace() else { throw error }
+            }
         }
     }
 

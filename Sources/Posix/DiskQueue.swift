@@ -22,6 +22,8 @@ package enum DiskMode: String, Sendable, CaseIterable {
 /// - `rename` and `remove` run on the disk thread, and no later operation starts before they complete;
 /// - `create`, `read` and operations on growing files start in order and then run concurrently on the file thread.
 ///
+/// Removing a large file only takes its name away. The file thread frees its space between jobs (`FileTrash`).
+///
 /// A failure is thrown once and ends the process. Operations that are allowed to fail are reported as refused instead.
 package final class DiskQueue {
     /// A completed operation.
@@ -92,7 +94,7 @@ package final class DiskQueue {
     package var isDirectoryRemoved: Bool { directory.isRemoved }
     /// The free disk space and the id of the file system.
     package var freeSpace: (free: UInt64, fileSystem: UInt64)? {
-        directory.freeSpace.map { ($0.free + UInt64(files.reusedBytes), $0.fileSystem) }
+        directory.freeSpace.map { ($0.free + UInt64(files.reclaimableBytes), $0.fileSystem) }
     }
     /// The error to report when the directory has been deleted.
     package var removal: DiskFailure { DiskFailure(file: directory.path, operation: "find", code: ENOENT) }
@@ -113,13 +115,18 @@ package final class DiskQueue {
         let steps = directory.steps
         self.writer = writer
         self.reports = reports
-        diskThread = try WorkerThread(name: "kvd disk", capacity: DiskQueue.outstandingMax + 1) { job in
-            let isTaken = reports.post(job.perform(writer: writer, steps: steps))
-            check(isTaken, "the completion queue has capacity for every job")
-        }
-        let files = FileJobs(steps: steps, reports: reports)
+        let trash: FileTrash = FileTrash(steps: steps)
+        let files = FileJobs(steps: steps, trash: trash, reports: reports)
         self.files = files
-        fileThread = try WorkerThread(name: "kvd files", capacity: DiskQueue.outstandingMax + 1) { files.perform($0) }
+        let fileThread: WorkerThread<FileJob> = try WorkerThread(
+            name: "kvd files", capacity: DiskQueue.outstandingMax + 1, perform: { files.perform($0) },
+            betweenJobs: { trash.advance() })
+        self.fileThread = fileThread
+        diskThread = try WorkerThread(name: "kvd disk", capacity: DiskQueue.outstandingMax + 1) { job in
+            let isTaken = reports.post(job.perform(writer: writer, steps: steps, trash: trash))
+            check(isTaken, "the completion queue has capacity for every job")
+            if case .remove = job { fileThread.wake() }
+        }
         if (mode == .auto || mode == .async) && probe.isDirect { asyncWriter = AsyncWriter(notifier: reports.descriptor) }
         noteMode()
         statistics.isDiskDirect = probe.isDirect

@@ -120,6 +120,11 @@ package final class FileSteps: Sendable {
         observer?(.rename(from: from, to: to))
     }
 
+    /// Gives a file a second name, without syncing the directory. Returns whether that succeeded.
+    func linkUnsynced(_ name: FileName, as other: FileName) -> Bool {
+        linkat(directory, name.text, directory, other.text, 0) == 0
+    }
+
     /// Removes a file if it exists, without syncing the directory.
     func removeUnsynced(_ name: FileName) {
         if unlinkat(directory, name.text, 0) == 0 { observer?(.remove(name)) }

@@ -24,6 +24,7 @@ final class GrowingFiles: @unchecked Sendable {
     }
 
     private let steps: FileSteps
+    private let trash: FileTrash
     private var files: [OpenFile] = []
     /// The most unsynced bytes with buffered writes.
     private static let unsyncedBytesMax = 4 << 20
@@ -38,7 +39,10 @@ final class GrowingFiles: @unchecked Sendable {
     var reusedBytes: Int { reused.load(ordering: .relaxed) }
     private let reused: Atomic<Int> = Atomic(0)
 
-    init(steps: FileSteps) { self.steps = steps }
+    init(steps: FileSteps, trash: FileTrash) {
+        self.steps = steps
+        self.trash = trash
+    }
 
     deinit { for file in files { Glibc.close(file.descriptor) } }
 
@@ -60,6 +64,7 @@ final class GrowingFiles: @unchecked Sendable {
             guard let position = files.firstIndex(where: { $0.name == name }) else {
                 throw steps.failure(temporary(name), "write", ENOENT)
             }
+            trash.makeRoom(for: offset + bytes.count - max(files[position].end, files[position].recycledBytes))
             try write(position, offset: offset, bytes)
             files[position].end = max(files[position].end, offset + bytes.count)
             countReusedBytes()
@@ -86,7 +91,8 @@ final class GrowingFiles: @unchecked Sendable {
             } else if count < 0 && coracle_errno() == EINVAL && files[position].isDirect {
                 disableDirectIO(position)
             } else if count == 0 || coracle_errno() != EINTR {
-                throw steps.failure(temporary(name), "write", count == 0 ? ENOSPC : coracle_errno())
+                let failure: DiskFailure = steps.failure(temporary(name), "write", count == 0 ? ENOSPC : coracle_errno())
+                guard failure.isOutOfSpace, trash.step() else { throw failure }
             }
         }
         if files[position].isDirect { return }
@@ -109,18 +115,16 @@ final class GrowingFiles: @unchecked Sendable {
     /// - Throws: if the directory can't be synced, which leaves the rename's outcome unknown.
     func publish(_ name: FileName) throws(DiskFailure) -> DiskFailure? {
         do throws(DiskFailure) {
+            try copyOutOfLargeSpare(name)
             guard let file = files.first(where: { $0.name == name }) else {
                 throw steps.failure(temporary(name), "write", ENOENT)
             }
-            // Cut off the rest of the reused file.
-            if file.recycledBytes > 0 && ftruncate(file.descriptor, off_t(file.end)) != 0 {
-                throw steps.failure(temporary(name), "write")
-            }
+            try cutOffReusedRest(of: file)
             try steps.sync(file.descriptor, temporary(name), operation: "write")
             // Drop the cached pages, so that the read-back verifies what is on disk.
             if !file.isDirect { posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_DONTNEED) }
             forget(name)
-            try steps.moveUnsynced(from: temporary(name), to: name)
+            try trash.move(from: temporary(name), over: name)
         } catch {
             forget(name)
             steps.removeUnsynced(temporary(name))
@@ -130,16 +134,46 @@ final class GrowingFiles: @unchecked Sendable {
         return nil
     }
 
+    /// A small file, such as a manifest, may have got a spare of gigabytes. Writing it again is faster than freeing the rest.
+    private func copyOutOfLargeSpare(_ name: FileName) throws(DiskFailure) {
+        guard let file = files.first(where: { $0.name == name }), file.end <= FileTrash.stepBytes,
+            file.recycledBytes - file.end >= FileTrash.fileBytesMin
+        else { return }
+        let contents: DiskBlock = DiskBlock(capacity: max(file.end, 1))
+        let reader: Int32 = try steps.openFile(temporary(name), O_RDONLY, operation: "read")
+        do {
+            defer { Glibc.close(reader) }
+            try steps.read(reader, temporary(name), offset: 0, count: file.end, into: contents.buffer)
+        }
+        forget(name)
+        delete(temporary(name))
+        if let failure = withExtendedLifetime(contents, { extend(name, offset: 0, contents.buffer.view) }) { throw failure }
+    }
+
+    /// Works in steps, so that log writes can run in between. The caller syncs the last one.
+    private func cutOffReusedRest(of file: OpenFile) throws(DiskFailure) {
+        var size: Int = file.recycledBytes
+        while size > file.end {
+            size = max(file.end, size - FileTrash.stepBytes)
+            if ftruncate(file.descriptor, off_t(size)) != 0 { throw steps.failure(temporary(file.name), "write") }
+            if size > file.end { try steps.sync(file.descriptor, temporary(file.name), operation: "write") }
+        }
+    }
+
+    private func delete(_ name: FileName) {
+        if !trash.take(name) { steps.removeUnsynced(name) }
+    }
+
     /// Removes the file, finished or not. A crash may bring it back, which is harmless.
     func discard(_ name: FileName) {
         forget(name)
-        steps.removeUnsynced(temporary(name))
+        delete(temporary(name))
         if !hasSpare, let size = steps.size(of: name), size >= GrowingFiles.spareBytesMin,
             (try? steps.moveUnsynced(from: name, to: GrowingFiles.spare)) != nil
         {
             spareBytes = size
         } else {
-            steps.removeUnsynced(name)
+            delete(name)
         }
     }
 
@@ -157,13 +191,14 @@ final class GrowingFiles: @unchecked Sendable {
     /// - Returns: whether there was one.
     @discardableResult private func dropSpare() -> Bool {
         if !hasSpare { return false }
-        steps.removeUnsynced(GrowingFiles.spare)
+        delete(GrowingFiles.spare)
         spareBytes = 0
         return true
     }
 
-    /// Frees the spare and the rest of reused files. Returns whether there was anything to free.
+    /// Frees a part of the trash, or else the spare and the rest of reused files. Returns whether there was anything to free.
     func releaseSpace() -> Bool {
+        if trash.step() { return true }
         var hasFreed: Bool = dropSpare()
         for (position, file) in files.enumerated() where file.recycledBytes > file.end {
             if ftruncate(file.descriptor, off_t(file.end)) != 0 { continue }

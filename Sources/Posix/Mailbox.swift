@@ -11,6 +11,7 @@ package final class Mailbox<Item: Sendable>: Sendable {
         /// The consumer is asleep or about to sleep, so the next post must wake it.
         var isConsumerAsleep: Bool
         var isClosed = false
+        var isWoken: Bool = false
     }
 
     private let state: Mutex<State>
@@ -60,18 +61,26 @@ package final class Mailbox<Item: Sendable>: Sendable {
     /// of a mailbox that is not watched.
     package func waitAndTakeAll() -> [Item]? {
         while true {
-            let (items, isClosed) = state.withLock { state -> ([Item], Bool) in
+            let (items, isClosed, isWoken) = state.withLock { state -> ([Item], Bool, Bool) in
                 state.isConsumerAsleep = state.items.isEmpty
                 let items = state.items
                 state.items = []
-                return (items, state.isClosed)
+                let isWoken: Bool = exchange(&state.isWoken, with: false)
+                return (items, state.isClosed, isWoken)
             }
             if !items.isEmpty { return items }
             if isClosed { return nil }
+            if isWoken { return [] }
             var count: UInt64 = 0
             // The loop checks the state again, so an interrupted read is harmless.
             _ = read(descriptor, &count, MemoryLayout<UInt64>.size)
         }
+    }
+
+    /// Makes the current or next `waitAndTakeAll` return even without items.
+    func wake() {
+        state.withLock { $0.isWoken = true }
+        signal()
     }
 
     /// Closes the mailbox. The consumer still gets the queued items.

@@ -12,9 +12,11 @@ package final class WorkerThread<Job: Sendable>: Sendable {
     /// - Parameters:
     ///   - name: shown by `top -H` and `perf`; at most 15 bytes.
     ///   - capacity: the most queued jobs.
+    ///   - betweenJobs: runs after each batch of jobs and after `wake`, and again while it returns true. `stop` ends that.
     /// - Throws: `system`.
     package init(
-        name: String, capacity: Int, perform: @escaping @Sendable (Job) -> Void
+        name: String, capacity: Int, perform: @escaping @Sendable (Job) -> Void,
+        betweenJobs: @escaping @Sendable () -> Bool = { false }
     ) throws(PosixError) {
         check(name.utf8.count <= 15, "a thread's name has at most 15 bytes")
         mailbox = try Mailbox<Job>(capacity: capacity, isWatched: false)
@@ -29,6 +31,7 @@ package final class WorkerThread<Job: Sendable>: Sendable {
                 _ = pthread_setname_np(pthread_self(), name)
                 while let jobs = mailbox.waitAndTakeAll() {
                     for job in jobs { perform(job) }
+                    if betweenJobs() { mailbox.wake() }
                 }
             })
         var thread = pthread_t()
@@ -42,6 +45,8 @@ package final class WorkerThread<Job: Sendable>: Sendable {
 
     /// Queues a job. False if the queue is full.
     package func post(_ job: Job) -> Bool { mailbox.post(job) }
+
+    func wake() { mailbox.wake() }
 
     /// Waits until the queued jobs are done and the thread has exited. The owner calls it once.
     package func stop() {

@@ -145,7 +145,7 @@ private final class DiskHarness {
         expect("log", "a segment")
         try steps.replace(FileName("identity"), with: ByteView("text"))
         expect("identity", "a small file")
-        let growing = GrowingFiles(steps: steps)
+        let growing = GrowingFiles(steps: steps, trash: FileTrash(steps: steps))
         let large = filled(1, blocks: 1 << 8)
         func write(_ name: String) throws {
             for offset in [0, 1 << 20] { #expect(growing.extend(FileName(name), offset: offset, large.buffer.view) == nil) }
@@ -308,6 +308,17 @@ private final class DiskHarness {
         expectEqual(disk.temporary.files(), ["lock", "state-3", "state-6"])
         expectEqual(disk.temporary.bytes("state-6"), [UInt8](repeating: 6, count: 7 << 18))
         #expect(disk.finished.allSatisfy { $0.refusal == nil })
+    }
+
+    @Test func anIdleQueueEmptiesItsTrash() throws {
+        let disk = try DiskHarness(mode: .inline)
+        disk.temporary.put("log")
+        expectEqual(truncate("\(disk.temporary.path)/log", 64 << 20), 0)
+        try disk.submit([.remove(name: FileName("log"))])
+        try disk.settle()
+        let limit: Instant = SystemClock.instant() + .milliseconds(60_000)
+        while disk.temporary.files() != ["lock"] && SystemClock.instant() < limit { poll(nil, 0, 5) }
+        expectEqual(disk.temporary.files(), ["lock"])
     }
 
     /// If a log segment doesn't fit, the spare file for the next state file is removed to free space.
