@@ -91,7 +91,8 @@ final class BackgroundScheduler: NodeComponent {
     func prepareTurn() {
         guard store.writing != nil, store.logDebt > 1, !context.lifecycle.isStopping else { return context.throttle.end() }
         let (logBytes, now): (Int, Instant) = (disk.log.writtenBytes, context.now.instant)
-        context.throttle.limit(logBytes: logBytes, now: now)
+        let fileBytes: Int = store.processedBytes
+        context.throttle.limit(logBytes: logBytes, fileBytes: fileBytes, now: now)
     }
 
     func afterProposing() {

@@ -71,14 +71,16 @@ final class DiskSpace: NodeComponent {
     }
 
     /// The log holds up to three intervals: between the two files, after the newer one, and while the next is written. Each gets half
-    /// the size of the state, or down to a quarter if a snapshot part would not fit otherwise (docs/guides/sizing.md).
+    /// the size of the state, or down to a quarter if a snapshot part would not fit otherwise, or if the log, three files and a
+    /// part would exceed five times the state (docs/guides/sizing.md).
     private var logAllowance: Int {
         let state: Int = replica.usedMemory
         let parts: Int = archive.jobs.reduce(archive.partBytes) { $0 + $1.writer.byteCount }
         let segments: Int = context.options.log.recycledSegmentsMax + 2
         let fixed: Int = 6 * context.options.stateFiles.logBytesMin + segments * context.options.log.segmentBytes
         let available: Int = spareBytes + disk.log.diskBytes + parts - state - fixed
-        return min(state / 2, max(state / 4, available / 3))
+        let withinRule: Int = 5 * state - 4 * max(store.newest?.byteCount ?? 0, store.writingBytes)
+        return min(state / 2, max(state / 4, min(available, withinRule) / 3))
     }
 
     /// This node's share of the free space that no reserve needs; negative if that is short.

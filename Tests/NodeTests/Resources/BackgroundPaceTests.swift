@@ -50,10 +50,27 @@ import Testing
     @Test func theThrottleHoldsInProportionToTheLogsGrowthUpToALimit() {
         var throttle = WriteThrottle()
         let holds: [UInt64?] = [(7_000, 0), (11_000, 0), (11_000, 1), (1 << 30, 1)].map { (bytes: Int, milliseconds: UInt64) in
-            throttle.limit(logBytes: bytes, now: Instant(nanoseconds: milliseconds * 1_000_000))
+            throttle.limit(logBytes: bytes, fileBytes: 0, now: Instant(nanoseconds: milliseconds * 1_000_000))
             return throttle.holdsUntil.map { $0.nanoseconds / 1_000_000 }
         }
         expectEqual(holds, [nil, 1, nil, 251])
+    }
+
+    /// The file stays behind for 10 s, and a client writes whenever the throttle lets it.
+    @Test func theThrottleIsStricterWhileASlowFileAdvances() {
+        func megabytes(entryBytes: Int, advancesUntil: Int) -> Int {
+            var throttle = WriteThrottle()
+            var logBytes: Int = 0
+            for time in 0..<10_000 {
+                let now = Instant(nanoseconds: UInt64(time) * 1_000_000)
+                throttle.limit(logBytes: logBytes, fileBytes: min(time, advancesUntil), now: now)
+                if throttle.holdsUntil == nil { logBytes += entryBytes }
+            }
+            return logBytes / 1_000_000
+        }
+        expectEqual(megabytes(entryBytes: 100_000, advancesUntil: .max), 2)
+        expectEqual(megabytes(entryBytes: 4_000_000, advancesUntil: .max), 40)
+        #expect(megabytes(entryBytes: 100_000, advancesUntil: 100) >= 30)
     }
 
     @Test func digestRoundsTakeAtMostTwoPercent() {

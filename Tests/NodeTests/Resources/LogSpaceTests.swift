@@ -113,6 +113,43 @@ import Testing
         expectEqual(parts.replication.disk.log.segmentsAllowed, 0)
     }
 
+    @Test func threeFilesAPartAndTheLogFitInFiveTimesTheDataOnALargeDisk() throws {
+        let console = try Console()
+        console.expect("DEBUG POPULATE 100 k 20000 => +OK\nBGSAVE => +…")
+        console.cluster.run(milliseconds: 500)
+        console.report(.diskSpace(free: 1 << 40, fileSystem: 1))
+        let store: StateFileStore = console.node.components.replication.store
+        let (file, allowance): (StateFile, Int) = (try #require(store.newest), try #require(store.logAllowance))
+        let unused: Int = 5 * console.node.components.replication.replica.usedMemory - 4 * file.byteCount - 3 * allowance
+        #expect((0..<3).contains(unused))
+    }
+
+    @Test func aFollowerRecoversFromAStateFileThatIsAheadOfItsBlockedLog() throws {
+        let console = try Console(nodes: 3)
+        let (cluster, place): (MiniCluster, Int) = (console.cluster, Int(console.node.id.rawValue % 3))
+        let follower: MiniCluster.Machine = cluster.machines[place]
+        cluster.run(milliseconds: 300)
+        cluster.holds = { machine, action in if case .write = action { machine === follower } else { false } }
+        console.expect("INCR n => :1\nINCR n => :2")
+        cluster.run(milliseconds: 200)
+        let parts: ReplicaComponents = try #require(follower.node).components.replication
+        parts.store.requestFile()
+        for isBlocked in [false, true] {
+            parts.disk.noteLog(isBlocked: isBlocked)
+            cluster.run(milliseconds: 200)
+            expectEqual(parts.store.newestIndex > parts.replica.raft.durableIndex, isBlocked)
+        }
+        cluster.holds = { _, _ in false }
+        // The second start reads the log that the first has restarted.
+        for count in 3...4 {
+            cluster.crash(place)
+            try cluster.start(follower)
+            expectEqual(follower.node?.machine.keyCount(0), 1)
+            cluster.run(milliseconds: 1000)
+            expectEqual(cluster.ask("INCR n", follower, milliseconds: 200), ":\(count)\r\n")
+        }
+    }
+
     @Test func aLowLeaderStaysAndAsksForAFileAfterMoreThanTwoSeconds() throws {
         let bench = try Bench()
         let parts: NodeComponents = bench.components

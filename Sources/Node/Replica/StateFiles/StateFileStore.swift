@@ -74,6 +74,7 @@ final class StateFileStore {
     /// The same without a file that fell due by itself. A client can't foresee that one, so its request follows it.
     var isSavingOnRequest: Bool { writing?.isRequested == true || isWanted && !isPaused }
     var writingBytes: Int { writing?.writer.byteCount ?? 0 }
+    var processedBytes: Int { writing?.processedBytes ?? 0 }
 
     /// The state file that precedes the log was found damaged, so this node can't send its state to a peer.
     var lacksFileForLog: Bool { newestIndex < replica.raft.log.baseIndex }

@@ -89,10 +89,13 @@ final class StateFileJob {
 
     var file: StateFile { StateFile(writer) }
 
+    /// The bytes written and read back so far.
+    var processedBytes: Int { writer.byteCount + (readBack?.requestedBytes ?? 0) }
+
     /// From 0 to 1. Writing and reading back are half of it each.
     private var progress: Double {
         let bytes: Int = max(isEncoded ? 0 : cost.dataBytes, writer.byteCount, 1)
-        return Double(writer.byteCount + (readBack?.requestedBytes ?? 0)) / Double(2 * bytes)
+        return Double(processedBytes) / Double(2 * bytes)
     }
 
     /// The debt (`BackgroundPace`) if this part of an allowance is used. A quarter is available at once, and the rest with progress.
