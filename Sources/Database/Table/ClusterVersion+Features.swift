@@ -127,6 +127,7 @@ extension ClusterVersion {
     @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var remoteCopyReports: Self { seventh }
     @inlinable package static var addressLookups: Self { seventh }
+    @inlinable package static var busyKeepalivesBetweenShards: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
     @inlinable package static var wholeReplies: Self { seventh }

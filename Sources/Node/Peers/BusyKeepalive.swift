@@ -6,10 +6,16 @@ import Database
 package struct BusyKeepaliveRequest: Sendable {
     package var frame: [UInt8]
     package var links: [PeerLinkID]
+    /// The first so many links are within the shard. The others may be hundreds and time out later, so they get fewer frames.
+    package var ownShardCount: Int
     /// Added to the driver's time limit, because a command such as KEYS takes longer with more data.
     package var extraTime: Nanoseconds = Nanoseconds(0)
 
-    package init(frame: [UInt8], links: [PeerLinkID]) { (self.frame, self.links) = (frame, links) }
+    package init(frame: [UInt8], links: [PeerLinkID]) {
+        self.frame = frame
+        self.links = links
+        ownShardCount = links.count
+    }
 }
 
 /// Keeps peers from timing out during a long turn. A command can't pause, nor can a script within the compiler or a
@@ -24,6 +30,7 @@ final class BusyKeepalive: NodeComponent {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
+    private let otherShards: ShardLinks
     /// The driver's callbacks, if it can send busy keepalives. `end` returns whether it has sent any.
     var begin: ((BusyKeepaliveRequest) -> Void)?
     var end: (() -> Bool)?
@@ -38,10 +45,11 @@ final class BusyKeepalive: NodeComponent {
     private var request: BusyKeepaliveRequest = BusyKeepaliveRequest(frame: [], links: [])
     private var builtFor: (term: Term, leads: Bool, until: Instant) = (.zero, false, Instant(nanoseconds: 0))
 
-    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica) {
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, otherShards: ShardLinks) {
         self.context = context
         self.transport = transport
         self.replica = replica
+        self.otherShards = otherShards
     }
 
     func prepareTurn() {
@@ -65,7 +73,7 @@ final class BusyKeepalive: NodeComponent {
     /// Call before executing commands, and `leave` afterwards. A node that hangs anywhere else falls silent at once.
     func enter() {
         depth += 1
-        guard depth == 1, let begin, !transport.links.values.isEmpty, context.lifecycle.isActive,
+        guard depth == 1, let begin, linkCount != 0, context.lifecycle.isActive,
             replica.clusterVersion >= .scriptQuotas
         else { return }
         if !isRequestCurrent { buildRequest() }
@@ -78,13 +86,16 @@ final class BusyKeepalive: NodeComponent {
         if depth == 0, exchange(&hasBegun, with: false), end?() == true { wasLong = true }
     }
 
+    private var linkCount: Int { transport.links.values.count &+ otherShards.transport.links.values.count }
+
+    /// Links to other shards are not compared. A new one is added when the request expires.
     private var isRequestCurrent: Bool {
         var count: Int = 0
         for link in transport.links.values where link.isOpen && link.hasSentFrame {
-            if count == request.links.count || request.links[count] != link.id { return false }
+            if count == request.ownShardCount || request.links[count] != link.id { return false }
             count += 1
         }
-        return count == request.links.count && builtFor.term == replica.raft.term
+        return count == request.ownShardCount && builtFor.term == replica.raft.term
             && builtFor.leads == (replica.raft.role == .leader) && context.now.instant < builtFor.until
     }
 
@@ -97,7 +108,19 @@ final class BusyKeepalive: NodeComponent {
         PeerFrame.end(start, in: frame)
         request.frame = frame.view.array
         request.links = transport.links.values.filter { $0.isOpen && $0.hasSentFrame }.map(\.id)
+        addLinksToOtherShards()
         request.extraTime = Nanoseconds(UInt64(replica.machine.dataBytes) * BusyKeepalive.nanosecondsPerByte)
+    }
+
+    @inline(never)
+    private func addLinksToOtherShards() {
+        request.ownShardCount = request.links.count
+        for shard in otherShards.shards where min(shard.clusterVersion, replica.clusterVersion) >= .busyKeepalivesBetweenShards {
+            // A status shows that the node has this one's hello, which a keepalive must not pass.
+            for node in shard.nodes where node.status != nil {
+                if let link = node.link { request.links.append(link.id) }
+            }
+        }
     }
 
     /// After a long turn, any input from a peer counts as a Raft response: the real responses may be queued after megabytes of

@@ -128,7 +128,8 @@ final class ShardFrameRouter: PeerTransportDelegate {
         case .listeners:
             node.peer.listeners = ListenerAddresses(frame.payload)
             links.setAddress(node.peer.listeners.announced.peer?.text ?? "", of: node)
-        default: return false
+        // A busy keepalive has done its job by arriving.
+        default: return frame.type == .busyKeepalive
         }
         return true
     }
