@@ -51,7 +51,8 @@ package final class Connection {
         for (number, password) in zip(1..., passwords) {
             let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
             if !reply.isError {
-                if other == nil { Access.keep(password: password) }
+                // The first password may still be wrong, because a loading node accepts any.
+                if other == nil && number > 1 { Access.keep(password: password) }
                 return
             }
             // A node without a quorum refuses a password that it doesn't know with CLUSTERDOWN.

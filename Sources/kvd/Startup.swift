@@ -80,7 +80,8 @@ struct Startup {
         applyMarker = openApplyMarker(in: directory)
         // The peer and Sentinel ports stay closed: a refused connection is what makes their users try another node.
         var listeners: LoadingServer.Listeners = LoadingServer.Listeners()
-        listeners.clients = clients + cluster
+        listeners.clients = clients
+        listeners.clusterClients = cluster
         listeners.plainClients = plain + (unix.map { [$0] } ?? [])
         listeners.web = web
         try beginLoading(listeners, credentials, signals)

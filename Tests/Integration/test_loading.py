@@ -53,7 +53,12 @@ def test_clients_probes_and_systemd_see_the_progress(stuck, has_tls, tmp_path, c
     node.start()
 
     with until("the port is open", node.connect) as client:
-        for command in (["PING"], ["AUTH", "secret"], ["SELECT", 1], ["SET", "early", 1]):
+        for command in (["AUTH", "secret"], ["SELECT", 1], ["CLIENT", "SETNAME", "a"], ["CLIENT", "SETINFO", "LIB-VER", 1]):
+            assert client.ask(*command) == "OK"
+        assert client.ask("HELLO")[4:6] == ["proto", 2]
+        assert client.refusal("HELLO", 4).startswith("NOPROTO")
+        hello = client.ask("HELLO", 3, "AUTH", "default", "secret")
+        for command in (["PING"], ["AUTH"], ["CLIENT"], ["GET", 0], ["SET", "early", 1]):
             assert re.match(r"LOADING .* \d+ of \d+ MiB .*not executed", client.refusal(*command))
         assert client.info()["loading"] == "1"
         assert until("HTTP is served", lambda: [http_status(node, path) for path in ("/health", "/ready")]) == [200, 503]
@@ -66,7 +71,8 @@ def test_clients_probes_and_systemd_see_the_progress(stuck, has_tls, tmp_path, c
         assert re.fullmatch(r"STATUS=Loading: .* MiB .*\nEXTEND_TIMEOUT_USEC=\d+", manager.recv(1000).decode())
         disk.set_delay(0)
         until("systemd learns that it is ready", lambda: manager.recv(1000).startswith(b"READY=1\n"))
-        assert client.read_to_end() == b"", "a connection whose SELECT was refused must not go on"
+        assert client.read_to_end() == b"", "a connection whose password was not checked must not go on"
+    assert node.ask("HELLO", 3) | {"id": 0} == hello
     assert (node.ask("DBSIZE"), node.info()["loading"]) == (8, "0")
     node.process.wait_for("SIGHUP")
 

@@ -1,6 +1,7 @@
 import Base
 import Database
 import HTTP
+import Node
 import Posix
 import RESP
 
@@ -13,7 +14,8 @@ final class LoadingConnections: NetworkSink {
     private static let idleTime: Nanoseconds = .milliseconds(10_000)
 
     private final class Connection {
-        let isWeb: Bool
+        let purpose: SocketPurpose
+        var usesRESP3: Bool = false
         let input: ByteBuffer = ByteBuffer()
         let output: ByteBuffer = ByteBuffer()
         var commands: RequestParser = RequestParser()
@@ -21,7 +23,9 @@ final class LoadingConnections: NetworkSink {
         var isClosing: Bool = false
         var activeAt: Instant = SystemClock.instant()
 
-        init(isWeb: Bool) { self.isWeb = isWeb }
+        var isWeb: Bool { purpose == Purpose.web }
+
+        init(_ purpose: SocketPurpose) { self.purpose = purpose }
     }
 
     private let backend: SecureBackend<SocketBackend>
@@ -61,7 +65,15 @@ final class LoadingConnections: NetworkSink {
         while !connection.input.isEmpty && !connection.isClosing {
             switch connection.commands.next(in: connection.input.view, arguments: arguments) {
             case .command(let consumed):
-                if asksForProgress { writer.bulk(text: progress.info) } else { writer.error(text: refusal) }
+                if asksForProgress {
+                    writer.bulk(text: progress.info)
+                } else if arguments[0].equalsIgnoringCase("hello") {
+                    answerHello(connection)
+                } else if setsUpConnection {
+                    writer.ok()
+                } else {
+                    writer.error(text: refusal)
+                }
                 connection.input.consume(consumed)
                 connection.isClosing = connection.output.count > LoadingConnections.bufferBytesMax
             case .empty(let consumed): connection.input.consume(consumed)
@@ -71,6 +83,33 @@ final class LoadingConnections: NetworkSink {
                 connection.isClosing = true
             }
         }
+    }
+
+    /// Redis accepts these while it loads, and ioredis fails all queued commands if AUTH is refused. A password can't be checked
+    /// yet, so these connections must never reach the node.
+    private var setsUpConnection: Bool {
+        if arguments[0].equalsIgnoringCase("auth") { return arguments.count == 2 || arguments.count == 3 }
+        if arguments[0].equalsIgnoringCase("select") { return arguments.count == 2 }
+        guard arguments[0].equalsIgnoringCase("client"), arguments.count > 2 else { return false }
+        return arguments[1].equalsIgnoringCase("setname") || arguments[1].equalsIgnoringCase("setinfo")
+    }
+
+    private func answerHello(_ connection: Connection) {
+        if arguments.count > 1 {
+            guard let wanted = parseInteger(arguments[1]), wanted == 2 || wanted == 3 else {
+                return ReplyWriter(connection.output, version: .two).error(text: "NOPROTO unsupported protocol version")
+            }
+            connection.usesRESP3 = wanted == 3
+        }
+        let writer: ReplyWriter = ReplyWriter(connection.output, version: connection.usesRESP3 ? .three : .two)
+        let mode: String = connection.purpose == Purpose.clusterClients ? "cluster" : "standalone"
+        writer.map(7)
+        for word in ["server", "redis", "version", Version.redis, "proto"] { writer.bulk(text: word) }
+        writer.integer(connection.usesRESP3 ? 3 : 2)
+        writer.bulk("id")
+        writer.integer(0)
+        for word in ["mode", mode, "role", "master", "modules"] { writer.bulk(text: word) }
+        writer.array(0)
     }
 
     /// Whether the command is an INFO that includes the section `persistence`.
@@ -107,7 +146,7 @@ final class LoadingConnections: NetworkSink {
     }
 
     func accepted(_ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress) {
-        connections[socket] = Connection(isWeb: purpose == Purpose.web)
+        connections[socket] = Connection(purpose)
     }
 
     func received(_ socket: SocketID, _ bytes: ByteView) {

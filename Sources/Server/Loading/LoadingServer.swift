@@ -7,12 +7,13 @@ import Synchronization
 /// Answers clients, probes and signals on a thread of its own, while the main thread recovers the node.
 ///
 /// It begins only after a delay, so the ports of a node that starts quickly open when it can serve. It closes its connections at the
-/// end, because it has refused their AUTH, HELLO and SELECT.
+/// end, because it has answered their AUTH, HELLO and SELECT without executing them.
 ///
 /// Until `finish` returns, only its thread uses the sockets, the credentials and the signals. The threads share only `state`.
 package final class LoadingServer: @unchecked Sendable {
     package struct Listeners {
         package var clients: [BoundSocket] = []
+        package var clusterClients: [BoundSocket] = []
         /// These never use TLS.
         package var plainClients: [BoundSocket] = []
         package var web: [BoundSocket] = []
@@ -75,6 +76,9 @@ package final class LoadingServer: @unchecked Sendable {
         try backend.watch(wakeUp.descriptor, purpose: Purpose.signals)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }
         for socket in listeners.clients { try backend.listen(on: BoundSocket(sharing: socket), purpose: Purpose.clients) }
+        for socket in listeners.clusterClients {
+            try backend.listen(on: BoundSocket(sharing: socket), purpose: Purpose.clusterClients)
+        }
         for socket in listeners.plainClients { try backend.listenForPlainClients(on: BoundSocket(sharing: socket)) }
         for socket in listeners.web { try backend.listen(on: BoundSocket(sharing: socket), purpose: Purpose.web) }
         let connections: LoadingConnections = LoadingConnections(backend) { [self] in state.withLock { $0.progress } }
