@@ -28,13 +28,15 @@ package final class Node {
     ///
     /// - Parameters:
     ///   - source: the files to recover from; read only during this call.
+    ///   - clock: evaluated once, after the data is loaded. That may take minutes, and the start-up timeouts must not run meanwhile.
     ///   - entropy: 64 random bits, the seed of everything random in this incarnation (timeouts, seeds of entries).
     ///   - effects: receives the first disk operations, dials and log lines.
     ///   - progress: called about once per MiB with the bytes done and the total: first for the state file, then for the log.
     /// - Throws: `StorageError` if the log is damaged or unreadable, begins after all usable state files, or belongs to another node or cluster.
     package init(
-        options: NodeOptions, identity: NodeIdentity, recovering source: any RecoverySource, now: Now, entropy: UInt64,
-        into effects: inout NodeEffects, applyMarker: ApplyMarker? = nil, progress: @escaping (Int, Int) -> Void = { _, _ in }
+        options: NodeOptions, identity: NodeIdentity, recovering source: any RecoverySource, now clock: @autoclosure () -> Now,
+        entropy: UInt64, into effects: inout NodeEffects, applyMarker: ApplyMarker? = nil,
+        progress: @escaping (Int, Int) -> Void = { _, _ in }
     ) throws(StorageError) {
         check(
             identity.nodeID == options.id && identity.clusterID == options.clusterID,
@@ -42,6 +44,7 @@ package final class Node {
         check(options.members.contains { $0.id == options.id }, "a node is a member of its cluster")
         options.stateFiles.checkInvariants()
         let recovered = try RecoveredNode(source, options: options, identity: identity, marker: applyMarker, progress: progress)
+        let now: Now = clock()
         context = NodeContext(
             options: options, incarnation: RejoinGuard.newIncarnation(after: recovered.lastIncarnation, wall: now.wall), now: now,
             random: RandomGenerator(seed: entropy))
@@ -183,6 +186,7 @@ package final class Node {
     package var isRefusingCommands: Bool { components.replication.replica.isRefusingCommands }
     /// The node exits because it needs a higher incarnation number.
     package var needsNewIncarnation: Bool { components.replication.rejoin.needsNewIncarnation }
+    package var shutdownAdvancedAt: Instant? { components.shutdown.advancedAt }
     package var heapUsage: HeapUsage { components.memory.heapUsage }
     /// The state whose allocations the driver may move between turns; nil while it is being replaced.
     package var movableState: StateMachine? {

@@ -57,9 +57,11 @@ extension Server {
         return true
     }
 
-    /// Runs on the timer's thread.
+    /// Runs on the timer's thread. Other shards get every tenth round.
     private func sendBusyKeepalives() {
-        for link in busyKeepalive.links {
+        busyKeepaliveRounds += 1
+        let count: Int = busyKeepaliveRounds % 10 == 0 ? busyKeepalive.links.count : busyKeepalive.ownShardCount
+        for link in busyKeepalive.links.prefix(count) {
             guard let socket = peers[link.rawValue] else { continue }
             let output: ByteBuffer = ahead(of: link)
             if output.isEmpty { output.append(busyKeepalive.frame) }

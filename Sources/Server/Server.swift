@@ -68,6 +68,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     /// The last turn took so long that busy keepalives were sent.
     var didSendBusyKeepalives = false
     var busyKeepalive: BusyKeepaliveRequest = BusyKeepaliveRequest(frame: [], links: [])
+    /// Counts the rounds of busy keepalives. Only their thread uses it.
+    var busyKeepaliveRounds: Int = 0
     /// The links whose socket did not take all output. It may have stopped within a frame.
     var blockedLinks: [PeerLinkID] = []
     /// Bytes to send on a link before the node's own output: what a blocked link had left when the keepalives began, and the
@@ -287,6 +289,17 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
     }
 
+    @inline(never)
+    private func extendOrEndShutdown() {
+        guard let advancedAt = handler.shutdownAdvancedAt, now.instant < advancedAt + options.shutdownTime else {
+            end = .shutdownTimedOut
+            return
+        }
+        shutdownDeadline = advancedAt + options.shutdownTime
+        // A minute also covers the time in which the kernel frees the memory.
+        ServiceManager.notify("STATUS=Writing a state file before the exit\nEXTEND_TIMEOUT_USEC=60000000")
+    }
+
     /// SIGHUP does not stop the node, which must outlive its terminal. It reopens the log file and reloads the certificates.
     private func handleHangUp() {
         defer { secure?.reload() }
@@ -340,7 +353,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         }
         if now.instant >= min(nextDiskSpaceUpdate, nextMemoryUpdate) { reportMemory() }
         if now.instant >= nextDiskSpaceUpdate { nextDiskSpaceUpdate = now.instant + .milliseconds(250) }
-        if now.instant >= shutdownDeadline { end = .shutdownTimedOut }
+        if now.instant >= shutdownDeadline { extendOrEndShutdown() }
         if !unacknowledged.isEmpty { checkAcknowledgedOutput() }
         if !web.isEmpty { expireWeb() }
         if !closing.isEmpty {

@@ -19,6 +19,8 @@ package protocol TurnHandler: AnyObject {
     var movableState: StateMachine? { get }
     /// The number of shards in the cluster, which raises the limit for peer connections.
     var shardCount: Int { get }
+    /// When work that must precede the exit last advanced. The shutdown's timeout then counts from there.
+    var shutdownAdvancedAt: Instant? { get }
     /// Set by the server. The handler calls these in pairs within one event, around work that may take long. The second returns
     /// whether any busy keepalive was sent.
     var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? { get set }

@@ -24,6 +24,8 @@ final class EchoHandler: TurnHandler {
     var wishes: [(inout NodeEffects) -> Void] = []
     var diskFinished: [UInt64] = []
     var exitsOnShutdown = true
+    var shutdownProgress: () -> Instant? = { nil }
+    var shutdownAdvancedAt: Instant? { shutdownProgress() }
     var closesHalfClosed = true
     var wantsTurns = false
     var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)?

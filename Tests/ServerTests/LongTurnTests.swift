@@ -27,10 +27,13 @@ import Testing
 
     /// Makes the next turn request busy keepalives, then work until `isOver` or for `milliseconds`.
     private func holdUp(
-        _ harness: Harness, milliseconds: Int, hangs: Bool = false, until isOver: @escaping () -> Bool = { false }
+        _ harness: Harness, milliseconds: Int, hangs: Bool = false, ownShardCount: Int = 1,
+        until isOver: @escaping () -> Bool = { false }
     ) throws {
         harness.wish { effects in
-            harness.handler.beginBusyKeepalives?(BusyKeepaliveRequest(frame: Array("p".utf8), links: [PeerLinkID(1)]))
+            var request = BusyKeepaliveRequest(frame: Array("p".utf8), links: [PeerLinkID(1)])
+            request.ownShardCount = ownShardCount
+            harness.handler.beginBusyKeepalives?(request)
             harness.handler.linkOutputs[1]?.buffer.append("!")
             effects.peerOutput.append(PeerLinkID(1))
             let end = SystemClock.instant() + .milliseconds(UInt64(milliseconds))
@@ -60,6 +63,15 @@ import Testing
             try readToMark(harness, peer)
             #expect(peer.received.starts(with: "ppp".utf8))
         }
+    }
+
+    @Test func anotherShardGetsFewerBusyKeepalives() throws {
+        let (harness, _, peer) = try start(.auto)
+        try holdUp(harness, milliseconds: 20_000, ownShardCount: 0) {
+            peer.receive()
+            return peer.received.count >= 2
+        }
+        #expect(peer.received.starts(with: "pp".utf8) && harness.server.busyKeepaliveRounds >= 20)
     }
 
     @Test func afterALongTurnAPeerIsReadAtOnceDespiteManyClients() throws {

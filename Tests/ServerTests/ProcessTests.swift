@@ -52,6 +52,23 @@ import Testing
         }
     }
 
+    @Test func aShutdownTimesOutOnlyWhenItStopsAdvancing() async {
+        await #expect(processExitsWith: .success) {
+            var options = ServerOptions()
+            options.shutdownTime = .milliseconds(20)
+            let harness = try Harness(options: options, signals: SignalInbox())
+            var (steps, last) = (0, SystemClock.instant())
+            harness.handler.exitsOnShutdown = false
+            harness.handler.shutdownProgress = {
+                steps += 1
+                if steps <= 3 { last = SystemClock.instant() }
+                return last
+            }
+            pthread_kill(pthread_self(), SIGTERM)
+            guard harness.server.run() == .shutdownTimedOut, steps > 3 else { exit(2) }
+        }
+    }
+
     @Test func processInformationIsReported() {
         let statistics = DriverStatistics()
         ProcessInformation.update(statistics)

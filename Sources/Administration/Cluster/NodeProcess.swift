@@ -61,6 +61,12 @@ package struct NodeProcess: Equatable, Sendable {
         return actual.st_ino != expected.st_ino || actual.st_dev != expected.st_dev
     }
 
+    /// Its I/O counters, which change while it reads or writes. Empty if the kernel doesn't show them.
+    var ioCounters: [String] {
+        guard let bytes = try? readFile("/proc/\(id)/io") else { return [] }
+        return [String(decoding: bytes, as: UTF8.self)]
+    }
+
     /// Sends a signal; false when the process is gone.
     @discardableResult
     package func signal(_ number: Int32) -> Bool { state != .stopped && kill(id, number) == 0 }

@@ -6,7 +6,8 @@ import Glibc
 
 /// `kvctl cluster …`: a cluster of `kvd` processes on this machine.
 enum ClusterCommands {
-    /// How long a node may take to exit after SIGTERM: more than its own limit for a graceful shutdown.
+    /// How long a node may do no I/O after SIGTERM: more than its own limit for a graceful shutdown. A node with damaged files
+    /// writes a state file first, which may take minutes.
     static let stopTimeout = Nanoseconds.milliseconds(15_000)
     /// How much longer the kernel may take to free the memory of a process that has exited or was killed.
     static let teardownTimeout: Nanoseconds = .milliseconds(60_000)
@@ -50,7 +51,8 @@ enum ClusterCommands {
             if process.state == .paused { process.signal(SIGCONT) }
             left.append((node, process))
         }
-        let deadline = monotonicNow() + stopTimeout
+        var running: Patience = Patience(stopTimeout)
+        var deadline: Instant = .never
         var allGood = true
         while !left.isEmpty {
             // Reap exited children, which otherwise stay zombies.
@@ -61,6 +63,9 @@ enum ClusterCommands {
                 if id <= 0 { break }
                 codes[id] = status
             }
+            if deadline == .never, running.isExhausted(progress: { left.flatMap { $0.process.ioCounters } }) {
+                deadline = monotonicNow()
+            }
             left = left.filter { node, process in
                 if process.state == .stopped {
                     let ending = codes[process.id].map { ProcessExit(status: $0) }
@@ -70,8 +75,9 @@ enum ClusterCommands {
                     return false
                 }
                 let late: Bool =
-                    monotonicNow()
-                    >= (process.state == .running || process.state == .paused ? deadline : deadline + teardownTimeout)
+                    deadline != .never
+                    && monotonicNow()
+                        >= (process.state == .running || process.state == .paused ? deadline : deadline + teardownTimeout)
                 if late {
                     process.signal(SIGKILL)
                     allGood = false

@@ -6,6 +6,7 @@ import Storage
 final class Shutdown: NodeComponent {
     private static let grace: Nanoseconds = .milliseconds(2_000)
     /// The time limit when a damaged log segment or state file must be replaced first, because the next start would fail without that.
+    /// It starts again whenever the new state file advances.
     private static let repairGrace: Nanoseconds = .milliseconds(8_000)
 
     private let context: NodeContext
@@ -25,6 +26,11 @@ final class Shutdown: NodeComponent {
     /// When the node stops waiting for commands in flight and exits.
     private(set) var activeDeadline: Instant = .never
     private var hasSealedLog: Bool = false
+    private var waits: Bool = true
+    /// The furthest that the successor of a state file has got. A retry must pass that, so a failing disk can't prevent the exit.
+    private var repairMark: (after: LogIndex, bytes: Int) = (.zero, 0)
+    /// When a repair last extended the time limit.
+    private(set) var advancedAt: Instant?
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ sharding: ShardComponents,
@@ -48,6 +54,7 @@ final class Shutdown: NodeComponent {
     func begin(waits: Bool = true) {
         if context.lifecycle.isStopping { return }
         context.lifecycle.isStopping = true
+        self.waits = waits
         let now: Instant = context.now.instant
         activeDeadline = waits ? now + (store.isStateOnlyInMemory ? Shutdown.repairGrace : Shutdown.grace) : now
         // The retry delay after a failed state file write may be longer than the grace period.
@@ -65,6 +72,7 @@ final class Shutdown: NodeComponent {
     func afterProposing() {
         guard context.lifecycle.isStopping else { return }
         if !context.lifecycle.hasEndedIncarnation { endIncarnation() }
+        followRepair()
         if context.now.instant < activeDeadline {
             if !isAllAnswered || store.isStateOnlyInMemory || store.savesBeforeExit || !disk.log.isIdle { return }
             if !hasSealedLog {
@@ -77,6 +85,18 @@ final class Shutdown: NodeComponent {
             context.log(.error, "stopping without a state file to restart from: \(view.storageWarning)")
         }
         context.effects.exit = 0
+    }
+
+    @inline(never)
+    private func followRepair() {
+        guard waits, store.isStateOnlyInMemory, let job = store.writing else { return }
+        if (store.newestIndex, job.processedBytes) <= repairMark { return }
+        if advancedAt == nil {
+            context.log(.warning, "the exit waits for a new state file, because this node can't restart from its damaged files")
+        }
+        repairMark = (store.newestIndex, job.processedBytes)
+        advancedAt = context.now.instant
+        activeDeadline = context.now.instant + Shutdown.repairGrace
     }
 
     /// Tells the state machine that this node's connections are closing, so that it pops no more elements for them. Pending

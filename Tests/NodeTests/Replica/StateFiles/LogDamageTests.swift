@@ -153,6 +153,31 @@ import Testing
         expectEqual(call("DBSIZE", machine, cluster), ":300\r\n")
     }
 
+    @Test(arguments: [false, true]) func aShutdownWaitsForAsLongAsTheStateFileAdvances(stalls: Bool) throws {
+        let cluster = try cluster(1)
+        try #require(cluster.elect() == 0)
+        let machine = cluster.machines[0]
+        write(1...300, machine, cluster)
+        try damage(20, machine)
+        var readsLeft: Int = 0
+        cluster.holds = { _, action in
+            guard case .read(let name, _, _) = action, name.text.hasPrefix("state-") else { return false }
+            readsLeft -= 1
+            return readsLeft < 0
+        }
+        _ = call("DEBUG RELOAD NOSAVE", machine, cluster)
+        machine.node?.handle(.shutdownRequested, now: cluster.now, into: &machine.effects)
+        for _ in 0..<3 {
+            readsLeft = 1
+            cluster.skip(milliseconds: 5_000)
+        }
+        #expect(machine.exit == nil && machine.node?.shutdownAdvancedAt != nil)
+        readsLeft = stalls ? 0 : .max
+        cluster.skip(milliseconds: 4_000)
+        expectEqual(machine.exit, 0)
+        expectEqual(machine.lines.contains { $0.hasPrefix("stopping without a state file") }, stalls)
+    }
+
     @Test(arguments: [false, true]) func aFollowerThatNeedsDamagedEntriesGetsAStateFile(isGone: Bool) throws {
         let cluster = try cluster(3)
         let leader = cluster.elect()
