@@ -74,6 +74,8 @@ package final class StateView {
     private var filled = RingBuffer<ByteBuffer>()
     private var filledBytes = 0
     var queue = RingBuffer<ViewValue>()
+    /// No value from this position of `queue` on is `reading`. It stays small, because the scan waits for an empty queue.
+    private(set) var readingEnd: Int = 0
     /// The memory held for the values in `queue`.
     private var valueBytes = 0
     private var chargedValueBytes: Int = 0
@@ -300,7 +302,7 @@ package final class StateView {
     func isReading(_ entry: StoredKey) -> Bool { !isAbandoned && reading(entry) != nil }
 
     private func reading(_ entry: StoredKey) -> ViewValue? {
-        for index in 0..<queue.count {
+        for index in 0..<min(readingEnd, queue.count) {
             if case .reading(let other) = queue[index].content, other.pointer == entry.pointer { return queue[index] }
         }
         return nil
@@ -403,6 +405,7 @@ package final class StateView {
         }
         chargedValueBytes += value.chargedBytes
         queue.append(value)
+        if case .reading = content { readingEnd = queue.count }
     }
 
     // MARK: entries

@@ -39,6 +39,19 @@ import Testing
         }
     }
 
+    @Test func aChangeDoesNotSearchThePinnedStrings() throws {
+        let driver: LogDriver = LogDriver()
+        let keys: [String] = (0..<8).map { "s\($0)" }
+        for key in keys { driver.call(["SET", key, long("a")]) }
+        let twin = StateViewRun.twin(of: driver)
+        let view: StateView = try #require(driver.machine.openView())
+        let output: ByteBuffer = ByteBuffer()
+        _ = view.encode(into: output, budgetBytes: 1_000)
+        for key in keys { driver.call(["SETRANGE", key, "90000", "changed"]) }
+        expectEqual([view.readingEnd, view.queue.count], [1, keys.count])
+        try expectLoadedState(view, output, is: twin)
+    }
+
     @Test func aStringThatIsCopiedForAViewDoesNotGrow() throws {
         for change in [["SETRANGE", "s0", "0", "begin"], ["SETBIT", "s0", "7", "0"]] {
             let machine = LogDriver()
