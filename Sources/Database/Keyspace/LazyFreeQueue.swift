@@ -9,6 +9,14 @@ package final class LazyFreeQueue {
         var depth: Int
         var next = 0
         var bytes: Int
+
+        /// Passes directory positions, and returns their estimated share of `bytes`.
+        mutating func advance(by positions: Int) -> Int {
+            let share: Int = bytes / ((1 << depth) - next) * positions
+            next += positions
+            bytes -= share
+            return share
+        }
     }
 
     /// Allocates the entries. Everything that frees one retains this queue, and so keeps the slabs alive.
@@ -56,7 +64,7 @@ package final class LazyFreeQueue {
             while budget > 0, tables[last].next < 1 << tables[last].depth {
                 let word = tables[last].directory[tables[last].next]
                 budget -= 1 + freeSubtable(Keyspace.subtable(word))
-                tables[last].next += 1 << (tables[last].depth - Int(word >> 48))
+                pendingBytes -= tables[last].advance(by: 1 << (tables[last].depth - Int(word >> 48)))
             }
             if tables[last].next == 1 << tables[last].depth {
                 tables[last].directory.deallocate()

@@ -82,6 +82,17 @@ import Testing
         #expect(machine.machine.usedMemory < empty + 20_000)
     }
 
+    @Test func usedMemoryFallsWhileAFlushedTableIsFreed() {
+        let driver: LogDriver = LogDriver()
+        driver.call(["MSET"] + (0..<9000).flatMap { ["key:\($0)", "value"] })
+        let full: Int = driver.machine.usedMemory
+        driver.call("FLUSHALL")
+        driver.machine.freePending(budget: 4500 - StateMachine.freedPerEntry)
+        #expect((full / 4..<full / 4 * 3).contains(driver.machine.usedMemory))
+        while driver.machine.hasPendingFrees { driver.machine.freePending() }
+        expectEqual(driver.machine.usedMemory, driver.machine.dataBytes)
+    }
+
     @Test func longStringsGrowInLinearTime() {
         let machine = LogDriver()
         let piece = String(repeating: "p", count: 1000)
