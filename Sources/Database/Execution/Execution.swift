@@ -188,16 +188,18 @@ import Structures
     /// The number of unexpired keys in the selected database. Takes time proportional to the expired keys that are not yet
     /// removed.
     package func unexpiredKeyCount() -> Int {
-        let due: Int = expiredKeyCount { !keyspace.hides($0) } + keyspace.hiddenCount
+        // Reading a key's name is a cache miss.
+        let hidesNone: Bool = keyspace.moving == nil
+        let due: Int = expiredKeyCount { hidesNone || !keyspace.hides($0.key) } + keyspace.hiddenCount
         check(due <= keyspace.count, "the number of expired keys is at most the number of stored keys")
         return keyspace.count - due
     }
 
     /// The number of the selected database's keys that have expired and are not yet removed.
-    func expiredKeyCount(where isCounted: (ByteView) -> Bool) -> Int {
-        var due: Int = keyspace.heap.countDue(by: expiryCutoff) { isCounted($0.key) }
+    func expiredKeyCount(where isCounted: (StoredKey) -> Bool) -> Int {
+        var due: Int = keyspace.heap.countDue(by: expiryCutoff, where: isCounted)
         keyspace.forEachHash(dueBy: expiryCutoff) { key in
-            guard let entry = keyspace.find(key), isCounted(key) else { return }
+            guard let entry = keyspace.find(key), isCounted(entry) else { return }
             if let expiryTime = entry.expiryTime, expiryTime <= expiryCutoff { return }
             if !isAlive(entry) { due += 1 }
         }

@@ -34,7 +34,7 @@ extension Execution {
         table.noteQuestion(keyCount: keyspace.count)
         keyspace.slotCounts = table
         if table.counts[slot] == 0 { return 0 }
-        return Int(table.counts[slot]) - expiredKeyCount { rules.slot(of: $0) == slot }
+        return Int(table.counts[slot]) - expiredKeyCount { rules.slot(of: $0.key) == slot }
     }
 
     /// Calls `body` with those keys until it returns false. The walk ends at the slot's last key.
