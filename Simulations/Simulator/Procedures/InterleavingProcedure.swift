@@ -98,7 +98,7 @@ final class InterleavingProcedure: Procedure {
         let (consumer, origin): (String, Machine) = try popWithoutReading(list)
         let script: Client = try beginTransaction(
             "EVAL \"return redis.call('RPUSH', KEYS[2], 'last')\" 2 home{\(newTag(in: other))} \(list)", home: other)
-        try ask("CLIENT KILL ID \(consumer)", at: [origin])
+        try expect("CLIENT KILL ADDR \(consumer)", "1", at: [origin])
         try releaseMessages()
         _ = try replies(of: script)
         try expectRequeue(into: list)
@@ -108,21 +108,19 @@ final class InterleavingProcedure: Procedure {
         let tag: String = newTag(in: one)
         let (consumer, origin): (String, Machine) = try popWithoutReading("moved{\(tag)}")
         try move(tag, from: one, to: random.choice(of: [.first, other]))
-        try ask("CLIENT KILL ID \(consumer)", at: [origin])
+        try expect("CLIENT KILL ADDR \(consumer)", "1", at: [origin])
         try expectRequeue(into: "moved{\(tag)}")
     }
 
-    /// Leaves a pending delivery. Returns the client's id and node.
+    /// Leaves a pending delivery. Returns the client's address and node.
     private func popWithoutReading(_ list: String) throws(Violation) -> (String, Machine) {
         try expect("RPUSH \(list) \(Self.element) second", "2")
         let origin: Machine = random.choice(of: world.group(one))
         let consumer: Client = try connect(to: origin)
-        write(["CLIENT ID"], to: consumer)
-        let id: String = try read(consumer)?.plain ?? ""
         stopReading(consumer)
         write(["BLPOP \(list) 0"], to: consumer)
         try wait(for: "a pop from \(list)") { () throws(Violation) in try ask("LLEN \(list)") == .integer(1) }
-        return (id, origin)
+        return ("client:\(consumer.link?.number ?? 0)", origin)
     }
 
     private func expectRequeue(into list: String) throws(Violation) {
