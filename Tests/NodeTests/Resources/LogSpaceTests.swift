@@ -130,8 +130,8 @@ import Testing
         let follower: MiniCluster.Machine = cluster.machines[place]
         cluster.run(milliseconds: 300)
         cluster.holds = { machine, action in if case .write = action { machine === follower } else { false } }
-        console.expect("INCR n => :1\nINCR n => :2")
-        cluster.run(milliseconds: 200)
+        // The leader tells a follower at once that its own command is committed.
+        expectEqual(cluster.ask("INCR n", follower, milliseconds: 200), ":1\r\n")
         let parts: ReplicaComponents = try #require(follower.node).components.replication
         parts.store.requestFile()
         for isBlocked in [false, true] {
@@ -141,7 +141,7 @@ import Testing
         }
         cluster.holds = { _, _ in false }
         // The second start reads the log that the first has restarted.
-        for count in 3...4 {
+        for count in 2...3 {
             cluster.crash(place)
             try cluster.start(follower)
             expectEqual(follower.node?.machine.keyCount(0), 1)
