@@ -28,7 +28,9 @@ final class SlotMoveProcedure: Procedure {
         for machine in world.group(target) {
             simulation.network.partition.cut(from: follower.index, to: machine.index, bothWays: true)
         }
-        try wait(2_500)
+        try wait(for: "the refusal of writes for shard \(target)") { () throws(Violation) in
+            try replies(of: send([words("DEL \(key("probe", in: target))")], to: follower)).contains(where: world.isRefusal)
+        }
         // WATCH is bounced only after another command.
         write(["SET \(moving) a", "WATCH \(moving)"], to: client)
         try move(moving, from: source, to: target) {
@@ -38,7 +40,7 @@ final class SlotMoveProcedure: Procedure {
         for command in ["SET", "WATCH"] { try receive("-CLUSTERDOWN", by: client, after: "a bounced \(command)") }
         try converse(client, ["MULTI": "OK", "SET \(key("staying", in: source)) a": "QUEUED", "EXEC": "null"])
         simulation.network.healPartition()
-        try expect("GET \(moving)", "null")
+        try expect("GET \(moving)", "null", at: [follower])
         noteReached("bouncedWatchRefused")
     }
 
@@ -57,6 +59,9 @@ final class SlotMoveProcedure: Procedure {
             for id in 1...16 { try receive("\(count + id)", by: client, after: "KV.ONCE") }
             count += 16
         }
+        _ = try simulation.advance(by: Self.waitMax) { movePhase(of: source) != .copying }
+        // This phase outlasts a step only if several stored replies have changed.
+        wasCatchingUp = wasCatchingUp || movePhase(of: source) == .catchingUp
         try settle()
         try require(world.owner(of: Array(counter.utf8), in: world.finalStates) == target, "the move has failed")
         write((1...count).map(command), to: client)
