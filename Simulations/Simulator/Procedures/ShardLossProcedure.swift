@@ -39,8 +39,15 @@ final class ShardLossProcedure: Procedure {
             _ = try simulation.advance(by: Nanoseconds(random.next(below: 20 * options.delay.upperBound.rawValue))) { false }
             try switchOff(group)
         }
-        let replacement: Disks = try replace(from: backup)
-        if random.chance(1, in: 3) { try checkOutOfService(older, field: "shard_replaced") }
+        let identity: UInt64 = random.next() | 1
+        let replacement: Disks = try replace(from: backup, identity: identity)
+        if random.chance(1, in: 3) {
+            // A node that has not applied the replacement would report a rollback, and the first verdict stays.
+            try wait(for: "the replacement on all nodes") {
+                members.allSatisfy { !$0.isStopping && $0.node?.machine.shard?.members(of: lost)?.identity == identity }
+            }
+            try checkOutOfService(older, field: "shard_replaced")
+        }
         try start(from: replacement)
         try settle()
         for shard in options.shards {
@@ -109,7 +116,7 @@ final class ShardLossProcedure: Procedure {
     }
 
     /// Returns the disks of the new shard.
-    private func replace(from backup: StateMachine?) throws(Violation) -> Disks {
+    private func replace(from backup: StateMachine?, identity: UInt64) throws(Violation) -> Disks {
         func members(of shard: ShardID) -> [ShardMembers.Member] {
             world.group(shard).map { ShardMembers.Member(id: $0.id, address: "machine\($0.id):7100") }
         }
@@ -119,7 +126,6 @@ final class ShardLossProcedure: Procedure {
         do { plan = try ReplacementPlan(replacing: lost, healthy: described, source: backup) } catch {
             throw Violation(.procedure, error.reason)
         }
-        let identity: UInt64 = random.next() | 1
         let state: StateMachine = plan.build(identity: identity, term: Term(1 << 30), commands: .standard, members: members)
             .machine
         for (shard, order) in plan.orders(
