@@ -36,6 +36,19 @@ extension NodeStatus {
         return "is loading" + reason[start.upperBound...].prefix { $0 != ";" }
     }
 
+    /// Whether the node has started, and is still loading its own files.
+    var isLoading: Bool { state == .unreachable && fields.isEmpty && loadingProgress != nil }
+
+    /// The state in tables. JSON has only the values of `State`.
+    var stateText: String { isLoading ? "loading" : state.rawValue }
+
+    /// Finds out whether a node that its peers can't reach is loading. Another server may have its address by now, so any other reply is ignored.
+    mutating func askWhetherLoading() {
+        var answered: NodeStatus = self
+        answered.ask(timeout: .milliseconds(300))
+        if answered.isLoading { self = answered }
+    }
+
     static func loadingProgress(at address: Address) -> String? {
         var status: NodeStatus = NodeStatus(id: 0, client: address, peer: nil, process: nil, state: .running)
         if address != NodeStatus.unknownAddress { status.ask(timeout: .milliseconds(300)) }

@@ -273,11 +273,18 @@ struct Startup {
     ) throws(StorageError) -> Node {
         let syncing = RecoveryProgress("synced", logger: logger, server: loading, start: SystemClock.instant())
         try directory.sync { done, total in syncing.report(done: done, total: total, now: SystemClock.instant()) }
-        let progress = RecoveryProgress("read", logger: logger, server: loading, start: SystemClock.instant())
+        let state = RecoveryProgress("read from the state file", logger: logger, server: loading, start: SystemClock.instant())
+        let log = RecoveryProgress("replayed from the log", logger: logger, server: loading, start: SystemClock.instant())
+        // Recovery reports only byte counts. While it reads a state file, the total is that file's size.
+        let stateSizes: [Int] = try directory.list().filter { StateFileFormat.stateFile($0) != nil }.compactMap {
+            try? directory.size(of: $0)
+        }
         return try Node(
             options: options.node, identity: identity, recovering: directory, now: SystemClock.now(),
             entropy: SystemClock.entropy(), into: &effects, applyMarker: applyMarker,
-            progress: { done, total in progress.report(done: done, total: total, now: SystemClock.instant()) })
+            progress: { done, total in
+                (stateSizes.contains(total) ? state : log).report(done: done, total: total, now: SystemClock.instant())
+            })
     }
 
     private func advice(on error: StorageError) -> String {
@@ -323,7 +330,7 @@ final class RecoveryProgress {
     private let server: LoadingServer?
     private var nextLine: Instant
 
-    /// - Parameter step: the verb for the log line, such as "read".
+    /// - Parameter step: the verb for the log line, such as "synced".
     init(_ step: String, logger: Logger, server: LoadingServer?, start: Instant) {
         self.server = server
         self.step = step

@@ -77,6 +77,50 @@ def test_clients_probes_and_systemd_see_the_progress(stuck, has_tls, tmp_path, c
     node.process.wait_for("SIGHUP")
 
 
+@pytest.mark.full
+def test_the_progress_names_its_phase(new_cluster):
+    cluster = new_cluster(nodes=1).start()
+    fill(node := cluster[1])
+    node.ask("SAVE")
+    fill(node)
+    node.stop()
+    # Each read takes longer than the second between two lines of progress.
+    disk = SlowReads(cluster.directory, 1100)
+    node.environment |= disk.environment
+    node.start()
+    node.process.wait_for("MiB read from the state file")
+    disk.set_delay(0)
+    node.process.wait_for("MiB replayed from the log")
+
+
+@pytest.mark.full
+def test_kvctl_advises_to_wait_for_a_loading_node(new_cluster):
+    cluster = new_cluster().start()
+    fill(node := cluster[3])
+    node.stop()
+    node.environment |= SlowReads(cluster.directory, FOREVER).environment
+    node.start()
+    until("it is loading", lambda: node.info()["loading"] == "1")
+
+    def finding(name, nodes):
+        def find():
+            findings = cluster.kvctl("health", "--json", code=None).json()["findings"]
+            return next((found for found in findings if (found["name"], found["nodes"]) == (name, nodes)), None)
+
+        return until(f"{name} is reported", find)
+
+    down = finding("node-down", [3])
+    assert re.match(r"node 3 is loading its data, \d+ of \d+ MiB", down["detail"])
+    assert down["advice"].startswith("Wait")
+    text = cluster.kvctl("status").stdout
+    assert re.search(r"^3 .* loading ", text, re.MULTILINE)
+    assert "replace" not in text
+    assert cluster.kvctl("status", "--json").json()["nodes"][2]["state"] == "unreachable"
+    cluster[2].stop()
+    assert finding("no-quorum", [])["advice"].startswith("Wait")
+    assert "restart it" in finding("node-down", [2])["advice"]
+
+
 def test_a_loading_node_stops_without_finishing(stuck):
     node, disk = stuck
     node.start()

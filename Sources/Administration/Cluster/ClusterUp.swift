@@ -118,7 +118,7 @@ struct ClusterUp {
             }
             // Only the nodes' own warnings are final: links are still opening, and a new cluster has no backup.
             let kinds: [FindingKind] = [.outOfMemory, .replicasDisagree, .memoryLow, .diskLow, .storageProblem, .openAccess]
-            let warnings: String = FindingText.text(status.assessment.findings.filter { kinds.contains($0.kind) })
+            let warnings: String = FindingText.text(status.assessment.findings.filter { kinds.contains($0.kind) }, status)
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + warnings + hints(status, values))
             if cluster.options != stored.options {
                 Console.error(

@@ -15,7 +15,8 @@ enum StatusCommand {
         } else {
             let assessment: HealthAssessment = status.assessment
             Console.output(
-                StatusText.table(status) + "\n" + FindingText.headline(assessment) + FindingText.text(assessment.findings))
+                StatusText.table(status) + "\n" + FindingText.headline(assessment) + FindingText.text(assessment.findings, status)
+            )
         }
         return status.nodes.contains { $0.state == .running } ? 0 : 1
     }

@@ -35,6 +35,7 @@ extension ClusterStatus {
                     member.isLinked
                     ? "it accepts clients only from its own machine"
                     : "node \(source.id) is not connected to it at \(member.peer)"
+                if member.client != nil { node.askWhetherLoading() }
             }
             all.append(node)
         }

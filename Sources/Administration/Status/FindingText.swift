@@ -1,4 +1,5 @@
 import Client
+import Database
 import Health
 
 /// An assessment as text and as JSON, for `status`, `health` and `top`.
@@ -32,25 +33,48 @@ enum FindingText {
         return count == shards.count ? "all \(count) shards have a leader" : "\(count) of \(shards.count) shards are available"
     }
 
-    /// Each finding, and the impact and advice once after the findings of a kind.
-    static func lines(_ findings: [HealthFinding]) -> [TopView.Line] {
+    /// A loading node sends no report, so the assessment takes it for down. A restart would only make it load again.
+    private static func wording(of finding: HealthFinding, _ status: ClusterStatus) -> (detail: String, advice: String) {
+        let loading: [NodeStatus] = status.nodes.filter { node in
+            node.isLoading
+                && (finding.kind == .noQuorum
+                    ? status.shard(of: node).rawValue == finding.shard : finding.nodes.contains(node.id))
+        }
+        guard let first = loading.first, let progress = first.loadingProgress else {
+            return (finding.detail, finding.kind.advice)
+        }
+        if finding.kind == .nodeDown || finding.kind == .notVisible {
+            return ("node \(first.id) \(progress)", "Wait until it has loaded its data. A restart would begin the loading again.")
+        }
+        guard finding.kind == .noQuorum || finding.kind == .noRedundancy else { return (finding.detail, finding.kind.advice) }
+        return (
+            "\(finding.detail), with \(counted(loading.count, "node")) still loading",
+            "Wait for the loading to finish, and start any stopped nodes. Don't restart a running node."
+        )
+    }
+
+    /// Each finding, and the impact and advice once after the findings that share them.
+    static func lines(_ findings: [HealthFinding], _ status: ClusterStatus) -> [TopView.Line] {
         var lines: [TopView.Line] = []
+        let words: [(detail: String, advice: String)] = findings.map { wording(of: $0, status) }
         for (index, finding) in findings.enumerated() {
             let kind: FindingKind = finding.kind
             let paint: Colour? = kind.severity == .notice ? nil : colour(kind.severity)
-            lines += wrapped("\(kind.severity.name): \(finding.detail) [\(kind.name)]", first: "", rest: "  ").map {
+            lines += wrapped("\(kind.severity.name): \(words[index].detail) [\(kind.name)]", first: "", rest: "  ").map {
                 TopView.Line(text: $0, colour: paint)
             }
-            if index + 1 < findings.count && findings[index + 1].kind == kind { continue }
-            lines += wrapped("\(kind.impact) \(kind.advice)", first: "  ", rest: "  ").map {
+            if index + 1 < findings.count && findings[index + 1].kind == kind && words[index + 1].advice == words[index].advice {
+                continue
+            }
+            lines += wrapped("\(kind.impact) \(words[index].advice)", first: "  ", rest: "  ").map {
                 TopView.Line(text: $0, colour: .faint)
             }
         }
         return lines
     }
 
-    static func text(_ findings: [HealthFinding]) -> String {
-        lines(findings).map { ($0.colour?.paint($0.text) ?? $0.text) + "\n" }.joined()
+    static func text(_ findings: [HealthFinding], _ status: ClusterStatus) -> String {
+        lines(findings, status).map { ($0.colour?.paint($0.text) ?? $0.text) + "\n" }.joined()
     }
 
     /// Breaks a text at spaces, and escapes its control characters.
@@ -66,13 +90,14 @@ enum FindingText {
         return lines
     }
 
-    static func fields(_ assessment: HealthAssessment) -> [(String, String)] {
+    static func fields(_ assessment: HealthAssessment, _ status: ClusterStatus) -> [(String, String)] {
         let findings: [String] = assessment.findings.map { finding in
-            JSON.object([
+            let (detail, advice): (String, String) = wording(of: finding, status)
+            return JSON.object([
                 ("name", JSON.string(finding.kind.name)), ("severity", JSON.string(finding.kind.severity.name)),
                 ("shard", finding.shard.map { "\($0)" } ?? "null"), ("nodes", JSON.list(finding.nodes.map { "\($0)" })),
-                ("detail", JSON.string(finding.detail)), ("impact", JSON.string(finding.kind.impact)),
-                ("advice", JSON.string(finding.kind.advice)),
+                ("detail", JSON.string(detail)), ("impact", JSON.string(finding.kind.impact)),
+                ("advice", JSON.string(advice)),
             ])
         }
         return [("verdict", JSON.string(assessment.verdict)), ("findings", JSON.list(findings))]

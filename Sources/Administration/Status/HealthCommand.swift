@@ -71,7 +71,7 @@ struct HealthCommand {
         return text
     }
 
-    private var text: String { FindingText.headline(assessment) + FindingText.text(assessment.findings) }
+    private var text: String { FindingText.headline(assessment) + FindingText.text(assessment.findings, status) }
 
     /// `available` and `problems` describe only the reads, like the exit code. `health` keeps its three values.
     private var json: String {
@@ -83,6 +83,6 @@ struct HealthCommand {
             ("members", "\(assessment.nodes.count)"), ("available", "\(availableCount)"), ("problems", JSON.list(list)),
             ("serving", "\(assessment.nodes.count { $0.state == .serving })"),
         ]
-        return JSON.object(fields + StatusText.shardFields(status) + FindingText.fields(assessment)) + "\n"
+        return JSON.object(fields + StatusText.shardFields(status) + FindingText.fields(assessment, status)) + "\n"
     }
 }

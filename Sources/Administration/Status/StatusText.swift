@@ -23,12 +23,13 @@ package enum StatusText {
             text += table.line(number + 1) { cell in
                 switch cell.split(separator: " ").first {
                 case "leader": Colour.green.paint(cell)
-                case "paused", "candidate": Colour.yellow.paint(cell)
+                case "paused", "loading", "candidate": Colour.yellow.paint(cell)
                 case "stopped", "unreachable": Colour.red.paint(cell)
                 default: cell
                 }
             }
-            for line in FindingText.wrapped(node.reason, first: "      ", rest: "      ") {
+            let note: String = node.isLoading ? "it \(node.loadingProgress ?? "")" : node.reason
+            for line in FindingText.wrapped(note, first: "      ", rest: "      ") {
                 text += Colour.faint.paint(line) + "\n"
             }
         }
@@ -70,7 +71,7 @@ package enum StatusText {
     private static func row(_ node: NodeStatus, lag: Int64?) -> [String] {
         var cells = ["\(node.id)", node.clientText ?? "-"]
         cells.append(node.process.map { "\($0)" } ?? "-")
-        cells.append(node.state.rawValue)
+        cells.append(node.stateText)
         cells.append(node.text("role") ?? "-")
         cells.append(node.text("term") ?? "-")
         cells.append(node.text("commit-index") ?? "-")
@@ -109,7 +110,8 @@ package enum StatusText {
             return JSON.object(fields)
         }
         return JSON.object(
-            [("nodes", "[" + nodes.joined(separator: ",") + "]")] + shardFields(status) + FindingText.fields(status.assessment))
+            [("nodes", "[" + nodes.joined(separator: ",") + "]")] + shardFields(status)
+                + FindingText.fields(status.assessment, status))
             + "\n"
     }
 }

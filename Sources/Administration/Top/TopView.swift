@@ -30,7 +30,7 @@ package struct TopView {
         headline += ", \(status.nodes.count { $0.state == .running }) of \(assessment.nodes.count) nodes up"
         if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
         var lines = [Line(text: headline, colour: FindingText.colour(assessment.severity))]
-        lines += FindingText.lines(assessment.findings) + [Line(text: "")]
+        lines += FindingText.lines(assessment.findings, status) + [Line(text: "")]
         func add(_ table: TextTable, _ colours: [Colour?]) {
             lines += zip(0..., [.faint] + colours).map { Line(text: String(table.line($0).dropLast()), colour: $1) }
         }
@@ -62,7 +62,7 @@ package struct TopView {
     }
 
     private func row(_ node: NodeStatus) -> [String] {
-        var row = ["\(node.id)", node.text("role") ?? node.state.rawValue]
+        var row = ["\(node.id)", node.text("role") ?? node.stateText]
         row += rates[node.id].map { cells($0.total) + [fixed($0.processor * 100, 0) + "%"] } ?? ["-", "-", "-", "-"]
         for number in [status.lag(of: node), node.number("connected-clients"), node.number("keys")] {
             row.append(number.map { "\($0)" } ?? "-")
@@ -104,6 +104,6 @@ package struct TopView {
         let lists: [(String, String)] = [
             ("nodes", JSON.list(nodes)), ("commands", JSON.list(busiest)), ("shards", JSON.list(shards)),
         ]
-        return JSON.object(lists + FindingText.fields(assessment))
+        return JSON.object(lists + FindingText.fields(assessment, status))
     }
 }

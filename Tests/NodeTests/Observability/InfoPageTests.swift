@@ -21,6 +21,18 @@ import Testing
 
         This page is generated from the field declarations, and a test keeps it current.
 
+        ## While a node loads
+
+        Until a [starting node](../guides/operations.md#starting-and-stopping) has loaded its data, INFO has only `async_loading:0` and these fields.
+        The progress starts from 0 in each phase: syncing the files, reading the state file, and replaying the log.
+
+        | Field | Description |
+        |---|---|
+        | `loading` | 1, and 0 once the node has loaded its data. |
+        | `loading_total_bytes` | Bytes to process in the current phase. |
+        | `loading_loaded_bytes` | Bytes processed in that phase. |
+        | `loading_loaded_perc` | The same as a percentage. |
+
         """
 
     private static func rows(_ metrics: [Metric]) -> String {
@@ -44,7 +56,7 @@ import Testing
         }
         let constants = InfoSection.all.flatMap(\.metrics).filter { $0.kind == .constant }.map { "`\($0.name)`" }
         text +=
-            "\n## Constant fields\n\nThese fields exist for compatibility with Redis tools and never change: \(constants.joined(separator: ", ")).\n"
+            "\n## Constant fields\n\nThese fields exist for compatibility with Redis tools and never change once the node has loaded its data: \(constants.joined(separator: ", ")).\n"
         text +=
             "\n## KV.STATUS and MEMORY STATS\n\nThese commands report some INFO fields under other names. They or `/metrics` also have the following fields:\n"
         text +=
