@@ -164,8 +164,8 @@ final class SnapshotChecker: Component {
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
         case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
         // Under a flapping leader that second never passes. The node's clock may run 5 % fast.
-        case .error
-        where reply.isError("CLUSTERDOWN ") && (time - client.sentAt).rawValue > options.noLeaderGrace.rawValue / 20 * 19: return
+        case .error where reply.isError("CLUSTERDOWN "):
+            if (world.monotonicTime - client.monotonicSentAt).rawValue > options.noLeaderGrace.rawValue / 20 * 19 { return }
         default: break
         }
         throw Violation(.reply, "KV.SNAPSHOT TAKE is answered with \(reply)")

@@ -113,6 +113,8 @@ final class Client {
     var batchesSinceHeal = 0
     /// When the last batch was sent.
     var sentAt = Instant(nanoseconds: 0)
+    /// The same in `World.monotonicTime`.
+    var monotonicSentAt: Instant = Instant(nanoseconds: 0)
     /// In a timed run, how long the commands of its last batch may block; nil for no limit.
     var allowedWait: Nanoseconds? = Nanoseconds(0)
     /// The state of a streaming client.

@@ -122,6 +122,7 @@ final class ClientDriver: Component, ClientEndpoint {
         case .scripted: return connections.sendScripted(client)
         }
         client.sentAt = time
+        client.monotonicSentAt = world.monotonicTime
         if buffer.isEmpty { return }
         network.transmit(buffer.view.array, on: link, from: 0)
         if link.halfClose != nil { network.endStream(link, from: 0, loses: false) }

@@ -29,6 +29,8 @@ extension Conversation {
         let since: Instant = wait.since ?? conditions.lastTurn
         wait.since = since
         if conditions.lastTurn < since + .milliseconds(2) { return }
+        // A read-only script that has started needs no leader, but a turn for each slice.
+        if node.machine.isScriptSuspended && node.machine.loggedScript == nil && request.words[0].hasSuffix("_RO") { return }
         let isOverdue: Bool =
             dueTime(of: request.words, since: since).map { $0 + .milliseconds(2) < conditions.lastTurn } ?? false
         wait.overdueTurns = isOverdue ? wait.overdueTurns + 1 : 0
