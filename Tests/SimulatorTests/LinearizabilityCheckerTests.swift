@@ -133,6 +133,10 @@ func bytes(_ text: String) -> [UInt8] { Array(text.utf8) }
         builder.answer(second, .unknown)
         builder.run(2, .get, .text("b"))
         #expect(!builder.isLinearizable)
+
+        var history = builder.history
+        history.noteUnseenRefusals(of: [first, second])
+        #expect(LinearizabilityChecker.check(history.operations) == .linearizable)
     }
 
     @Test func manyUnknownWritesDoNotMakeItSlow() {

@@ -149,7 +149,7 @@ package struct LinearizabilityChecker {
                 predecessor[index] = before
                 hasSuccessor[before] = true
             }
-            if operation.outcome != .unknown || ordersUnknown { last[operation.connection] = index }
+            if operation.outcome != .unknown || ordersUnknown && !operation.mayBeRefused { last[operation.connection] = index }
             guard let returned = operation.returned else {
                 unknowns.append(index)
                 continue

@@ -76,14 +76,17 @@ final class ClientConnections: Component {
 
     /// Resets the client's connection state. Unanswered commands may have been executed, or may still be.
     private func resetConnection(_ client: Client) {
+        var unanswered: [Int] = []
         while let expectation = client.waiting.popFirst() {
             switch expectation {
-            case .operation(let number): keyWorkload.end([number], as: .unknown)
+            case .operation(let number): unanswered.append(number)
             case .streamed(.increment): client.stream.unconfirmed += 1
-            case .transaction(let numbers): keyWorkload.end(numbers, as: .unknown)
+            case .transaction(let numbers): unanswered += numbers
             default: break
             }
         }
+        keyWorkload.end(unanswered, as: .unknown)
+        client.link?.unansweredOperations = unanswered
         client.link = nil
         client.epoch += 1
     }

@@ -23,6 +23,8 @@ package struct Operation: Sendable {
     /// The position of the reply, once there is one.
     package var returned: UInt64?
     package var outcome = Outcome.pending
+    /// For an unknown outcome: its node was refusing commands, so a later one of the pipeline may have run without it.
+    package var mayBeRefused: Bool = false
     /// When it was sent and answered, in simulated time. Used in error messages.
     package var sentAt = Instant(nanoseconds: 0)
     package var answeredAt: Instant?
@@ -83,6 +85,10 @@ package struct History: Sendable {
         if outcome == .unknown { return }
         operations[number].returned = events
         answered += 1
+    }
+
+    package mutating func noteUnseenRefusals(of numbers: [Int]) {
+        for number in numbers { operations[number].mayBeRefused = true }
     }
 
     /// The operations on `key`, in the order of invocation.

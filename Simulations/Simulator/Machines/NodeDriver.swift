@@ -206,7 +206,9 @@ final class NodeDriver: Component {
             let end = link.ends[side]
             link.ends[side] = .gone
             switch end {
-            case .server(_, _, let id): handle(.clientClosed(id), machine, node, now)
+            case .server(_, _, let id):
+                handle(.clientClosed(id), machine, node, now)
+                if node.isRefusingCommands { workloads.keys.noteUnseenRefusals(on: link) }
             case .peer(_, _, let id): handle(.peerClosed(id), machine, node, now)
             case .client, .gone: break
             }

@@ -42,6 +42,8 @@ final class Link {
     var capacity: Int
     /// How the log identifies a client connection, once the node has accepted it.
     var clientID: ClientID?
+    /// The operations that had no reply when the client gave up the connection.
+    var unansweredOperations: [Int] = []
     /// When the node last received the end of a request, by its own clock.
     var lastRequestAt: Instant = Instant(nanoseconds: 0)
     /// The client has asked for the end of the connection: by QUIT, a protocol error or a half-close.

@@ -122,6 +122,9 @@ final class KeyWorkload: Component {
         note("the clients start after entry \(node.machine.appliedIndex)")
     }
 
+    /// Call if a node is refusing commands when it learns that their client is gone.
+    func noteUnseenRefusals(on link: Link) { history.noteUnseenRefusals(of: link.unansweredOperations) }
+
     /// Ends operations that were refused or whose outcome is unknown.
     func end(_ numbers: [Int], as outcome: Operation.Outcome) { for number in numbers { history.end(number, outcome, at: time) } }
 }
