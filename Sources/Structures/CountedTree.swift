@@ -318,7 +318,7 @@ import Base
     }
 
     /// Frees the last leaves of an unused tree until `budget` elements are freed. Returns true when the rest can be
-    /// freed at once.
+    /// freed at once. Every later call pays for that rest again, so it never takes the last unit: a value's next tree needs one.
     static func discard(_ root: inout Page, budget: inout Int) -> Bool {
         while root.kind == .inner && root.isUnique {
             if budget <= 0 { return false }
@@ -333,7 +333,7 @@ import Base
             }
             discardLastChild(of: node, budget: &budget)
         }
-        budget -= min(max(budget, 0), 1 + (root.kind == .inner ? 0 : root.count))
+        budget -= min(max(budget - 1, 0), 1 + (root.kind == .inner ? 0 : root.count))
         return true
     }
 

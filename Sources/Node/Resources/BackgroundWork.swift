@@ -19,9 +19,6 @@ final class BackgroundBudget {
         pace = BackgroundPace(context.options.stateFiles, isTimed: context.options.scriptClock != nil)
     }
 
-    /// Whether the node has been idle for long enough to get the largest slice.
-    fileprivate var isFullSlice: Bool { time == nil && slice >= context.options.stateFiles.idleTurnBytes }
-
     /// Call when a job begins on a state of about this size.
     func begin(stateBytes: Int) { pace.begin(stateBytes: stateBytes) }
     func duration(stateBytes: Int) -> Nanoseconds { pace.duration(stateBytes: stateBytes) }
@@ -135,9 +132,7 @@ final class IdleFreeing: NodeComponent {
     func afterProposing() {
         guard budget.slice > 0, replica.machine.hasPendingFrees else { return }
         budget.run { bytes in
-            // Each step pays again for the last leaf of a value's finished trees, so small steps alone may never reach the next tree.
-            let keys: Int = budget.isFullSlice ? .max : 1 + bytes / IdleFreeing.bytesPerKey
-            replica.machine.freePending(budget: min(keys, StateMachine.freedPerEntry))
+            replica.machine.freePending(budget: min(1 + bytes / IdleFreeing.bytesPerKey, StateMachine.freedPerEntry))
             return replica.machine.hasPendingFrees
         }
     }

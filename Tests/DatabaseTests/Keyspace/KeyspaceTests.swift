@@ -93,6 +93,15 @@ import Testing
         expectEqual(driver.machine.usedMemory, driver.machine.dataBytes)
     }
 
+    @Test func aStreamWithAGroupAndALargeNodeIsFreed() {
+        let driver: LogDriver = LogDriver("kv.set-parameter stream-node-max-entries 5000 stream-node-max-bytes 1000000")
+        driver.call("XGROUP CREATE s g 0 MKSTREAM")
+        for _ in 0..<3000 { driver.call("XADD s * f v") }
+        driver.call("DEL s")
+        for _ in 0..<10 { driver.machine.freePending() }
+        expectEqual(driver.machine.hasPendingFrees, false)
+    }
+
     @Test func longStringsGrowInLinearTime() {
         let machine = LogDriver()
         let piece = String(repeating: "p", count: 1000)
