@@ -116,7 +116,7 @@ final class PhaseController: Component {
             let first: Node? = nodes.first { $0.id.shard == node.id.shard }
             if node.raft.appliedIndex != node.lastIndex || node.lastIndex != first?.lastIndex { return false }
             // A command with an unknown outcome may have set a TTL late, but the key must still expire.
-            if !workloads.keys.initial.hasExpiringKeys, node.machine.expiringKeyCount(0) != 0 {
+            if !workloads.keys.initial.hasExpiringKeys, workloads.expiry.hasKeys(in: node.machine) {
                 world.unsettledReason = "node \(node.id) holds \(node.machine.expiringKeyCount(0)) keys with a TTL"
                 return false
             }
