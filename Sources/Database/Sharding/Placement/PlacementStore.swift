@@ -62,7 +62,8 @@ final class PlacementStore {
     /// Gives a replacement the rules of another shard, without the change that may be under way there.
     func adopt(_ value: ByteView, _ execution: Execution) {
         guard let record = Record(value) else { return }
-        take(record, execution)
+        execution.configuration.setRules(record.rules)
+        staleRepliesExpiry = max(staleRepliesExpiry, record.staleRepliesExpiry)
         change = RuleChange(id: record.change.id)
         save(execution)
     }

@@ -119,6 +119,21 @@ import Testing
         if isUpgraded { expectEqual(cluster[1].run("kv.once compact del d"), dropped) }
     }
 
+    @Test func aReplacementKeepsTheLaterTimeOfItsOwnChangeOfTheRules() throws {
+        start()
+        cluster.advance(milliseconds: 50, in: [2])
+        for shard in [source, target] {
+            shard.run("kv.once any del a")
+            shard.execution.indexes.placement.commit(shard.execution)
+            shard.execution.indexes.placement.save(shard.execution)
+        }
+        let placement = source.execution.indexes.placement
+        let own = placement.staleRepliesExpiry
+        #expect(own > target.execution.indexes.placement.staleRepliesExpiry)
+        placement.adopt(try #require(target.execution.systemValue(.placement, .empty)), source.execution)
+        expectEqual(placement.staleRepliesExpiry, own)
+    }
+
     @Test func aTransactionAcrossShardsIsNotRepeated() {
         start()
         for (id, reply) in [("x", "*2|:1|:1"), ("y", "*2|:2|:2"), ("x", dropped)] {
