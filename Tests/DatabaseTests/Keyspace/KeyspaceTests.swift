@@ -93,6 +93,16 @@ import Testing
         expectEqual(driver.machine.usedMemory, driver.machine.dataBytes)
     }
 
+    @Test(arguments: [false, true]) func aValueOfTwoTreesIsFreedInTheSmallestSteps(isStream: Bool) {
+        let driver = LogDriver()
+        if isStream { driver.call("XGROUP CREATE k g 0 MKSTREAM") }
+        for number in 0..<8000 { driver.call(isStream ? "XADD k * f v" : "ZADD k 1 m\(number)") }
+        driver.call("DEL k")
+        expectEqual(driver.machine.hasPendingFrees, true)
+        for _ in 0..<8000 { driver.machine.freePending(budget: 1) }
+        expectEqual(driver.machine.hasPendingFrees, false)
+    }
+
     @Test func aStreamWithAGroupAndALargeNodeIsFreed() {
         let driver: LogDriver = LogDriver("kv.set-parameter stream-node-max-entries 5000 stream-node-max-bytes 1000000")
         driver.call("XGROUP CREATE s g 0 MKSTREAM")

@@ -60,21 +60,6 @@ import Testing
         expectEqual(machine.hasPendingFrees, false)
     }
 
-    @Test func aStreamWithAGroupIsFreedHoweverSmallTheSlicesAre() throws {
-        let bench = try Bench { $0.stateFiles.idleTurnBytes = 200 }
-        bench.joinCluster()
-        try bench.execute("XGROUP CREATE s g 0 MKSTREAM")
-        for _ in 0..<80 { try bench.execute("EVAL \"for i = 1, 50 do redis.call('XADD', 's', '*', 'f', 'v') end\" 0") }
-        try bench.execute("UNLINK s")
-        expectEqual(bench.replica.machine.hasPendingFrees, true)
-        for _ in 0..<200 {
-            bench.pass(milliseconds: 1)
-            bench.components.scheduler.afterProposing()
-            bench.components.idleFreeing.afterProposing()
-        }
-        expectEqual(bench.replica.machine.hasPendingFrees, false)
-    }
-
     @Test(arguments: [false, true]) func theResultOfAReadBackReachesItsFileOnceAndAsksForATurn(fails: Bool) throws {
         let bench = try Bench()
         let files: [FileReadBack] = ["a", "b"].map {
