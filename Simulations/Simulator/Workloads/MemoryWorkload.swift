@@ -83,6 +83,9 @@ final class MemoryWorkload: Component {
             if elections != world.statistics.elections { return giveUp() }
             // Late packets continue after healing, and can make the client's node lose the leader without an election.
             if replies.contains(where: { $0.isError("CLUSTERDOWN ") }) { return giveUp() }
+            // They can also delay a shard's confirmation of CONFIG SET beyond a short grace period.
+            let isUnconfirmed: Bool = replies.contains { $0.isError("ERR the change is committed") }
+            if isUnconfirmed && options.noLeaderGrace < .milliseconds(1_000) { return giveUp() }
             if step.holds(replies) {
                 (steps, stepBegan) = (Array(steps.dropFirst()), time)
             } else if !step.isEventual || time - stepBegan > options.stallBound {
