@@ -13,12 +13,11 @@ QUEUE_SLOT = 3300
 # Above 256 KiB, so a slot move sends the queue in fragments.
 JOBS = [f"{number:04}".ljust(1000, "x") for number in range(600)]
 BATCH = 10
+OUT_OF_MEMORY = "local t = {} for i = 1, 999 do t[i] = string.rep('x', 100000) .. i end"
 # It runs out of memory on request, or while KEYS[3] exists, which lets a retry succeed with the same arguments.
 CONSUMER = f"""
 for i = 1, {BATCH} do redis.call('RPUSH', KEYS[2], redis.call('LPOP', KEYS[1])) end
-if ARGV[1] == 'fail' or redis.call('EXISTS', KEYS[3]) == 1 then
-    local t = {{}} for i = 1, 999 do t[i] = string.rep('x', 100000) .. i end
-end
+if ARGV[1] == 'fail' or redis.call('EXISTS', KEYS[3]) == 1 then {OUT_OF_MEMORY} end
 return {BATCH}
 """
 
@@ -57,6 +56,20 @@ def start(new_cluster):
         return cluster
 
     return start
+
+
+@pytest.mark.parametrize("option", ["", "'NOACK',"], ids=["pending", "noack"])
+@pytest.mark.parametrize("then", ["", "redis.call('LPOP', KEYS[2])"], ids=["alone", "with-pop"])
+def test_a_consumer_group_gets_its_entries_back(start, option, then):
+    cluster = start()
+    client = cluster[1].connect()
+    client.ask("XADD", "events", "1-1", "job", 1)
+    client.ask("XGROUP", "CREATE", "events", "workers", 0)
+    read = f"redis.call('XREADGROUP', 'GROUP', 'workers', 'first', {option} 'STREAMS', KEYS[1], '>')"
+    assert client.refusal("EVAL", f"{read} {then} {OUT_OF_MEMORY}", 2, "events", QUEUE).startswith(ROLLED_BACK)
+    assert client.ask("XPENDING", "events", "workers")[0] == 0
+    assert client.ask("XREADGROUP", "GROUP", "workers", "second", "STREAMS", "events", ">") == [["events", [["1-1", ["job", "1"]]]]]
+    check_jobs(cluster, 0)
 
 
 def test_forwarded_script_is_rolled_back_and_can_be_retried_with_its_id(start):

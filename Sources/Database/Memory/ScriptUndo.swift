@@ -97,7 +97,8 @@ final class ScriptUndo {
                 let deletes: Bool = flags.contains(.delete)
                 guard let position = positions[name] ?? save(entry, as: name, isDeleted: deletes, execution) else { return false }
                 guard let entry else { continue }
-                if deletes { hasRemovedData = true }
+                // XREADGROUP deletes nothing, but its group doesn't deliver the entries again.
+                if deletes || writes && command.access == .streams { hasRemovedData = true }
                 if !entry.isString { countCopies(from: entry, at: position, by: command, isSource: deletes, execution) }
             }
         }
