@@ -44,6 +44,8 @@ package final class HeapTrimmer {
         controlsHeapEnd = memoryLimit ?? .max >= FreeHeap.largeLimitBytes
         // The value that the allocator would reach by itself. It stops adjusting it when the other threshold is set.
         if controlsHeapEnd { mallopt(M_MMAP_THRESHOLD, 32 << 20) }
+        // The threshold would keep the other threads' heaps from shrinking too, and a pass doesn't reach them.
+        if controlsHeapEnd { mallopt(M_ARENA_MAX, 1) }
         allowShrinking(false)
     }
 
