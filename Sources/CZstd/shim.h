@@ -12,6 +12,7 @@ struct ZstdOutput { void *start; size_t count; size_t position; };
 
 static const int zstdParameterLevel = 100;
 static const int zstdParameterChecksum = 201;
+static const int zstdParameterWorkers = 400;
 static const int zstdParameterWindowLogMax = 100;
 static const int zstdContinue = 0;
 static const int zstdEnd = 2;

@@ -10,12 +10,16 @@ package final class Compressor {
     private let encoder: OpaquePointer
     private var remainingBytes: Int
 
-    /// - Parameter byteCount: the size of the whole content.
-    package init(byteCount: Int) {
+    /// - Parameters:
+    ///   - byteCount: the size of the whole content.
+    ///   - threads: compress in the background while the caller gets the next bytes. Each takes a few MiB.
+    package init(byteCount: Int, threads: Int = 0) {
         encoder = ZSTD_createCCtx()
         remainingBytes = byteCount
         requireSuccess(ZSTD_CCtx_setParameter(encoder, zstdParameterLevel, Self.level))
         requireSuccess(ZSTD_CCtx_setParameter(encoder, zstdParameterChecksum, 1))
+        // A library that was built without threads refuses this, and compresses on the caller's.
+        _ = ZSTD_CCtx_setParameter(encoder, zstdParameterWorkers, Int32(threads))
         requireSuccess(ZSTD_CCtx_setPledgedSrcSize(encoder, UInt64(byteCount)))
     }
 

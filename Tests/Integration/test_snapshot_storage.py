@@ -2,11 +2,12 @@
 
 import contextlib
 import itertools
+import os
 import shutil
 import threading
 
 import pytest
-from harness import TAGS, kvctl, require, run, until
+from harness import TAGS, Process, SlowReads, kvctl, require, run, until
 
 
 def states(snapshot):
@@ -103,6 +104,30 @@ def test_a_damaged_state_is_named_and_full_copies_survive_it(new_cluster, tmp_pa
     (full / "state-1.zst").write_bytes(b"")
     report = kvctl(*restore, full).stdout
     assert "missing: node 1" in report and "1,000 keys" in report
+
+
+@pytest.mark.full
+def test_a_download_resumes_after_its_connection_breaks(new_cluster, tmp_path):
+    cluster = new_cluster(nodes=1)
+    disk = SlowReads(tmp_path, 0)
+    cluster[1].environment |= disk.environment
+    node, taken, fetched = cluster.start()[1], tmp_path / "taken", tmp_path / "fetched"
+    for number in range(20):
+        node.ask("SET", number, os.urandom(1_000_000))
+    id = cluster.kvctl("snapshot", "take", "--json", taken).json()["id"]
+
+    def sent_bytes():
+        return int(node.info("stats")["total_net_output_bytes"])
+
+    before = sent_bytes()
+    disk.set_delay(500)
+    with Process(*cluster.kvctl_command("snapshot", "fetch", id, fetched)) as tool:
+        until("several chunks are requested", lambda: sent_bytes() > before + (3 << 20))
+        assert node.ask("CLIENT", "KILL", "TYPE", "normal") >= 1
+        disk.set_delay(0)
+        assert tool.wait(60) == 0
+    assert (fetched / "state-1.zst").read_bytes() == (taken / "state-1.zst").read_bytes()
+    kvctl("snapshot", "verify", fetched)
 
 
 @pytest.mark.full

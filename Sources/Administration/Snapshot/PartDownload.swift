@@ -11,6 +11,9 @@ import Storage
 
 /// The download of one node's part. Checksums are verified on the way.
 final class PartDownload {
+    /// Compressing a part takes longer than receiving it.
+    private static let compressionThreads: Int = 2
+
     let header: StateFileHeader
     /// The part's size on the node.
     let byteCount: Int
@@ -68,7 +71,7 @@ final class PartDownload {
         var reducer: PartReducer = PartReducer(
             file: "the part of node \(node)", header, derivation ?? Derivation(base: header.nodeID), commands: .standard)
         let state: NewFile? = derivation == nil ? try target.file(StoredPart.stateFileName(of: header.nodeID).text) : nil
-        let compressor: Compressor = Compressor(byteCount: byteCount)
+        let compressor: Compressor = Compressor(byteCount: byteCount, threads: PartDownload.compressionThreads)
         let compressed: ByteBuffer = ByteBuffer()
         let wrongSize: Failure = Failure("the node's file does not have the \(byteCount) bytes that the node reported")
         var remaining: Int = byteCount

@@ -17,6 +17,8 @@ struct SnapshotServer {
     private static let connectTimeout = Nanoseconds.milliseconds(1_000)
     /// The bytes to fetch per request, which is the server's limit.
     private static let chunkBytes = 1 << 20
+    /// Further requests in flight, so that the node reads and sends while a chunk is processed, and a round trip costs no time.
+    private static let chunksAhead: Int = 4
     /// Attempts to resume a download after the connection breaks. Resuming works because nodes keep the files across restarts.
     private static let attemptsMax = 5
 
@@ -50,18 +52,19 @@ struct SnapshotServer {
     /// The next command opens a new connection.
     mutating func disconnect() { connection = nil }
 
-    private mutating func reply(to arguments: [String], within limit: Nanoseconds) throws(Failure) -> Reply {
-        let connection: Connection
-        if let open = self.connection {
-            connection = open
-        } else {
-            connection = try Connection(to: node.client, timeout: SnapshotServer.connectTimeout)
-            connection.stop = stop
-            if let clusterID {
-                try Servers.requireNode(of: clusterID, connection, deadline: monotonicNow() + SnapshotServer.replyTimeout)
-            }
-            self.connection = connection
+    private mutating func connected() throws(Failure) -> Connection {
+        if let connection { return connection }
+        let opened: Connection = try Connection(to: node.client, timeout: SnapshotServer.connectTimeout)
+        opened.stop = stop
+        if let clusterID {
+            try Servers.requireNode(of: clusterID, opened, deadline: monotonicNow() + SnapshotServer.replyTimeout)
         }
+        connection = opened
+        return opened
+    }
+
+    private mutating func reply(to arguments: [String], within limit: Nanoseconds) throws(Failure) -> Reply {
+        let connection: Connection = try connected()
         do throws(Failure) { return try connection.ask(arguments, deadline: monotonicNow() + limit) } catch {
             self.connection = nil
             throw error
@@ -115,13 +118,24 @@ struct SnapshotServer {
         var done = 0
         var size = 1
         var failures = 0
+        var requested: Int = 0
+        // The next command must not get the replies that are left after a failure.
+        defer { if done < size { disconnect() } }
         while done < size {
             let reply: Reply
             do throws(Failure) {
-                reply = try self.reply(
-                    to: ["KV.SNAPSHOT", "FETCH", "\(id)", kind, "\(done)", "\(SnapshotServer.chunkBytes)"],
-                    within: SnapshotServer.replyTimeout)
+                let connection: Connection = try connected()
+                let deadline: Instant = monotonicNow() + SnapshotServer.replyTimeout
+                while requested < size, requested <= done + SnapshotServer.chunksAhead * SnapshotServer.chunkBytes {
+                    try connection.send(
+                        ["KV.SNAPSHOT", "FETCH", "\(id)", kind, "\(requested)", "\(SnapshotServer.chunkBytes)"],
+                        deadline: deadline)
+                    requested += SnapshotServer.chunkBytes
+                }
+                reply = try connection.reply(deadline: deadline)
             } catch {
+                disconnect()
+                requested = done
                 failures += 1
                 if done == 0 || failures == SnapshotServer.attemptsMax || error == .stopped { throw error }
                 poll(nil, 0, 200)
@@ -129,7 +143,8 @@ struct SnapshotServer {
             }
             if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
             guard let parts = reply.elements, parts.count == 2, case .integer(let total) = parts[0],
-                case .bulk(let chunk) = parts[1], !chunk.isEmpty, done == 0 || size == Int(total)
+                case .bulk(let chunk) = parts[1], !chunk.isEmpty, done == 0 || size == Int(total),
+                chunk.count == min(SnapshotServer.chunkBytes, Int(total) - done)
             else { throw Failure("unexpected reply to KV.SNAPSHOT FETCH from \(node.client)") }
             size = Int(total)
             failures = 0
