@@ -14,6 +14,9 @@ package final class NewFile {
     private let descriptor: Int32
     private var isFinished = false
     package private(set) var bytesWritten = 0
+    private var bytesSynced: Int = 0
+    /// One flush of gigabytes at the end would stall the log of a node on the same disk.
+    private static let unsyncedBytesMax: Int = 4 << 20
 
     /// Creates the temporary file.
     ///
@@ -84,6 +87,9 @@ package final class NewFile {
             offset += written
         }
         bytesWritten += view.count
+        if bytesWritten - bytesSynced < NewFile.unsyncedBytesMax { return }
+        guard fdatasync(descriptor) == 0 else { throw .system("can't sync '\(path)'") }
+        bytesSynced = bytesWritten
     }
 
     /// Appends bytes.
