@@ -189,7 +189,10 @@ def test_typos_and_waits_are_explained(new_cluster, tmp_path):
     tool = Process(*cluster.kvctl_command("set", "a", "b"), log=tmp_path / "kvctl.log")
     tool.wait_for("a quorum of nodes must be running")
     followers[0].start()
-    assert tool.wait(60) == 0 and "OK" in tool.output()
+    # The node refuses the command if it is 5 s without a leader, which a slow start can exceed.
+    outcome = tool.wait(60), tool.output().splitlines()[-1].split()[0]
+    cluster.wait_until_ready()
+    assert (*outcome, followers[0].ask("GET", "a")) in [(0, "OK", "b"), (1, "CLUSTERDOWN", None)]
 
 
 @pytest.mark.parametrize(
