@@ -44,6 +44,8 @@ package enum ExportCommand {
         }
         // The cluster may have got its second shard meanwhile.
         _ = try connection.coveringAllShards()
+        // A signal during the last batch must not publish the file either.
+        try connection.stop?.check()
         try run.finish()
         run.bar.clear()
         let seconds = Double((monotonicNow() - started).rawValue) / 1e9
