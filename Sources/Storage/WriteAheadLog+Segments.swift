@@ -40,7 +40,15 @@ extension WriteAheadLog {
         guard let ready = spares.firstIndex(where: { $0.creation == nil && $0.file.byteCount >= needed }) else {
             let isComing = spares.contains { $0.file.byteCount >= needed }
             markCoverage("frameWithoutSegment")
-            if !isComing { requestSpare(byteCount: max(needed, options.segmentBytes), into: &operations) }
+            if isComing { return false }
+            // A compaction frees space only after the frames before it, and the disk may have no room for a whole segment.
+            let compacts: Bool = building?.retiredSegments.isEmpty == false || waiting.contains { !$0.retiredSegments.isEmpty }
+            let sufficientBytes: Int = LogFormat.blocks(pendingBytes + WriteAheadLog.smallSegmentBytes)
+            if compacts, keepsFewSpares, !isDiskFull, sufficientBytes < options.segmentBytes {
+                create(byteCount: sufficientBytes, into: &operations)
+            } else {
+                requestSpare(byteCount: max(needed, options.segmentBytes), into: &operations)
+            }
             return false
         }
         if isLastSpareKept { return false }
