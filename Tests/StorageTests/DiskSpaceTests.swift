@@ -102,6 +102,23 @@ import Testing
         #expect(rig.log.isIdle && rig.disk.errors.isEmpty)
     }
 
+    @Test func aCompactionGetsASegmentForTheFramesBeforeIt() throws {
+        let rig: LogRig = try LogRig(options: LogOptions(segmentBytes: 2 << 20))
+        let payload = [UInt8](repeating: 0, count: 600 << 10)
+        var index: UInt64 = 0
+        while rig.log.isIdle && index < 40 {
+            index += 1
+            rig.append(entries: [Entry(term: Term(1), index: LogIndex(index), kind: .command, payload: payload)])
+            rig.settle()
+            rig.log.segmentsAllowed = 0
+        }
+        rig.log.keepsFewSpares = true
+        #expect(rig.log.isOutOfSegments && sizes(rig).contains(256))
+        rig.log.compact(group: .first, through: LogIndex(index - 1), term: Term(1))
+        rig.settle()
+        #expect(rig.log.isIdle && rig.disk.errors.isEmpty)
+    }
+
     @Test func withLittleSpaceExtraSparesAreRemoved() throws {
         let rig: LogRig = try LogRig(options: LogOptions(segmentBytes: 16 << 10, recycledSegmentsMax: 4, frameBytesMax: 8 << 10))
         fill(rig, 1...16)
