@@ -18,6 +18,18 @@ struct BackgroundPace {
     /// waits for a disk or a peer, and full speed in those pauses would take their CPU and disk.
     private static let commandTime: Nanoseconds = .microseconds(20)
     private static let busyTimeMax: Nanoseconds = .milliseconds(10)
+    /// A node is *loaded* while its commands claim more than a fifth of the time. It then stays busy in their pauses, because a
+    /// backlog that builds up during full speed takes long to drain.
+    private static let loadFactor: UInt64 = 5
+    /// The excess that makes a node loaded, and the most that it may have. A follower gets no commands while another disk stalls.
+    private static let loadTime: Nanoseconds = .milliseconds(100)
+    private static let loadTimeMax: Nanoseconds = .milliseconds(600)
+    /// A log write has stalled if it took this long, and `stallFactor` times as long as usual.
+    private static let stallTimeMin: Nanoseconds = .milliseconds(20)
+    private static let stallFactor: UInt64 = 4
+    /// After a stall, a node with clients stays busy for this multiple of it, so that stalls take under 1 % of the time.
+    private static let backoffFactor: UInt64 = 128
+    private static let backoffMax: Nanoseconds = .milliseconds(30_000)
     /// The time between slices on a busy node without events. On an idle node, slices double in size at this interval.
     private static let interval: Nanoseconds = .microseconds(500)
     /// A longer turn earns no longer slice.
@@ -33,6 +45,12 @@ struct BackgroundPace {
     /// Whether the time of the work is measured. If not, only its size bounds a slice.
     private let isTimed: Bool
     private var idleAt: Instant = Instant(nanoseconds: 0)
+    /// The end of the time that commands have claimed, and of `loadFactor` times that.
+    private var claimedUntil: Instant = Instant(nanoseconds: 0)
+    private var loadedUntil: Instant = Instant(nanoseconds: 0)
+    private var backoffUntil: Instant = Instant(nanoseconds: 0)
+    /// A moving average.
+    private var logWriteTime: Nanoseconds = Nanoseconds(0)
     private var turnAt: Instant = Instant(nanoseconds: 0)
     private var turnTime: Nanoseconds = Nanoseconds(0)
     private var filledAt: Instant = Instant(nanoseconds: 0)
@@ -64,8 +82,25 @@ struct BackgroundPace {
         turnAt = now
         if work == 0 { return }
         let claimed: Nanoseconds = Nanoseconds(options.idleDelay.rawValue + work * BackgroundPace.commandTime.rawValue)
-        idleAt = min(max(idleAt, now) + claimed, now + max(options.idleDelay, BackgroundPace.busyTimeMax))
+        claimedUntil = min(max(claimedUntil, now) + claimed, now + max(options.idleDelay, BackgroundPace.busyTimeMax))
+        let window: UInt64 = BackgroundPace.loadTime.rawValue
+        let load: Nanoseconds = Nanoseconds(BackgroundPace.loadFactor * min(claimed, BackgroundPace.busyTimeMax).rawValue)
+        loadedUntil = min(max(loadedUntil, now) + load, now + BackgroundPace.loadTimeMax)
+        let loadEnd: Instant = Instant(nanoseconds: max(loadedUntil.nanoseconds, window) - window)
+        idleAt = max(claimedUntil, loadEnd, min(backoffUntil, now + BackgroundPace.loadTime))
     }
+
+    /// Call with the duration of each log write. A disk that is saturated or throttled stalls them.
+    mutating func noteLogWrite(_ time: Nanoseconds, now: Instant) {
+        let usual: UInt64 = logWriteTime.rawValue
+        logWriteTime = Nanoseconds(usual - usual / 64 + time.rawValue / 64)
+        if time < BackgroundPace.stallTimeMin || time.rawValue < BackgroundPace.stallFactor * usual { return }
+        let backoff: Nanoseconds = Nanoseconds(BackgroundPace.backoffFactor * time.rawValue)
+        backoffUntil = max(backoffUntil, now + min(backoff, BackgroundPace.backoffMax))
+    }
+
+    /// Call while a client waits for the work.
+    mutating func endBackoff() { backoffUntil = Instant(nanoseconds: 0) }
 
     /// Takes the current turn's slice.
     mutating func slice(debt: Double) -> Slice {

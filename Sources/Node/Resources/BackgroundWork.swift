@@ -23,6 +23,8 @@ final class BackgroundBudget {
     func begin(stateBytes: Int) { pace.begin(stateBytes: stateBytes) }
     func duration(stateBytes: Int) -> Nanoseconds { pace.duration(stateBytes: stateBytes) }
 
+    func noteLogWrite(_ time: Nanoseconds) { pace.noteLogWrite(time, now: context.now.instant) }
+
     /// The part of the thread's time that a job may take now. A leader sizes the steps of replicated work by it. Such a step
     /// can't yield to a command, so a short pause is not enough for the whole thread.
     func share(debt: Double) -> Double { context.now.instant >= quietAt ? 1 : BackgroundPace.share(debt: debt) }
@@ -106,6 +108,7 @@ final class BackgroundScheduler: NodeComponent {
         budget.slice = 0
         let jobs: UInt64 = jobCount
         if jobs == 0 { return }
+        if !parts.isIdle || store.isSavingOnRequest { budget.pace.endBackoff() }
         let slice: BackgroundPace.Slice = budget.pace.slice(debt: max(store.logDebt, store.replayDebt))
         budget.urgentBytes = replica.machine.openViews > 0 || store.writing != nil ? memory.catchUpBytes : 0
         budget.slice = max(slice.bytes, budget.urgentBytes)

@@ -11,13 +11,14 @@ final class LogWriter: NodeComponent {
     private let peers: PeerRouter
     private let clients: ClientTable
     private let recorder: CommandRecorder
+    private let budget: BackgroundBudget
     /// In a sharded cluster no write counts as durable while a strict snapshot holds replies. Otherwise a node without a part could
     /// acknowledge a write that the cut lacks, and its client could then write to a shard that has not recorded yet.
     private var snapshotHold: ReplyGate? { context.topology.isSharded ? gate : nil }
     private let gate: ReplyGate
     /// The last durable write that Raft has not been told of.
     private var heldSequence: UInt64?
-    /// The log write in flight, for the `log-write` latency event.
+    /// The log write in flight.
     private var write: (operation: UInt64, since: Instant)?
     /// Reused for each completion.
     private var durable: [WriteAheadLog.Durable] = []
@@ -30,6 +31,7 @@ final class LogWriter: NodeComponent {
         self.peers = peers.router
         self.clients = clients.table
         recorder = clients.recorder
+        budget = replication.budget
         gate = clients.gate
     }
 
@@ -61,6 +63,7 @@ final class LogWriter: NodeComponent {
     func diskCompleted(_ operation: UInt64) -> Bool {
         if let write, write.operation == operation {
             recorder.noteLatency("log-write", context.now.instant - write.since)
+            budget.noteLogWrite(context.now.instant - write.since)
             self.write = nil
         }
         durable.clear()

@@ -8,13 +8,16 @@ import Testing
 @Suite struct BackgroundPaceTests {
     /// Runs for a second. Clients send `commands` every `period`, or as soon as possible, and a turn with them takes `turn`.
     /// Times are in microseconds, and a byte of background work takes 8 ns.
-    private func run(commands: UInt64, turn: UInt64, period: UInt64 = 0, rate: Int = 1 << 30, debt: Double = 0)
+    private func run(
+        commands: UInt64, turn: UInt64, period: UInt64 = 0, rate: Int = 1 << 30, debt: Double = 0, logWrites: [UInt64] = []
+    )
         -> (percent: Int, longest: Int)
     {
         var options = StateFileOptions()
         options.busyBytesPerSecond = rate
         var pace = BackgroundPace(options, isTimed: true)
         var now = Instant(nanoseconds: 0)
+        for time in logWrites { pace.noteLogWrite(.microseconds(time), now: now) }
         var arrival: Instant = now
         var (total, longest): (UInt64, UInt64) = (0, 0)
         while now.nanoseconds < 1_000_000_000 {
@@ -45,6 +48,21 @@ import Testing
     @Test func theRateAppliesInShortPausesButNotToDebt() {
         expectEqual(run(commands: 50, turn: 100, period: 1_000, rate: 8 << 20).percent, 6)
         #expect(run(commands: 50, turn: 100, period: 1_000, rate: 8 << 20, debt: 1).percent >= 40)
+    }
+
+    @Test func aSteadyLoadIsPacedInItsPausesToo() {
+        // The rate allows 6 %, and recognizing the load takes 0.15 s.
+        #expect(run(commands: 12, turn: 50, period: 1_000, rate: 8 << 20).percent <= 21)
+        #expect(run(commands: 12, turn: 50, period: 5_000, rate: 8 << 20).percent >= 90)
+    }
+
+    @Test func aStalledLogWriteSlowsTheWorkDownWhileThereAreClients() {
+        func percent(period: UInt64, _ logWrites: [UInt64]) -> Int {
+            run(commands: 1, turn: 20, period: period, rate: 8 << 20, logWrites: logWrites).percent
+        }
+        #expect(percent(period: 5_000, [300, 300, 90_000]) <= 7)
+        #expect(percent(period: 5_000, [300, 300, 9_000]) >= 95)
+        #expect(percent(period: 2_000_000, [300, 300, 90_000]) >= 89)
     }
 
     @Test func theThrottleHoldsInProportionToTheLogsGrowthUpToALimit() {
