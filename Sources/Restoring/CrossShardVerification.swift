@@ -1,5 +1,6 @@
 import Base
 import Database
+import Node
 import DistributedSnapshot
 
 /// Checks that the restored states of a cluster's shards fit together (docs/internals/snapshot-restoring.md, "Several shards").

@@ -1,5 +1,6 @@
 import Base
 import Database
+import Node
 
 /// Checks that a shard and the transactions of one home agree, given the messages between them that are not applied yet
 /// (docs/internals/snapshot-restoring.md, "Transactions across shards").
@@ -7,24 +8,6 @@ import Database
 /// The home sends a shard nothing but `release` while it waits for an answer, and messages arrive in order. So the last message
 /// in each direction decides what the shard must hold.
 struct TransactionVerification {
-    typealias Coordinated = (id: UInt64, isCommitted: Bool, locked: [ShardID], asked: [ShardID])
-    typealias Share = (home: ShardID, id: UInt64, isLocked: Bool)
-    typealias Sent = (to: ShardID, number: UInt64, id: UInt64, kind: TransactionMessage.Kind)
-
-    /// A shard's `TransactionSummary` without the payloads of its messages.
-    struct Shard {
-        let id: ShardID
-        let coordinated: [Coordinated]
-        let shares: [Share]
-        let sent: [Sent]
-        /// By sender: the number of the last message that it has applied.
-        let received: [UInt64]
-
-        fileprivate func messagesUnderWay(to other: Shard) -> [(id: UInt64, kind: TransactionMessage.Kind)] {
-            sent.filter { $0.to == other.id && $0.number > other.received[id.rawValue] }.map { ($0.id, $0.kind) }
-        }
-    }
-
     /// What the two states say about one transaction.
     private struct Progress {
         enum Expectation { case nothing, vote, locks, replies }
@@ -68,7 +51,7 @@ struct TransactionVerification {
     let problems: [String]
 
     /// The two may be the same shard. No message between them may be lost.
-    init(home: Shard, participant: Shard) {
+    init(home: ShardOutline.Transactions, participant: ShardOutline.Transactions) {
         var all: [UInt64: Progress] = [:]
         for transaction in home.coordinated {
             if transaction.locked.contains(participant.id) { all[transaction.id, default: Progress()].expected = .locks }
@@ -93,11 +76,8 @@ struct TransactionVerification {
     private static let requests: [TransactionMessage.Kind] = [.lock, .tryLock, .commit, .release]
 }
 
-extension TransactionVerification.Shard {
-    init(_ summary: TransactionSummary, received: [UInt64]) {
-        self.init(
-            id: summary.shard, coordinated: summary.coordinated.map { ($0.id, $0.isCommitted, $0.locked, $0.asked) },
-            shares: summary.shares, sent: summary.sent.map { ($0.to, $0.number, $0.message.id, $0.message.kind) },
-            received: received)
+extension ShardOutline.Transactions {
+    fileprivate func messagesUnderWay(to other: Self) -> [(id: UInt64, kind: TransactionMessage.Kind)] {
+        sent.filter { $0.to == other.id && $0.number > other.received[id.rawValue] }.map { ($0.id, $0.kind) }
     }
 }

@@ -25,7 +25,10 @@ import Testing
         return try cluster.parts(of: #require(id))
     }
 
-    private func store(_ parts: [SnapshotPartFile], of cluster: MiniCluster, editing edit: (Entry) -> Entry = { $0 }) throws
+    private func store(
+        _ parts: [SnapshotPartFile], of cluster: MiniCluster, skipsDatabases: Bool = false,
+        editing edit: (Entry) -> Entry = { $0 }
+    ) throws
         -> SnapshotFiles
     {
         let disk = MemoryDisk()
@@ -39,8 +42,17 @@ import Testing
                 : Derivation(of: part.header, from: base) {
                     $0 > raft.commitIndex ? [] : raft.entries(from: $0, through: $0)?.map(edit)
                 }
-            var reducer = PartReducer(file: "part", part.header, try #require(derivation), commands: .standard)
-            try bytes.withView { try reducer.append($0) }
+            let encoded = try #require(machine.node?.components.replication.archive[part.part.id]?.outline)
+            let outline = try #require(encoded.withView { PartOutline(decoding: $0, partBytes: bytes.count) })
+            var reducer = PartReducer(
+                file: "part", part.header, try #require(derivation), outline: skipsDatabases ? outline.state : nil,
+                commands: .standard)
+            let skipped = skipsDatabases ? outline.database : 0..<0
+            try bytes.withView {
+                try reducer.append($0.slice(0, skipped.lowerBound))
+                if skipsDatabases { try reducer.skipDatabase(byteCount: skipped.count) }
+                try reducer.append($0.dropFirst(skipped.upperBound))
+            }
             disk.files[StoredPart.fileName(of: machine.id)] = try reducer.finish().flatMap(\.buffer.view.array)
             if base.nodeID == machine.id {
                 disk.files[StoredPart.stateFileName(of: machine.id)] = bytes.withView(Compressor.compress)
@@ -49,13 +61,13 @@ import Testing
         return SnapshotFiles(DecompressingSource(disk), path: "backup", clusterID: cluster.clusterID, commands: .standard)
     }
 
-    @Test func everyNodesDatabaseAndOutlineFollowFromOneState() throws {
+    @Test(arguments: [false, true]) func everyNodesDatabaseAndOutlineFollowFromOneState(skipsDatabases: Bool) throws {
         let cluster = try MiniCluster.serving(shards: 2, nodes: 3)
         _ = cluster.call("RPUSH list x 1", "HSET hash f v", "SET later x EX 1000", "ZADD scores 1 m", "SETRANGE long 70000 x")
         var (derived, shares) = (0, 0)
         for turns in 0..<12 {
             let parts = try cut(cluster, after: turns)
-            let files = try store(parts, of: cluster)
+            let files = try store(parts, of: cluster, skipsDatabases: skipsDatabases)
             for whole in parts {
                 let part = try files.part(StoredPart.fileName(of: whole.header.nodeID))
                 let outline = try files.outline(of: part)

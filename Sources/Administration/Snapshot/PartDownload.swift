@@ -62,20 +62,32 @@ final class PartDownload {
         }
     }
 
+    /// Nil if the node has restarted since the snapshot, or runs an earlier release.
+    private func outline() throws(Failure) -> PartOutline? {
+        let bytes: ByteBuffer = ByteBuffer()
+        do throws(Failure) { try server.fetch(id, "OUTLINE") { bytes.append($0) } } catch {
+            if error == .stopped { throw error }
+            return nil
+        }
+        return withExtendedLifetime(bytes) { PartOutline(decoding: bytes.view, partBytes: byteCount) }
+    }
+
     /// Writes the part and, without a derivation, its state file. Returns their size.
     ///
     /// - Parameter progress: called with the size of each chunk.
     func store(_ derivation: Derivation?, in target: SnapshotTarget, progress: (Int) throws(Failure) -> Void) throws(Failure)
         -> Int
     {
+        let outline: PartOutline? = derivation == nil ? nil : try outline()
         var reducer: PartReducer = PartReducer(
-            file: "the part of node \(node)", header, derivation ?? Derivation(base: header.nodeID), commands: .standard)
+            file: "the part of node \(node)", header, derivation ?? Derivation(base: header.nodeID), outline: outline?.state,
+            commands: .standard)
         let state: NewFile? = derivation == nil ? try target.file(StoredPart.stateFileName(of: header.nodeID).text) : nil
         let compressor: Compressor = Compressor(byteCount: byteCount, threads: PartDownload.compressionThreads)
         let compressed: ByteBuffer = ByteBuffer()
         let wrongSize: Failure = Failure("the node's file does not have the \(byteCount) bytes that the node reported")
         var remaining: Int = byteCount
-        try server.fetch(id, "PART") { (chunk) throws(Failure) in
+        func take(_ chunk: ByteView) throws(Failure) {
             remaining -= chunk.count
             if remaining < 0 { throw wrongSize }
             do throws(StorageError) { try reducer.append(chunk) } catch { throw Failure("\(error)") }
@@ -86,6 +98,13 @@ final class PartDownload {
             }
             try progress(chunk.count)
         }
+        if let database = outline?.database {
+            try server.fetch(id, "PART", to: database.lowerBound, take)
+            do throws(StorageError) { try reducer.skipDatabase(byteCount: database.count) } catch { throw Failure("\(error)") }
+            remaining -= database.count
+            try progress(database.count)
+        }
+        try server.fetch(id, "PART", from: outline?.database.upperBound ?? 0, take)
         if remaining > 0 { throw wrongSize }
         let blocks: [DiskBlock]
         do throws(StorageError) { blocks = try reducer.finish() } catch { throw Failure("\(error)") }

@@ -110,15 +110,17 @@ struct SnapshotServer {
     /// Downloads one of the node's snapshot files in chunks.
     ///
     /// - Parameters:
-    ///   - kind: "PART" or "MANIFEST".
+    ///   - kind: "PART", "MANIFEST" or "OUTLINE".
+    ///   - start, end: multiples of 4096, for only a range of the file.
     ///   - take: receives each chunk.
     mutating func fetch(
-        _ id: SnapshotID, _ kind: String, _ take: (ByteView) throws(Failure) -> Void
+        _ id: SnapshotID, _ kind: String, from start: Int = 0, to end: Int = .max,
+        _ take: (ByteView) throws(Failure) -> Void
     ) throws(Failure) {
-        var done = 0
-        var size = 1
+        var done: Int = start
+        var size: Int = start + 1
         var failures = 0
-        var requested: Int = 0
+        var requested: Int = start
         // The next command must not get the replies that are left after a failure.
         defer { if done < size { disconnect() } }
         while done < size {
@@ -127,26 +129,25 @@ struct SnapshotServer {
                 let connection: Connection = try connected()
                 let deadline: Instant = monotonicNow() + SnapshotServer.replyTimeout
                 while requested < size, requested <= done + SnapshotServer.chunksAhead * SnapshotServer.chunkBytes {
-                    try connection.send(
-                        ["KV.SNAPSHOT", "FETCH", "\(id)", kind, "\(requested)", "\(SnapshotServer.chunkBytes)"],
-                        deadline: deadline)
-                    requested += SnapshotServer.chunkBytes
+                    let count: Int = min(SnapshotServer.chunkBytes, end - requested)
+                    try connection.send(["KV.SNAPSHOT", "FETCH", "\(id)", kind, "\(requested)", "\(count)"], deadline: deadline)
+                    requested += count
                 }
                 reply = try connection.reply(deadline: deadline)
             } catch {
                 disconnect()
                 requested = done
                 failures += 1
-                if done == 0 || failures == SnapshotServer.attemptsMax || error == .stopped { throw error }
+                if done == start || failures == SnapshotServer.attemptsMax || error == .stopped { throw error }
                 poll(nil, 0, 200)
                 continue
             }
             if reply.isError { throw Failure("\(node.client): \(reply.text ?? "error")") }
             guard let parts = reply.elements, parts.count == 2, case .integer(let total) = parts[0],
-                case .bulk(let chunk) = parts[1], !chunk.isEmpty, done == 0 || size == Int(total),
-                chunk.count == min(SnapshotServer.chunkBytes, Int(total) - done)
+                case .bulk(let chunk) = parts[1], !chunk.isEmpty, done == start || size == min(Int(total), end),
+                chunk.count == min(SnapshotServer.chunkBytes, min(Int(total), end) - done)
             else { throw Failure("unexpected reply to KV.SNAPSHOT FETCH from \(node.client)") }
-            size = Int(total)
+            size = min(Int(total), end)
             failures = 0
             var problem: Failure?
             chunk.withView { view in do throws(Failure) { try take(view) } catch { problem = error } }

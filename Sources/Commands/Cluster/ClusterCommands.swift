@@ -39,7 +39,7 @@ enum ClusterCommands {
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(1)", summary: "Aborts a snapshot that this node started."),
                 CommandDefinition(
-                    "fetch", "id:i (PART | MANIFEST) offset:i count:i",
+                    "fetch", "id:i (PART | MANIFEST | OUTLINE) offset:i count:i",
                     arity: 6, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.2.0",
                     complexity: "O(N) for N bytes", summary: "Returns a byte range of a snapshot file stored on this node."),
                 CommandDefinition(

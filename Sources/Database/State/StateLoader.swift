@@ -33,6 +33,10 @@ package final class StateLoader {
     /// Whether all input has been received.
     private(set) var isInputComplete = false
     private(set) var machine: StateMachine?
+    /// From the header. Reading them through `machine` would retain it for every key.
+    private var seed: UInt64 = 0
+    private var changeCount: UInt64 = 0
+    private var milliseconds: Int64 = 0
     private var keyspace: Keyspace?
     private var systemKeys: SystemKeyValidator?
     private(set) var database = 0
@@ -260,6 +264,9 @@ package final class StateLoader {
         counts = [Int](repeating: 0, count: keys.count)
         keyspace = created.execution.keyspaces[0]
         machine = created
+        seed = created.seed
+        changeCount = created.execution.changes
+        milliseconds = created.time.milliseconds
         if buildsState || survey != nil { systemKeys = SystemKeyValidator(created.execution) }
     }
 
@@ -298,13 +305,13 @@ package final class StateLoader {
 
     @inline(__always)
     private func entry(_ code: UInt8, _ reader: inout StateReader) throws(StateReadError) {
-        guard let machine, let keyspace else { throw .bad("data precedes the header") }
+        if counts.isEmpty { throw .bad("data precedes the header") }
         guard let type = ValueType(rawValue: code & 7) else { throw .bad("a value has an unknown type") }
         let changes = try reader.number()
-        if changes >= machine.execution.changes { throw .bad("a key's change number is out of range") }
-        var head = Head(type: type, form: code >> 4 & 7, version: machine.execution.changes - changes)
+        if changes >= changeCount { throw .bad("a key's change number is out of range") }
+        var head = Head(type: type, form: code >> 4 & 7, version: changeCount - changes)
         if code & StateFormat.expiryBit != 0 {
-            let expiryTime = machine.time.milliseconds &+ (try reader.signed())
+            let expiryTime = milliseconds &+ (try reader.signed())
             if expiryTime < 0 { throw .bad("an expiry time is out of range") }
             head.expiryTime = expiryTime
         }
@@ -312,12 +319,13 @@ package final class StateLoader {
         if type != .string {
             let builder =
                 version == 1 && type == .list && head.form == StateForm.table
-                ? ListBuilderOfVersion1(self, seed: machine.seed, buildsState: buildsState)
-                : try ValueBuilder.make(type, form: head.form, seed: machine.seed, buildsState: buildsState)
+                ? ListBuilderOfVersion1(self, seed: seed, buildsState: buildsState)
+                : try ValueBuilder.make(type, form: head.form, seed: seed, buildsState: buildsState)
             open = (key.array, head, builder)
             return
         }
         if !buildsState && survey?.keeps(key, in: database) != true { return try skipString(key, head, &reader) }
+        guard let keyspace else { throw .bad("data precedes the header") }
         let entry: StoredKey
         var digest = self.digest(key, head)
         switch head.form {
@@ -325,7 +333,7 @@ package final class StateLoader {
             let integer = try reader.signed()
             entry = allocate(key, head, flags: [.integer], capacity: StoredKey.byteCount(of: integer), in: keyspace)
             entry.integerField = integer
-            digest.append(withDecimal(integer) { Digest($0, seed: machine.seed) })
+            digest.append(withDecimal(integer) { Digest($0, seed: seed) })
         case StateForm.plain, StateForm.raw:
             let count = try reader.count()
             let isLong = count > Digest.chunkBytes
@@ -335,22 +343,28 @@ package final class StateLoader {
             entry = allocate(key, head, flags: head.form == StateForm.raw ? [.raw] : [], capacity: count, in: keyspace)
             entry.lengthField = count
             if isLong {
-                open = (key.array, head, LongStringBuilder(seed: machine.seed, entry: entry))
+                open = (key.array, head, LongStringBuilder(seed: seed, entry: entry))
                 return
             }
             reader = ahead
             entry.bytesStart.copyMemory(from: bytes.start, byteCount: bytes.count)
-            digest.append(Digest(bytes, seed: machine.seed))
+            digest.append(Digest(bytes, seed: seed))
         default: throw .bad("a value has an unknown encoding")
         }
         try insert(entry, digest, keyspace)
     }
 
     func digest(_ key: ByteView, _ head: Head) -> Digest {
-        var digest = Digest(key, seed: machine?.seed ?? 0)
+        var digest: Digest = nameDigest(key, head)
+        digest.append(head.version)
+        return digest
+    }
+
+    @inline(__always)
+    private func nameDigest(_ key: ByteView, _ head: Head) -> Digest {
+        var digest: Digest = Digest(key, seed: seed)
         digest.append(UInt64(head.type.rawValue))
         digest.append(UInt64(bitPattern: head.expiryTime ?? -1))
-        digest.append(head.version)
         return digest
     }
 
@@ -389,14 +403,18 @@ package final class StateLoader {
     }
 
     /// Counts a key in verify-only mode. Duplicate keys are left to the digest check.
-    private func skip(_ digest: Digest) throws(StateReadError) {
+    @inline(__always)
+    private func skip(_ name: Digest, _ head: Head, value: Digest) throws(StateReadError) {
         if counts[database] == keys[database] { throw .bad("a database has more keys than declared") }
+        survey?.add(name: name, value: value, in: database)
+        var digest: Digest = name
+        digest.append(head.version)
+        digest.append(value)
         count(digest)
     }
 
     /// Reads a string in verify-only mode, a long one in chunks.
     private func skipString(_ key: ByteView, _ head: Head, _ reader: inout StateReader) throws(StateReadError) {
-        guard let seed = machine?.seed else { return }
         let value: Digest
         switch head.form {
         case StateForm.integer:
@@ -411,23 +429,16 @@ package final class StateLoader {
             value = Digest(try reader.bytes(bytes), seed: seed)
         default: throw .bad("a value has an unknown encoding")
         }
-        survey?.add(key, head, value: value, in: database, seed: seed)
-        var digest: Digest = self.digest(key, head)
-        digest.append(value)
-        try skip(digest)
+        try skip(nameDigest(key, head), head, value: value)
     }
 
     private func add(_ key: [UInt8], _ head: Head, _ builder: ValueBuilder) throws(StateReadError) {
         guard let keyspace else { throw .bad("data precedes the header") }
+        let string: StoredKey? = head.type == .string ? (builder as? LongStringBuilder)?.takeEntry() : nil
+        if !buildsState && string == nil { return try skip(key.withView { nameDigest($0, head) }, head, value: builder.digest) }
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
-        if head.type == .string, let entry = (builder as? LongStringBuilder)?.takeEntry() {
-            return try insert(entry, digest, keyspace)
-        }
-        if !buildsState {
-            if let survey { key.withView { survey.add($0, head, value: builder.digest, in: database, seed: builder.seed) } }
-            return try skip(digest)
-        }
+        if let string { return try insert(string, digest, keyspace) }
         let value = builder.finish()
         let entry = key.withView { allocate($0, head, flags: [], capacity: value.entryCapacity, in: keyspace) }
         entry.setObject(Unmanaged.passRetained(value))

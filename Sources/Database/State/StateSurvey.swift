@@ -11,7 +11,10 @@ package final class StateSurvey {
     private var counts: [Int] = Array(repeating: 0, count: Execution.databases)
     private var sums: [Digest] = Array(repeating: Digest(), count: Execution.databases)
 
-    package init() {}
+    private let keepsSystemKeys: Bool
+
+    /// - Parameter keepsSystemKeys: false for a node, which has them in its own state.
+    package init(keepsSystemKeys: Bool = true) { self.keepsSystemKeys = keepsSystemKeys }
 
     /// Equals `StateMachine.storedKeyCount` of the whole state.
     package var keyCount: Int { counts.reduce(0, +) }
@@ -26,15 +29,15 @@ package final class StateSurvey {
         return digest
     }
 
+    @inline(__always)
     func keeps(_ key: ByteView, in database: Int) -> Bool {
-        database == Execution.databases && !key.isEmpty && Self.keptKinds.contains { $0.rawValue == key[0] }
+        database == Execution.databases && keepsSystemKeys && !key.isEmpty && Self.keptKinds.contains { $0.rawValue == key[0] }
     }
 
-    func add(_ key: ByteView, _ head: StateLoader.Head, value: Digest, in database: Int, seed: UInt64) {
+    /// - Parameter name: the digest of the key, its type and its expiry time.
+    func add(name: Digest, value: Digest, in database: Int) {
         if database == Execution.databases { return }
-        var digest: Digest = Digest(key, seed: seed)
-        digest.append(UInt64(head.type.rawValue))
-        digest.append(UInt64(bitPattern: head.expiryTime ?? -1))
+        var digest: Digest = name
         digest.append(value)
         sums[database].add(digest)
         counts[database] += 1

@@ -140,15 +140,16 @@ struct SnapshotCommands: LocalCommandFamily {
         connection.writer.ok()
     }
 
-    /// KV.SNAPSHOT FETCH id PART|MANIFEST offset count: replies with the size of this node's file and up to `count` bytes from
+    /// KV.SNAPSHOT FETCH id PART|MANIFEST|OUTLINE offset count: replies with the size of this node's file and up to `count` bytes from
     /// `offset`. Both arguments must be multiples of 4096.
     private func snapshotFetch() {
         guard let id = snapshotID(arguments[2]), let item = archive[id] else {
             return replyError(Self.noSuchSnapshot)
         }
         let isPart = arguments[3].equalsIgnoringCase("part")
-        if !isPart && !arguments[3].equalsIgnoringCase("manifest") { return replyError("ERR syntax error") }
-        guard let size = isPart ? item.partBytes : item.manifestBytes else {
+        let isOutline: Bool = arguments[3].equalsIgnoringCase("outline")
+        if !isPart && !isOutline && !arguments[3].equalsIgnoringCase("manifest") { return replyError("ERR syntax error") }
+        guard let size = isPart ? item.partBytes : isOutline ? item.outline?.count : item.manifestBytes else {
             return replyError("ERR this node has no such file of the snapshot")
         }
         let block = LogOptions.blockBytes
@@ -159,8 +160,14 @@ struct SnapshotCommands: LocalCommandFamily {
                 "ERR offset and count must be multiples of \(block), the count at most \(Self.fetchBytesMax), and the offset within the file of \(size) bytes"
             )
         }
+        let length: Int = min(Int(count), size - Int(offset))
+        if isOutline, let outline = item.outline {
+            connection.writer.array(2)
+            connection.writer.integer(size)
+            return outline.withView { connection.writer.bulk($0.slice(Int(offset), length)) }
+        }
         let name = isPart ? SnapshotFile.part(id).name : SnapshotFile.manifest(id).name
-        downloads.read(name, offset: Int(offset), count: min(Int(count), size - Int(offset)), fileBytes: size, for: connection)
+        downloads.read(name, offset: Int(offset), count: length, fileBytes: size, for: connection)
     }
 
     private static let fetchBytesMax: Int64 = 1 << 20
@@ -229,7 +236,7 @@ struct SnapshotCommands: LocalCommandFamily {
 
     static let snapshotHelp = [
         "ABORT <id>", "    Abort a snapshot that this node started.",
-        "FETCH <id> PART|MANIFEST <offset> <count>", "    Return a byte range of a snapshot file stored on this node.",
+        "FETCH <id> PART|MANIFEST|OUTLINE <offset> <count>", "    Return a byte range of a snapshot file stored on this node.",
         "LIST", "    List the snapshots known to this node.",
         "LOG <index>", "    Return the first, committed and applied log index, the leader, and committed entries from <index>.",
         "REMOTE <lag> <failure>", "    Used by 'kvctl snapshot schedule'.",

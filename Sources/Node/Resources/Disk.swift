@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import Storage
 
 /// The node's access to its data directory: the write-ahead log, and the numbering of all disk operations.
@@ -44,11 +45,10 @@ final class Disk: NodeComponent {
 
     // MARK: reading files back
 
-    func readBack(_ writer: StateFileWriter, buildsState: Bool = false) -> FileReadBack {
+    func readBack(_ writer: StateFileWriter, buildsState: Bool = false, survey: StateSurvey? = nil) -> FileReadBack {
         FileReadBack(
             writer.name, byteCount: writer.byteCount, kind: writer.header.kind, buildsState: buildsState,
-            options: context.options,
-            account: context.account)
+            options: context.options, account: context.account, survey: survey)
     }
 
     /// Requests the next chunk of a file, if it needs one.

@@ -15,6 +15,8 @@ final class SnapshotArchive {
         /// The sizes of the files on disk, in bytes; nil if the file does not exist.
         var partBytes: Int?
         var manifestBytes: Int?
+        /// The encoded `PartOutline`, while the part exists. A restart loses it.
+        var outline: [UInt8]?
         /// The manifest file can't be read. It is never served, and is deleted with the snapshot's other files.
         var hasDamagedManifest = false
         /// Set only on the initiator.
@@ -102,8 +104,11 @@ final class SnapshotArchive {
 
     func partCreated(_ part: SnapshotPart) { change(part.id) { $0.summary = part.summary } }
 
-    func stored(part id: SnapshotID, bytes: Int) {
-        change(id) { $0.partBytes = bytes }
+    func stored(part id: SnapshotID, bytes: Int, outline: PartOutline? = nil) {
+        change(id) {
+            $0.partBytes = bytes
+            $0.outline = outline?.encoded
+        }
         trim()
     }
 
@@ -141,7 +146,10 @@ final class SnapshotArchive {
         }
         toDiscard.append(SnapshotFile.part(item.id).name)
         space.dropped(bytes)
-        change(item.id) { $0.partBytes = nil }
+        change(item.id) {
+            $0.partBytes = nil
+            $0.outline = nil
+        }
         return (item.id, bytes)
     }
 
@@ -156,6 +164,7 @@ final class SnapshotArchive {
         space.dropped(self[id]?.partBytes ?? 0)
         change(id) {
             $0.partBytes = nil
+            $0.outline = nil
             $0.manifestBytes = nil
             $0.hasDamagedManifest = false
         }

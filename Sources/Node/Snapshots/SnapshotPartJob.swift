@@ -32,8 +32,17 @@ final class SnapshotPartJob {
     /// When the other nodes are next told of progress; nil before the first slice.
     var reportAt: Instant?
     let scratch = ByteBuffer(capacity: 1 << 16)
+    /// The read-back fills it in.
+    let survey: StateSurvey = StateSurvey(keepsSystemKeys: false)
+    private let shard: ShardOutline?
+    private let keyCount: Int
+    private var databaseOffset: Int = 0
+    private var channelsOffset: Int = 0
 
-    init(_ id: SnapshotID, _ record: StateView, _ state: LocalState, _ writer: StateFileWriter) {
+    /// - Parameter machine: the state of which `record` was just opened.
+    init(_ id: SnapshotID, _ record: StateView, of machine: StateMachine, _ state: LocalState, _ writer: StateFileWriter) {
+        shard = ShardOutline(machine)
+        keyCount = machine.storedKeyCount
         self.id = id
         self.record = record
         self.state = LocalState.Encoder(state)
@@ -54,6 +63,7 @@ final class SnapshotPartJob {
         case .database:
             let isComplete = record.encode(into: scratch, budgetBytes: budgetBytes)
             writer.append(scratch.view, to: .database)
+            databaseOffset = writer.sectionOffset
             if isComplete { step = .channels }
         case .channels: appendContents(budgetBytes)
         case .written: break
@@ -78,10 +88,17 @@ final class SnapshotPartJob {
             }
         }
         writer.append(scratch.view, to: .channels)
+        channelsOffset = writer.sectionOffset
         if content < part.contents.count { return }
         writer.finish()
         step = .written
         self.part?.contents = []
+    }
+
+    /// Valid after the read-back. Nil if that had no memory to decode every key.
+    var outline: PartOutline? {
+        if survey.keyCount != keyCount { return nil }
+        return PartOutline(database: databaseOffset..<channelsOffset, state: StateOutline(survey, shard))
     }
 
     /// Whether the next slice can be encoded, or read back.

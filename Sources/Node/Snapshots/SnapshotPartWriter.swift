@@ -84,7 +84,7 @@ final class SnapshotPartWriter {
         let writer = StateFileWriter(
             name: SnapshotFile.part(id).name, header: header, chunkBytes: context.options.stateFiles.chunkBytes)
         budget.begin(stateBytes: replica.usedMemory)
-        archive.addJob(SnapshotPartJob(id, record, state, writer))
+        archive.addJob(SnapshotPartJob(id, record, of: replica.machine, state, writer))
         return true
     }
 
@@ -165,7 +165,7 @@ final class SnapshotPartWriter {
 
     private func succeed(_ job: SnapshotPartJob, _ report: Report) {
         archive.removeJob(job)
-        archive.stored(part: job.id, bytes: job.writer.byteCount)
+        archive.stored(part: job.id, bytes: job.writer.byteCount, outline: job.outline)
         context.channelEvents?.append(.partStored(job.id))
         report(.stored, job.id)
     }
@@ -238,7 +238,7 @@ final class SnapshotPartWriter {
         context.isTurnWanted = true
         if job.publication == operation {
             check(job.step == .written && job.record.isComplete, "a durable part is complete")
-            job.readBack = disk.readBack(job.writer)
+            job.readBack = disk.readBack(job.writer, survey: job.survey)
         }
         return true
     }

@@ -28,6 +28,8 @@ struct PartSections {
         }
     }
 
+    mutating func skip(_ byteCount: Int) throws(StorageError) { try reader.skip(byteCount) }
+
     func finish() throws(StorageError) -> StateFileHeader {
         try reader.finish()
         guard let header = reader.header else { unreachable("a complete file has a header") }
@@ -40,14 +42,20 @@ package struct PartReducer {
     private var sections: PartSections
     private var derivation: Derivation
     private let survey: StateSurvey = StateSurvey()
-    /// Only for a database that differs from the stored one, whose outline can't be read there.
+    /// Only for a database that differs from the stored one, and whose node has no outline.
     private var loader: SnapshotPartFile.Loader?
 
-    /// - Parameter file: the part's name in error messages.
-    package init(file: String, _ header: StateFileHeader, _ derivation: Derivation, commands: CommandTable) {
+    /// - Parameters:
+    ///   - file: the part's name in error messages.
+    ///   - outline: the node's own. With it, the database may be skipped.
+    package init(
+        file: String, _ header: StateFileHeader, _ derivation: Derivation, outline: StateOutline? = nil, commands: CommandTable
+    ) {
         sections = PartSections(file: file, clusterID: header.clusterID, nodeID: header.nodeID)
         self.derivation = derivation
         if derivation.entries.isEmpty { return }
+        self.derivation.outline = outline
+        if outline != nil { return }
         loader = SnapshotPartFile.Loader(file: file, clusterID: header.clusterID, nodeID: nil, commands: commands, survey: survey)
     }
 
@@ -56,10 +64,16 @@ package struct PartReducer {
         try loader?.append(bytes)
     }
 
+    /// Leaves out the database, which must come next.
+    package mutating func skipDatabase(byteCount: Int) throws(StorageError) {
+        check(loader == nil, "a database is skipped only if its outline is known")
+        try sections.skip(byteCount)
+    }
+
     /// Returns the new file's bytes, in order.
     package mutating func finish() throws(StorageError) -> [DiskBlock] {
         let header: StateFileHeader = try sections.finish()
-        if let machine = try loader?.finish().machine { derivation.outline = StateOutline(survey, machine) }
+        if let machine = try loader?.finish().machine { derivation.outline = StateOutline(survey, ShardOutline(machine)) }
         loader = nil
         let encoded: ByteBuffer = ByteBuffer()
         derivation.encode(into: encoded)

@@ -124,7 +124,9 @@ package final class SnapshotFiles {
         let file: SnapshotPartFile = try stateFile(name, survey: survey)
         return (
             file,
-            Surveyed(header: file.header, digest: file.part.summary.stateDigest, outline: StateOutline(survey, file.machine))
+            Surveyed(
+                header: file.header, digest: file.part.summary.stateDigest,
+                outline: StateOutline(survey, ShardOutline(file.machine)))
         )
     }
 

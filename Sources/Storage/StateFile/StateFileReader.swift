@@ -31,6 +31,8 @@ package struct StateFileReader {
     private var chunks: UInt64 = 0
     private var payloadBytes: UInt64 = 0
     private var digest: UInt64 = 0
+    /// Once chunks were skipped, the others are verified only by their own checksums and offsets.
+    private var hasSkipped: Bool = false
 
     /// - Parameters:
     ///   - file: the name to use in error messages.
@@ -49,6 +51,16 @@ package struct StateFileReader {
     package mutating func append(_ bytes: ByteView) {
         release()
         input.append(bytes)
+    }
+
+    /// Leaves out whole chunks. Call it only when all bytes so far were consumed.
+    ///
+    /// - Throws: `damaged` if they end within a chunk.
+    package mutating func skip(_ byteCount: Int) throws(StorageError) {
+        release()
+        guard header != nil, input.isEmpty else { throw .damaged(file: file, offset: offset, reason: "a chunk is truncated") }
+        offset += byteCount
+        hasSkipped = true
     }
 
     /// The next item, or nil if more bytes are needed.
@@ -121,7 +133,7 @@ package struct StateFileReader {
         guard
             CRC32C.checksum(view.slice(4, end - 4), continuing: header.checksumSeed) == view.integer(at: 0, as: UInt32.self)
         else { throw .damaged(file: file, offset: offset, reason: "a chunk's checksum is wrong") }
-        guard chunk.number == chunks + 1, chunk.offset == offset, view.integer(at: 12, as: UInt32.self) == 0 else {
+        guard chunk.number == chunks + 1 || hasSkipped, chunk.offset == offset, view.integer(at: 12, as: UInt32.self) == 0 else {
             throw .damaged(
                 file: file, offset: offset,
                 reason: "found misplaced chunk \(chunk.number), which belongs at offset \(chunk.offset)")
@@ -131,9 +143,8 @@ package struct StateFileReader {
         }
         let payload = view.slice(StateFileFormat.chunkHeaderBytes, chunk.payloadBytes)
         if chunk.section == .trailer {
-            guard chunk.payloadBytes == StateFileFormat.trailerBytes, payload.integer(at: 0, as: UInt64.self) == chunks,
-                payload.integer(at: 8, as: UInt64.self) == payloadBytes,
-                payload.integer(at: 16, as: UInt64.self) == digest
+            guard chunk.payloadBytes == StateFileFormat.trailerBytes,
+                hasSkipped || [0, 8, 16].map({ payload.integer(at: $0, as: UInt64.self) }) == [chunks, payloadBytes, digest]
             else { throw .damaged(file: file, offset: offset, reason: "its trailer does not match its chunks") }
             isComplete = true
             handOut(view.count)

@@ -15,6 +15,9 @@ package struct StateFileWriter {
     /// The trailer is written: nothing more can be appended.
     package private(set) var isFinished = false
 
+    /// Where in the file the section of the last `append` began or continued.
+    package private(set) var sectionOffset: Int = 0
+
     private let chunkBytes: Int
     private var chunk: DiskBlock?
     private var section = StateFileSection.trailer
@@ -48,7 +51,10 @@ package struct StateFileWriter {
     package mutating func append(_ bytes: ByteView, to section: StateFileSection) {
         check(section != .trailer, "only the writer appends the trailer")
         check(!isFinished, "nothing is appended to a finished file")
-        if section != self.section { closeChunk() }
+        if section != self.section {
+            closeChunk()
+            sectionOffset = offset
+        }
         self.section = section
         var rest = bytes
         while !rest.isEmpty {

@@ -193,7 +193,7 @@ import Testing
                 if shard == leaderless { parts[0].state.role = .follower }
                 let plan = try Restoration.Plan(later, parts, shard: ShardID(shard), allowsMissing: false)
                 let machine = try restore(shard, shard == lagging ? earlier : later, cluster).machine
-                verification.add(StateOutline(StateSurvey(), machine), at: machine.appliedIndex, of: plan)
+                verification.add(StateOutline(StateSurvey(), ShardOutline(machine)), at: machine.appliedIndex, of: plan)
             }
             expectEqual(verification.removeLaggingShards(), leaderless == lagging ? [ShardID(lagging)] : [])
             expectEqual(verification.checks.flatMap(\.problems).isEmpty, leaderless == lagging)

@@ -132,7 +132,7 @@ import Testing
             index: record.appliedIndex, term: record.appliedTerm, time: record.time, configuration: node.raft.configuration,
             snapshot: 77)
         let writer = StateFileWriter(name: FileName("part"), header: header, chunkBytes: 8192)
-        let job = SnapshotPartJob(SnapshotID(77), record, state, writer)
+        let job = SnapshotPartJob(SnapshotID(77), record, of: node.machine, state, writer)
         while job.step != .channels { job.advance(budgetBytes: budget) }
         let digest = try #require(record.digest)
         let taken = try take(cluster, cluster.machines[0])

@@ -54,12 +54,13 @@ import Testing
             KV.SNAPSHOT FETCH \(id) PART 0 1052672 => \(range)
             KV.SNAPSHOT FETCH \(id) PART \((sizes[0] + 4095) / 4096 * 4096) 4096 => \(range)
             KV.SNAPSHOT FETCH \(id) MANIFEST 0 1048576 => [:\(sizes[1]) …]
+            KV.SNAPSHOT FETCH \(id) OUTLINE 0 4096 => [:45 …]
             """)
         console.cluster.refusesReads = { _ in true }
         console.expect(
             """
             KV.SNAPSHOT FETCH \(id) PART 0 4096 => -ERR the file can't be read: …
-            INFO all => …last_backup_timestamp_seconds:0…cmdstat_kv.snapshot|fetch:calls=10,…failed_calls=9…
+            INFO all => …last_backup_timestamp_seconds:0…cmdstat_kv.snapshot|fetch:calls=11,…failed_calls=9…
             """)
     }
 

@@ -34,14 +34,14 @@ final class FileReadBack {
     /// - Parameter buildsState: whether to build the state in memory.
     init(
         _ name: FileName, byteCount: Int, kind: StateFileKind = .state, buildsState: Bool, options: NodeOptions,
-        account: MemoryAccount = MemoryAccount()
+        account: MemoryAccount = MemoryAccount(), survey: StateSurvey? = nil
     ) {
         self.name = name
         self.byteCount = byteCount
         loader = StateFileLoader(
             file: name.text, kind: kind, others: kind == .state ? [] : [.group, .channels, .manifest],
             clusterID: options.clusterID,
-            nodeID: options.id, commands: options.commands, buildsState: buildsState, account: account)
+            nodeID: options.id, commands: options.commands, buildsState: buildsState, account: account, survey: survey)
     }
 
     /// The next range to read; nil if a read is in flight, bytes are waiting to be verified, or the whole file was requested.

@@ -5,27 +5,41 @@ import Database
 ///
 /// It is stored as varints in the order of `encode`, each list after its length.
 package struct ShardOutline {
-    struct Peer {
+    package struct Peer {
         /// 0 if it is not known.
-        let identity: UInt64
+        package let identity: UInt64
         /// The outbox for that shard.
-        let acknowledged: UInt64
-        let last: UInt64
+        package let acknowledged: UInt64
+        package let last: UInt64
     }
 
-    let identity: UInt64
-    let seed: UInt64
-    let slots: SlotSet
-    /// The slots that it is about to take in a move.
-    let promisedSlots: SlotSet
-    /// One for each shard of the cluster.
-    let peers: [Peer]
-    let transactions: TransactionVerification.Shard
+    package typealias Coordinated = (id: UInt64, isCommitted: Bool, locked: [ShardID], asked: [ShardID])
+    package typealias Share = (home: ShardID, id: UInt64, isLocked: Bool)
+    package typealias Sent = (to: ShardID, number: UInt64, id: UInt64, kind: TransactionMessage.Kind)
 
-    var shard: ShardID { transactions.id }
+    /// A shard's `TransactionSummary` without the payloads of its messages.
+    package struct Transactions {
+        package let id: ShardID
+        package let coordinated: [Coordinated]
+        package let shares: [Share]
+        package let sent: [Sent]
+        /// By sender: the number of the last message that it has applied.
+        package let received: [UInt64]
+    }
+
+    package let identity: UInt64
+    package let seed: UInt64
+    package let slots: SlotSet
+    /// The slots that it is about to take in a move.
+    package let promisedSlots: SlotSet
+    /// One for each shard of the cluster.
+    package let peers: [Peer]
+    package let transactions: Transactions
+
+    package var shard: ShardID { transactions.id }
 
     /// Nil for an unsharded state.
-    init?(_ machine: StateMachine) {
+    package init?(_ machine: StateMachine) {
         guard let state = machine.shard, let summary = TransactionSummary(machine) else { return nil }
         let shards: [ShardID] = state.record.slots.shards
         identity = state.record.identity
@@ -37,7 +51,10 @@ package struct ShardOutline {
                 identity: state.members(of: $0)?.identity ?? 0, acknowledged: state.outboxes[$0].acknowledged,
                 last: state.outboxes[$0].last)
         }
-        transactions = .init(summary, received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 })
+        transactions = Transactions(
+            id: summary.shard, coordinated: summary.coordinated.map { ($0.id, $0.isCommitted, $0.locked, $0.asked) },
+            shares: summary.shares, sent: summary.sent.map { ($0.to, $0.number, $0.message.id, $0.message.kind) },
+            received: shards.map { machine.lastApplied(of: $0.sender)?.number ?? 0 })
     }
 
     func encode(into buffer: ByteBuffer) {
@@ -98,18 +115,18 @@ extension ByteReader {
         return ShardOutline.Peer(identity: identity, acknowledged: acknowledged, last: last)
     }
 
-    fileprivate mutating func coordinated() -> TransactionVerification.Coordinated? {
+    fileprivate mutating func coordinated() -> ShardOutline.Coordinated? {
         guard let id = variable(), let isCommitted = flag(), let locked = list({ $0.shard() }), let asked = list({ $0.shard() })
         else { return nil }
         return (id, isCommitted, locked, asked)
     }
 
-    fileprivate mutating func share() -> TransactionVerification.Share? {
+    fileprivate mutating func share() -> ShardOutline.Share? {
         guard let home = shard(), let id = variable(), let isLocked = flag() else { return nil }
         return (home, id, isLocked)
     }
 
-    fileprivate mutating func sent() -> TransactionVerification.Sent? {
+    fileprivate mutating func sent() -> ShardOutline.Sent? {
         guard let to = shard(), let number = messageNumber(), let id = variable(),
             let kind = variable().flatMap({ UInt8(exactly: $0) }).flatMap(TransactionMessage.Kind.init)
         else { return nil }

@@ -12,20 +12,19 @@ package struct StateOutline {
     /// Nil in an unsharded cluster.
     package let shard: ShardOutline?
 
-    /// - Parameter machine: the result of the loader that filled in the survey.
-    init(_ survey: StateSurvey, _ machine: StateMachine) {
+    package init(_ survey: StateSurvey, _ shard: ShardOutline?) {
         keyCount = survey.keyCount
         contentDigest = survey.contentDigest
-        shard = ShardOutline(machine)
+        self.shard = shard
     }
 
-    func encode(into buffer: ByteBuffer) {
+    package func encode(into buffer: ByteBuffer) {
         for field in [UInt64(keyCount), contentDigest.high, contentDigest.low] { buffer.append(integer: field) }
         buffer.append(byte: shard == nil ? 0 : 1)
         shard?.encode(into: buffer)
     }
 
-    init?(_ reader: inout ByteReader) {
+    package init?(_ reader: inout ByteReader) {
         guard let keys = reader.integer(UInt64.self).flatMap({ Int(exactly: $0) }), let high = reader.integer(UInt64.self),
             let low = reader.integer(UInt64.self), let isShard = reader.flag()
         else { return nil }
