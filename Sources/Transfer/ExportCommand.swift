@@ -44,8 +44,6 @@ package enum ExportCommand {
         }
         // The cluster may have got its second shard meanwhile.
         _ = try connection.coveringAllShards()
-        // A signal during the last batch must not publish the file either.
-        try connection.stop?.check()
         try run.finish()
         run.bar.clear()
         let seconds = Double((monotonicNow() - started).rawValue) / 1e9
@@ -317,7 +315,7 @@ struct ExportRun {
 
     /// Reads the file back, and publishes it only if it contains what was exported.
     mutating func finish() throws(Failure) {
-        let (file, written) = (file, written)
+        let (file, written, stop) = (file, written, connection.stop)
         var account: KeyAccount = account
         defer { self.account = account }
         try writer.finish { (view) throws(Failure) in try file.write(view) }
@@ -330,6 +328,8 @@ struct ExportRun {
             account.written = found.keys
             try account.requireBalance(
                 "The server counts keys that SCAN and DUMP don't return, so '\(file.path)' was not written")
+            // A signal during the last batch or the verification must not publish the file either.
+            try stop?.check()
         }
     }
 
