@@ -91,7 +91,11 @@ struct SnapshotDirectory {
         defer { close(descriptor) }
         var bar: ProgressBar = bar
         defer { bar.clear() }
-        let source: DecompressingSource = DecompressingSource(DirectoryReader(directory: descriptor, path: path))
+        let source: ReadAheadSource
+        do throws(PosixError) {
+            source = try ReadAheadSource(DecompressingSource(DirectoryReader(directory: descriptor, path: path)))
+        } catch { throw Failure("\(error)") }
+        defer { source.stop() }
         return try body(
             SnapshotFiles(source, path: path, clusterID: clusterID, commands: .standard) { bar.show(bytes: $0, of: $1) })
     }
