@@ -70,6 +70,23 @@ def test_derived_databases_equal_full_copies_and_the_nodes_own_files(new_cluster
         assert [shard["data"][kind]["count"] for kind in ("added", "removed", "changed")] == [0, 0, 0]
 
 
+def test_only_the_stored_database_is_downloaded_unless_the_nodes_have_restarted(new_cluster, tmp_path):
+    cluster = new_cluster().up()
+    cluster[1].ask("SET", "large", os.urandom(900_000))
+    cluster.wait_until_ready()
+
+    def sent_databases():
+        return sum(int(node.info("stats")["total_net_output_bytes"]) // 900_000 for node in cluster.nodes)
+
+    replicated = sent_databases()
+    id = cluster.kvctl("snapshot", "take", "--json", tmp_path / "taken").json()["id"]
+    assert sent_databases() - replicated == 1
+    cluster.kvctl("cluster", "down")
+    cluster.up().kvctl("snapshot", "fetch", id, tmp_path / "fetched")
+    assert sent_databases() == 3
+    assert nodes(tmp_path / "taken") == nodes(tmp_path / "fetched")
+
+
 def test_a_damaged_state_is_named_and_full_copies_survive_it(new_cluster, tmp_path):
     cluster = new_cluster().up()
     cluster[1].ask("MSET", *(word for number in range(1000) for word in (f"key:{number}", f"value {number} " * 50)))
