@@ -78,6 +78,8 @@ package struct CoverageMark: Sendable {
         .init("compactIDFound", "A KV.ONCE id is used again after its reply was dropped."),
         .init("compactIDsMoved", "KV.ONCE ids move to another shard without their replies."),
         .init("piecesRecorded", "A point-in-time view is taken between the fragments of a command."),
+        .init("valuesFetched", "The home of a transaction fetches values in fragments."),
+        .init("commitPrepared", "The home of a transaction sends its results in fragments before it commits."),
         .init("keyCompacted", "A key is moved out of a sparse slab."),
         .init("flushUnderRecord", "A database is flushed while a point-in-time view needs it."),
     ]

@@ -9,7 +9,7 @@ final class BankApplication: Application {
     private static let script: String =
         "redis.call('DECRBY',KEYS[1],ARGV[1]) redis.call('INCRBY',KEYS[2],ARGV[1]) return redis.call('MGET',unpack(KEYS))"
 
-    /// Its last key gets a value above the lowest limit of `LimitsApplication`, so the home may have to undo the transfer.
+    /// Its last key gets a value above the lowest limit of `LimitsApplication`, so the home may have to stage its results.
     private static let scriptWithReceipt: String = "redis.call('SET',table.remove(KEYS),string.rep('r',800),'PX',20) " + script
 
     private lazy var banks: [[String]] = Self.banks(world)

@@ -9,9 +9,15 @@ final class TokenApplication: Application {
     private static let creations: [String] = [
         "'SET',KEYS[1],'token'", "'RPUSH',KEYS[1],'a',2", "'HSET',KEYS[1],'a',1", "'SADD',KEYS[1],1,2", "'ZADD',KEYS[1],1.5,'a'",
         "'XADD',KEYS[1],'1-1','a',1",
-        // Larger than the lowest limit of `LimitsApplication`.
-        "'RPUSH',KEYS[1],string.rep('x',900)",
     ]
+    /// These run `largeCount` times, so the token exceeds the low limits of `LimitsApplication` and travels in fragments.
+    private static let largeCreations: [String] = [
+        "'APPEND',KEYS[1],v", "'RPUSH',KEYS[1],v", "'HSET',KEYS[1],i,v", "'SADD',KEYS[1],v..i", "'ZADD',KEYS[1],i,v..i",
+        "'XADD',KEYS[1],i,'a',v", "'RPUSH',KEYS[1],i==9 and string.rep(v,12) or i",
+    ]
+    private static let largeCount: Int = 40
+    private static let elementBytes: Int = 80
+    private static let sizeCommands: [String] = ["STRLEN", "LLEN", "HLEN", "SCARD", "ZCARD", "XLEN"]
 
     private lazy var keys: [String] = Self.keys(world)
     private var isCreated: Bool = false
@@ -37,8 +43,11 @@ final class TokenApplication: Application {
     }
 
     private func create(from client: Client, to buffer: ByteBuffer) {
+        let isLarge: Bool = client.random.chance(1, in: 2)
+        let call: String = client.random.choice(of: isLarge ? Self.largeCreations : Self.creations)
         let script: String =
-            "if redis.call('EXISTS',unpack(KEYS))==0 then redis.call(\(client.random.choice(of: Self.creations))) end"
+            "if redis.call('EXISTS',unpack(KEYS))==0 then local v=string.rep('x',\(Self.elementBytes)) "
+            + "for i=1,\(isLarge ? Self.largeCount : 1) do redis.call(\(call)) end end"
         send(["EVAL", script, "\(keys.count)"] + keys, from: client, to: buffer) { [unowned self] reply throws(Violation) in
             guard let reply else { return }
             if reply != .null { throw unexpected(reply, to: "EVAL") }
@@ -80,11 +89,27 @@ final class TokenApplication: Application {
         keys(world).count { world.reader(of: $0, in: states).ask("EXISTS \($0)", in: 0) == .integer(1) }
     }
 
+    /// No key may have only some fragments of a large token.
+    private static func checkSize(in states: [StateMachine], _ world: World) throws(Violation) {
+        // The small tokens have up to two elements, or five bytes.
+        let sizes: [Int] = [0, 1, 2, 5, largeCount, largeCount * elementBytes]
+        for key in keys(world) {
+            for command in sizeCommands {
+                guard case .integer(let size) = world.reader(of: key, in: states).ask("\(command) \(key)", in: 0) else {
+                    continue
+                }
+                if !sizes.contains(Int(size)) { throw Violation(.transaction, "\(command) of the token is \(size)") }
+            }
+        }
+    }
+
     override class func checkCut(_ states: [StateMachine], _ world: World) throws(Violation) {
+        try checkSize(in: states, world)
         if count(in: states, world) > 1 { throw Violation(.restoration, "the cut has the token twice") }
     }
 
     override func checkFinalState() throws(Violation) {
+        try Self.checkSize(in: world.finalStates, world)
         let count: Int = Self.count(in: world.finalStates, world)
         if count > 1 || isCreated && count == 0 { throw Violation(.transaction, "the token exists \(count) times") }
     }

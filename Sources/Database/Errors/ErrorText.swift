@@ -68,6 +68,18 @@ package enum ErrorText {
                 + "Check that all shards are available, or give busy keys the same {hash tag}")
     }
 
+    static func transferTimeout(with shards: [ShardID], milliseconds: Int) -> String {
+        text(
+            .clusterDown,
+            "copying a large value to or from shard \(shards.map(\.description).joined(separator: ", ")) made no progress for "
+                + "\(milliseconds) ms (cross-shard-timeout-ms); the command was not executed. Check that all shards are available"
+        )
+    }
+
+    static func valueChangedInTransit(in shard: ShardID) -> String {
+        text(.clusterDown, "a large value expired while shard \(shard) was sending it; the command was not executed. Try again")
+    }
+
     package static func keyStaysLocked(in shard: ShardID, milliseconds: Int) -> String {
         text(
             .clusterDown,

@@ -6,9 +6,9 @@ import Structures
 extension Keyspace {
     private static let fieldLimits = CollectionLimits()
 
-    /// The earliest expiry time of any hash field, in milliseconds since 1970.
+    /// The earliest expiry time of any hash field, in milliseconds since 1970. The fields of `StagedValues` don't expire.
     var nextFieldExpiryTime: Int64? {
-        guard let fieldExpiries, fieldExpiries.count > 0 else { return nil }
+        guard let fieldExpiries, fieldExpiries.count > 0, identity != Execution.databases else { return nil }
         return Int64(fieldExpiries.entry(at: 0).score)
     }
 

@@ -15,7 +15,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
         case .waiter: self = .blockedCommands
         case .watch: self = .watches
         case .script: self = .scripts
-        case .parkedCommand, .share, .transaction, .skippedKey, .messagePart: self = .transactions
+        case .parkedCommand, .share, .transaction, .skippedKey, .messagePart, .outgoingValue: self = .transactions
         case .slotMove, .changedKey, .largeKey, .arrivingKey: self = .move
         default: self = .other
         }
@@ -80,7 +80,8 @@ final class SystemMemory {
         system.forEachSubtable { subtable in
             subtable.forEachEntry { entry in
                 guard let kind = SystemKeyKind(rawValue: entry.key[0]) else { unreachable("a system key has a known kind") }
-                bytes[SystemUse(kind).rawValue] += size(entry.creditBytes)
+                // Staged values are limited like data.
+                if kind != .stagedValue { bytes[SystemUse(kind).rawValue] += size(entry.creditBytes) }
             }
         }
         return bytes

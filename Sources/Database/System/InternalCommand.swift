@@ -96,6 +96,8 @@ package enum InternalCommand: UInt8, Sendable {
     case transactionRequested = 198
     /// A step of such a transaction (`TransactionMessage`).
     case transactionMessage = 199
+    /// The shard is low on disk space, and aborts the transactions that are sending it large values. Since cluster version 7.
+    case transfersRefused = 240
     /// KV.SHARD (`ShardRequest`). A client waits for its reply.
     case shardRequest = 200
     /// A message about slots or shards (`ShardMessage`).
@@ -213,6 +215,7 @@ extension StateMachine {
             if clusterVersion >= .largeCommandLimits { fragments.drop(NodeID(UInt32(truncatingIfNeeded: numbers[0]))) }
         case .shardCreated: createShard(numbers)
         case .historyReported: checkHistory(numbers)
+        case .transfersRefused: shard?.transactions.refuseTransfers(execution)
         // The identity keeps an acknowledgement of a replaced shard from removing the messages for its successor.
         case .messagesAcknowledged where numbers.count == 3 && clusterVersion >= .shardReplacement:
             let target: ShardID = ShardID(Int(clamping: numbers[0]))

@@ -18,6 +18,10 @@ final class SystemKeyValidator {
 
     /// Call after the key was inserted.
     func take(_ entry: StoredKey) {
+        if isSound && !entry.key.isEmpty && entry.key[0] == SystemKeyKind.stagedValue.rawValue {
+            isSound = StagedValues.isWellFormed(entry)
+            return execution.indexes.directory.added(.stagedValue, entry.key, execution)
+        }
         guard isSound, entry.isString, entry.integer == nil, !entry.key.isEmpty, let kind = SystemKeyKind(rawValue: entry.key[0]),
             let position = kinds.firstIndex(of: kind), SystemTables.all[position].expiryRule.allows(entry.expiryTime)
         else {

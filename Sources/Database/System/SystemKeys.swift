@@ -66,6 +66,10 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case arrivingKey = 35
     /// The beginning of a transaction's large message. Since cluster version 6.
     case messagePart = 36
+    /// A value that a transaction sends in fragments. Since cluster version 7, like the next case.
+    case outgoingValue = 40
+    /// A value of any type that a transaction holds outside the databases (`StagedValues`). `forEachSystemKey` can't read it.
+    case stagedValue = 41
     /// The stored data that one entry may return to the clients of a node. Since cluster version 6.
     case replyAllowance = 42
     /// The placement rules, and their current or last change. Since cluster version 6.

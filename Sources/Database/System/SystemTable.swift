@@ -79,6 +79,8 @@ enum SystemTables {
         TransactionSystemTable.self,
         SkippedKeySystemTable.self,
         MessagePartSystemTable.self,
+        OutgoingValueSystemTable.self,
+        StagedValueSystemTable.self,
         SlotMoveSystemTable.self,
         ChangedKeySystemTable.self,
         BouncedClientSystemTable.self,

@@ -129,6 +129,8 @@ extension ClusterVersion {
     @inlinable package static var addressLookups: Self { seventh }
     @inlinable package static var busyKeepalivesBetweenShards: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
+    /// A transaction across shards sends large values in fragments.
+    @inlinable package static var fragmentedValues: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
     @inlinable package static var wholeReplies: Self { seventh }
     /// A shard sends and takes only the parameters of its version, and the request to add a shard names that shard's version.

@@ -46,9 +46,10 @@ struct MemoryGovernor {
             wanted.maxmemoryCeiling = current.charged + parameters.limit - max(0, data - machine.systemBytes - evictable)
         }
         if let (node, report) = limitingNode {
-            // System keys live in the reserve, so that they take nothing from the keys.
+            // System keys live in the reserve, so that they take nothing from the keys. Staged values are about to become keys.
             let spare: Int = max(0, report.reserveBytes - MemoryGovernor.keptReserveBytes)
-            let reserved: Int = min(machine.systemBytes, report.limitBytes / MemoryGovernor.systemDivisor, spare)
+            let systemBytes: Int = machine.systemBytes - machine.stagedBytes
+            let reserved: Int = min(systemBytes, report.limitBytes / MemoryGovernor.systemDivisor, spare)
             let available: Int = report.growthBytes(data: data, reserved: reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)

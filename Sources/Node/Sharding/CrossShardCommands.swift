@@ -122,18 +122,24 @@ final class CrossShardCommands {
         }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
-        let measured: [(shard: ShardID, keys: [[UInt8]])] =
-            home == nil ? plan.keysToMeasure(decoded, source: sources.source) : []
-        if !measured.isEmpty {
-            return homes.choose(among: measured, preferring: plan.home, item: request.item, for: connection) { [unowned self] in
+        let allowsFragments: Bool = hasOptions && plan.hasGatheredCommands && commonVersion(of: plan.shards) >= .fragmentedValues
+        if home == nil && plan.hasGatheredCommands {
+            let resume: (ShardID, ClientConnection) -> Void = { [unowned self] in
                 transact(command, request, scripts: scripts, at: $0, for: $1)
+            }
+            if allowsFragments, let rename = plan.soleRename(decoded) {
+                if rename.target != plan.home {
+                    return homes.choose(for: rename, otherwise: plan.home, item: request.item, for: connection, then: resume)
+                }
+            } else if case let measured = plan.keysToMeasure(decoded, source: sources.source), !measured.isEmpty {
+                return homes.choose(among: measured, preferring: plan.home, item: request.item, for: connection, then: resume)
             }
         }
         if hasOptions {
             let bytes: Int = sender.workBytes(of: plan.shards)
             sender.encode(
                 request, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard),
-                options: TransactionOptions(workBytes: bytes, home: home), into: arguments)
+                options: TransactionOptions(workBytes: bytes, home: home, allowsFragments: allowsFragments), into: arguments)
         }
         context.statistics.crossShardTransactions += 1
         sources.supply(scripts, to: shards[plan.home])

@@ -38,4 +38,14 @@ final class HomeChooser {
             finish(best.shard, connection)
         }
     }
+
+    /// Chooses the destination's shard for the RENAME of a value above the margin (`TransactionPlan.soleRename`).
+    func choose(
+        for rename: (key: [UInt8], source: ShardID, target: ShardID), otherwise usual: ShardID, item: CommandBatch.Item,
+        for connection: ClientConnection, then finish: @escaping (ShardID, ClientConnection) -> Void
+    ) {
+        choose(among: [(rename.source, [rename.key])], preferring: rename.target, item: item, for: connection) {
+            finish($0 == rename.source ? rename.target : usual, $1)
+        }
+    }
 }

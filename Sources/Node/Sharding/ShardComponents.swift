@@ -12,6 +12,7 @@ final class ShardComponents {
     let forwarder: Forwarder
     let host: GuestHost
     let outbox: OutboxSender
+    private let brake: TransferBrake
     private let mover: SlotMover
     let clusterWide: ClusterWideCommands
     let channels: SubscriptionRequests
@@ -43,6 +44,7 @@ final class ShardComponents {
         forwarder = Forwarder(context, replication, clients, replies)
         host = GuestHost(context, replication, clients, directory)
         outbox = OutboxSender(context, replication, clients, directory)
+        brake = TransferBrake(replication, directory)
         mover = SlotMover(context, replication.replica, replication.proposer, directory, clients.endpoints, replication.budget)
         let rounds: ShardRounds = ShardRounds(context, clients.table, clients.responder, clients.endpoints)
         clusterWide = ClusterWideCommands(context, replication, clients, rounds)
@@ -108,6 +110,7 @@ final class ShardComponents {
         visitor.visit(remoteInterests)
         visitor.visit(forwarder)
         visitor.visit(outbox)
+        visitor.visit(brake)
         visitor.visit(killReceiver)
         visitor.visit(killSender)
         visitor.visit(callbacks)

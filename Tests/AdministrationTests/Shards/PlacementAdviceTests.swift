@@ -81,10 +81,11 @@ import Testing
         #expect(advice([group(.writes, ":1:a", ":1:b", inBlock: true)], [size(":1:*", bytes: 1 << 30)]).proposal.isEmpty)
     }
 
-    @Test func copyingTooMuchFails() {
+    @Test func copyingALargeValueIsSlowButWorks() {
         let pop: KeyGroup = group(.script, "app_queues:default", "app_queues:default:reserved")
-        for (largest, fails) in [(1 << 20, false), (9 << 20, true)] {
-            expectEqual(advice([pop], [size("app_queues:*", bytes: 64 << 20, largest: largest)]).findings.map(\.fails), [fails])
+        for (largest, waits) in [(1 << 20, false), (9 << 20, true)] {
+            let findings = advice([pop], [size("app_queues:*", bytes: 64 << 20, largest: largest)]).findings
+            #expect(findings.map(\.fails) == [false] && findings[0].text.contains("wait while it is copied") == waits)
         }
         expectEqual(proposal([pop]), rules(["app_queues=app_queues:*"]))
     }

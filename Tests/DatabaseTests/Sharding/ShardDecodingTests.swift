@@ -170,7 +170,7 @@ import Testing
         let both = [stored, (key(254).bytes, progress.bytes)]
         expect(
             valid: [progress],
-            invalid: [progress.byte(9), wire.u64(7).byte(0, 5, 0), wire.u64(limit).byte(0, 0, 0)] + progress.truncations
+            invalid: [progress.byte(9), wire.u64(7).byte(0, 7, 0), wire.u64(limit).byte(0, 0, 0)] + progress.truncations
         ) { loads(.transaction, [stored, (key(254).bytes, $0.array)]) }
         expect(valid: [key(2), key(253)], invalid: [key(1), key(252), key(2, id: 8), key(2).byte(0)]) {
             loads(.transaction, both + [($0.array, [1])])
@@ -209,7 +209,7 @@ import Testing
         let id = wire.u64(1).bytes
         for words: [[UInt8]] in [
             [[199], [1], id], [[199], [1], id, [], []], [[199], [1, 1], id, []], [[199], [1], id + [0], []],
-            [[199], [20], id, []],
+            [[199], [99], id, []],
         ] {
             #expect(ShardMessage(arguments(words)) == nil)
             #expect(TransactionMessage(arguments(words)) == nil)

@@ -125,7 +125,7 @@ import Testing
         // These exist only while several shards work together. The tests of transactions and moves corrupt them.
         absent += [
             .parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient, .largeKey, .arrivingKey,
-            .messagePart, .shardRepair,
+            .messagePart, .shardRepair, .outgoingValue, .stagedValue,
         ]
         // It exists only until a node has confirmed its replies.
         absent.append(.unconfirmedReplies)

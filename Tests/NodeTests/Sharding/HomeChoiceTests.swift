@@ -38,9 +38,18 @@ import Testing
         for call in ["EVAL \"\(body)\"", "EVALSHA \(hash)", "FCALL f"] { expectEqual(cluster.call("\(call) 2 b a"), "*1 one") }
     }
 
-    @Test func valuesThatMustTravelAreRefusedWithARule() {
-        expectEqual(cluster.call("RPUSH {a}jobs:1 \(large)", "RPUSH b \(large)"), ":1 :2")
-        for reply in [cluster.call("EVAL \"return 1\" 2 b a"), cluster.call("MULTI", "INCR c", "RENAME {a}jobs:1 f", "EXEC")] {
+    @Test func renameOfALargeValueRunsAtItsDestination() {
+        expectEqual(cluster.call("RENAME a c", "LLEN c"), "+OK :2")
+        expectEqual(commits, [0, 1, 0])
+        expectEqual(cluster.call("RENAME b a", "LLEN a"), "+OK :1")
+        expectEqual(commits, [1, 1, 0])
+        // The id stays in the first key's shard.
+        expectEqual(cluster.call("KV.ONCE id RENAME c b", "LLEN b"), "+OK :2")
+        expectEqual(commits, [1, 2, 0])
+    }
+
+    @Test func largeElementsAreRefusedWithARule() {
+        for reply in [cluster.call("LMOVE a f RIGHT LEFT"), cluster.call("MULTI", "INCR c", "LMOVE a f RIGHT LEFT", "EXEC")] {
             #expect(reply.contains("CROSSSLOT the ") && reply.contains(", or add a rule: kvctl shard pin "))
         }
         expectEqual(cluster.call("EXISTS c f"), ":0")

@@ -149,24 +149,26 @@ import Testing
         first.expect(
             """
             SET b 1 => +OK
-            CONFIG SET cross-shard-max-bytes 400 notify-keyspace-events KA => +OK
+            CONFIG SET maxmemory 1 notify-keyspace-events KA => +OK
             2> PSUBSCRIBE * => [psubscribe * :1]
             3> WATCH {b}x => +OK
-            MULTI\r\nGET {b}x\r\n\(script)\r\nEXEC => …-EXECABORT…CROSSSLOT the changed values…
+            MULTI\r\nGET {b}x\r\n\(script)\r\nEXEC => …-EXECABORT…OOM…
             3> MULTI\r\nGET b\r\nEXEC => +OK +QUEUED [1]
+            CONFIG SET maxmemory 0 => +OK
             COPY b a DB 15 => :1
             COPY b a DB 15 => :0
             2> => [pmessage * __keyspace@15__:a copy_to]
             """)
     }
 
-    @Test func commandsThatNeedNoValueIgnoreTheLimitOnValues() {
+    @Test func valuesAboveTheSizeOfAMessageAreCopiedAndDeleted() {
         first.expect(
             """
             CONFIG SET cross-shard-max-bytes 128 => +OK
             RPUSH a \(String(repeating: "v", count: 1_000)) => :1
-            COPY a b => -CROSSSLOT the changed values…
+            COPY a b => :1
             COPY b a => :0
+            DEL b => :1
             MULTI\r\nEXISTS b a\r\nTOUCH b a\r\nMGET b a\r\nUNLINK b a\r\nEXEC => …[:1 :1 [nil nil] :1]
             """)
     }

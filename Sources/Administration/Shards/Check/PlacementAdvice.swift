@@ -168,7 +168,7 @@ package struct PlacementAdvice {
         if spans ? isIndependent : !group.publishes { return }
         let copies: Bool = spans && (group.kind == .values || group.kind == .script)
         let largest: Int = copies ? sizes(of: group).map(\.largestBytes).max() ?? 0 : 0
-        let fails: Bool = largest > copiedBytesMax
+        let isLarge: Bool = largest > copiedBytesMax
         let isRare: Bool = group.calls < PlacementAdvice.callsMin && group.kind != .script && group.kind != .elements
         if isRare && largest < PlacementAdvice.largeValueBytes { return }
         let subject: String =
@@ -176,11 +176,13 @@ package struct PlacementAdvice {
         var text: String = "\(subject) on \(PlacementAdvice.list(group)) would "
         text += spans ? "span shards" : "pass its PUBLISH on to shard 0, which takes more log entries"
         if copies { text += " and copy values" + (largest == 0 ? "" : "; the largest such key has \(byteSize(Int64(largest)))") }
-        if fails { text += ", and copying more than \(byteSize(Int64(copiedBytesMax))) fails" }
-        if !fails && patterns.contains(KeyPrefix.any) { return notes.append("\(text). Its keys have no prefix to pin \(seen)") }
-        if !fails && isBulk(group) { return notes.append("\(text). Its keys are most of the data, so they stay spread \(seen)") }
-        needs.append(RulePlanner.Need(group: group, isVital: fails, wantsFirstShard: group.publishes))
-        add(group.isTransaction ? "transaction" : group.kind == .script ? "script" : "command", "\(text) \(seen)", fails: fails)
+        if isLarge { text += ", and other commands on these keys wait while it is copied" }
+        if !isLarge && patterns.contains(KeyPrefix.any) { return notes.append("\(text). Its keys have no prefix to pin \(seen)") }
+        if !isLarge && isBulk(group) {
+            return notes.append("\(text). Its keys are most of the data, so they stay spread \(seen)")
+        }
+        needs.append(RulePlanner.Need(group: group, isVital: isLarge, wantsFirstShard: group.publishes))
+        add(group.isTransaction ? "transaction" : group.kind == .script ? "script" : "command", "\(text) \(seen)", fails: false)
     }
 
     private mutating func add(separation group: KeyGroup, fails: Bool) {

@@ -9,14 +9,18 @@ final class Coordinator {
     private let shard: ShardID
     private let mail: TransactionMail
     private let participant: Participant
+    private let transfers: ValueTransfers
     let store: TransactionStore
     private var ids: TransactionIDs = TransactionIDs()
 
-    init(_ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant) {
+    init(
+        _ record: ShardRecord, _ locks: LockTable, _ mail: TransactionMail, _ participant: Participant,
+        _ transfers: ValueTransfers
+    ) {
         shard = record.shard
         self.mail = mail
         self.participant = participant
-
+        self.transfers = transfers
         store = TransactionStore(locks)
     }
 
@@ -139,7 +143,7 @@ final class Coordinator {
         // An aborted transaction has released every shard that it had asked.
         guard let transaction = store[message.id], let position = transaction.plan.shards.firstIndex(of: sender),
             transaction.steps[position] == .asked
-        else { return }
+        else { return continueTransfer(message, from: sender, execution) }
         let field: UInt8 = UInt8(sender.rawValue)
         switch (message.kind, transaction.isCommitted) {
         case (.locked, false):
@@ -171,7 +175,8 @@ final class Coordinator {
             return transaction.payloadBytes > StateMachine.guestReplyBytesMax ? limit.refusal(ofLarge: what) : nil
         }
         // Replies that have arrived are kept, because they can't be refused any more.
-        let bytesMax: Int = transaction.isCommitted ? replyBytesMax(of: transaction, execution) : limit.bytes
+        let bytesMax: Int =
+            transaction.isCommitted ? replyBytesMax(of: transaction, execution) : voteBytesMax(of: transaction, limit)
         // Each payload has a few bytes of its own.
         if transaction.payloadBytes > bytesMax + 256 * transaction.steps.count {
             return limit.refusal(ofLarge: what)
@@ -181,6 +186,11 @@ final class Coordinator {
             return nil
         }
         return execution.refusal(ofStoring: "open transactions", in: shard)
+    }
+
+    /// The limit for all votes together. With fragments, their values and their elements may each reach the limit.
+    private func voteBytesMax(of transaction: OpenTransaction, _ limit: TransactionLimit) -> Int {
+        transaction.allowsFragments ? 2 * limit.bytes + ValuePacker.namesBytesMax : limit.bytes
     }
 
     /// The limit for the replies of all shards together. With options it is the working memory, as for a reply in one shard.
@@ -224,7 +234,7 @@ final class Coordinator {
     private func release(_ position: Int, of transaction: OpenTransaction, _ execution: Execution) {
         let (target, step): (ShardID, OpenTransaction.Step) = (transaction.plan.shards[position], transaction.steps[position])
         transaction.steps[position] = .unasked
-        guard step == .asked || step == .locked else { return }
+        guard step == .asked || step.holdsLocks else { return }
         mail.send(TransactionMessage(kind: .release, id: transaction.id), to: target, execution)
         store.setPayload(UInt8(target.rawValue), of: transaction, to: [], execution)
     }
@@ -251,13 +261,34 @@ final class Coordinator {
         var elements: ElementWork = ElementWork()
         if let error = elements.resolve(plan, votes, limit: limit) { return abort(transaction, error, execution) }
         if plan.gatheredKeys.isEmpty { return commit(transaction, elements, replies: [], changes: [:], execution) }
+        gather(transaction, votes.filter { $0.shard != shard }, elements, limit: limit, execution)
+    }
+
+    /// Takes the next of these steps: fetching large values, running the gathered commands, and committing after their large
+    /// results have arrived.
+    private func gather(
+        _ transaction: OpenTransaction, _ votes: [Gathering.Vote], _ elements: ElementWork, limit: TransactionLimit,
+        _ execution: Execution
+    ) {
+        if let stored = store.payload(OpenTransaction.preparedField, of: transaction, execution) {
+            guard let prepared = PreparedCommit(stored) else {
+                return abort(transaction, ValueTransfers.unreadable(execution), execution)
+            }
+            PreparedCommit.publish(prepared.messages, execution)
+            return commit(transaction, elements, replies: prepared.replies, changes: prepared.changes, execution)
+        }
+        let senders: [ShardID] = votes.filter { $0.records.contains(where: \.isStaged) }.map(\.shard)
+        if !senders.isEmpty && !transaction.hasFetched { return fetch(from: senders, for: transaction, execution) }
+        let request: TransactionRequest = transaction.request
         let gathering: Gathering = Gathering(
-            execution, home: shard, keys: transaction.gatheredKeys, votes: votes.filter { $0.shard != shard }, limit: limit,
+            execution, home: shard, keys: transaction.gatheredKeys, votes: votes, limit: limit,
             ownLimit: request.options.map { TransactionLimit(execution, announced: request.limit, bytesMax: $0.bytesMax) }, mail)
+        gathering.largeValuesName = transaction.allowsFragments ? transaction.name : nil
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
             [self, elements, unowned execution] outcome in
             switch outcome {
             case .executed(let replies, let changes): commit(transaction, elements, replies: replies, changes: changes, execution)
+            case .prepared(let prepared, let receivers): send(prepared, to: receivers, for: transaction, execution)
             case .refused(let error): abort(transaction, error, execution)
             case .lostWatch: abortForWatch(transaction, execution)
             }
@@ -279,7 +310,7 @@ final class Coordinator {
         execution.statistics.transactionsCommitted += 1
         transaction.isCommitted = true
         transaction.startTimeout(at: execution.now)
-        transaction.mayWaitAgain = transaction.plan.steps.contains { $0.command.runsScript }
+        transaction.mayWaitAgain = transaction.hasFetched || transaction.plan.steps.contains { $0.command.runsScript }
         store.removePayloads(of: transaction, execution)
         store.setPayload(OpenTransaction.gatheredField, of: transaction, to: replies, execution)
         store.setPayload(OpenTransaction.elementField, of: transaction, to: elements.sources, execution)
@@ -312,6 +343,85 @@ final class Coordinator {
             return ErrorText.replyTooLarge(limit: options.bytesMax, wasExecuted: true)
         }
         return ErrorText.repliesLostAcrossShards(limit: execution.crossShard.bytesMax)
+    }
+
+    // MARK: large values
+
+    private func fetch(from senders: [ShardID], for transaction: OpenTransaction, _ execution: Execution) {
+        markCoverage("valuesFetched")
+        transaction.hasFetched = true
+        for (position, sender) in transaction.plan.shards.enumerated() where senders.contains(sender) {
+            transaction.steps[position] = .sending
+            for _ in 0..<ValueTransfers.window {
+                mail.send(TransactionMessage(kind: .fetch, id: transaction.id), to: sender, execution)
+            }
+        }
+        noteProgress(of: transaction, execution)
+    }
+
+    private func send(
+        _ prepared: PreparedCommit, to receivers: Set<ShardID>, for transaction: OpenTransaction, _ execution: Execution
+    ) {
+        markCoverage("commitPrepared")
+        store.setPayload(OpenTransaction.preparedField, of: transaction, to: prepared.encoded, execution)
+        // The commands may have run for longer than the timeout.
+        transaction.mayWaitAgain = true
+        for (position, receiver) in transaction.plan.shards.enumerated() where receivers.contains(receiver) {
+            transaction.steps[position] = .receiving
+            for _ in 0..<ValueTransfers.window {
+                if let error = sendFragment(to: receiver, for: transaction, execution) {
+                    return abort(transaction, error, execution)
+                }
+            }
+        }
+        noteProgress(of: transaction, execution)
+    }
+
+    /// Sends the next fragment, if one is left. Returns the error if that fails.
+    private func sendFragment(to receiver: ShardID, for transaction: OpenTransaction, _ execution: Execution) -> String? {
+        switch transfers.outgoing.next(for: receiver, of: transaction.name, execution) {
+        case .fragment(let fragment):
+            mail.send(TransactionMessage(kind: .store, id: transaction.id, payload: fragment), to: receiver, execution)
+            return nil
+        case .failure(let error): return error
+        case .nothing: return nil
+        }
+    }
+
+    @inline(never)
+    private func continueTransfer(_ message: TransactionMessage, from sender: ShardID, _ execution: Execution) {
+        guard let transaction = store[message.id], !transaction.isCommitted,
+            let position = transaction.plan.shards.firstIndex(of: sender)
+        else { return }
+        let isLast: Bool = ValueTransfers.isLast(message.payload)
+        var error: String?
+        switch (message.kind, transaction.steps[position]) {
+        case (.transferFailed, .sending), (.transferFailed, .receiving): error = String(decoding: message.payload, as: UTF8.self)
+        case (.fetched, .sending):
+            error = transfers.receive(message.payload, of: transaction.name, execution)
+            if error == nil && !isLast { mail.send(TransactionMessage(kind: .fetch, id: transaction.id), to: sender, execution) }
+        case (.stored, .receiving):
+            // A staged result may share its pages with a key, but would not after a restart. The leader's measurement counts both.
+            error = isLast ? nil : transfers.memoryRefusal(execution) ?? sendFragment(to: sender, for: transaction, execution)
+        default: return
+        }
+        if let error { return abort(transaction, error, execution) }
+        if isLast { transaction.steps[position] = .locked }
+        noteProgress(of: transaction, execution)
+        if transaction.steps.allSatisfy({ $0 == .locked }) { decide(transaction, execution) }
+    }
+
+    /// A transfer may take any time, so its timeout applies to each fragment.
+    private func noteProgress(of transaction: OpenTransaction, _ execution: Execution) {
+        transaction.startTimeout(at: execution.now)
+        store.saveProgress(of: transaction, execution)
+    }
+
+    /// Aborts the transactions that are still fetching values.
+    func abortFetching(_ error: String, _ execution: Execution) {
+        for transaction in store.all where !transaction.isCommitted && transaction.steps.contains(.sending) {
+            abort(transaction, error, execution)
+        }
     }
 
     // MARK: aborting
@@ -380,8 +490,14 @@ final class Coordinator {
         }
         // No client gets the error of a group.
         if !transaction.isGroup { execution.statistics.lockTimeouts += 1 }
-        let missing: [ShardID] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked }.map(\.0)
-        abort(transaction, ErrorText.lockTimeout(in: missing, milliseconds: execution.crossShard.timeoutMilliseconds), execution)
+        let missing: [ShardID] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked || $1.isTransferring }.map(
+            \.0)
+        let milliseconds: Int = execution.crossShard.timeoutMilliseconds
+        let error: String =
+            transaction.steps.contains(where: \.isTransferring)
+            ? ErrorText.transferTimeout(with: missing, milliseconds: milliseconds)
+            : ErrorText.lockTimeout(in: missing, milliseconds: milliseconds)
+        abort(transaction, error, execution)
     }
 
     /// The transactions of a node's earlier incarnations continue, but are not answered.

@@ -11,7 +11,8 @@ package struct CrossShardParameters: Equatable, Sendable {
 
     /// `cross-shard-timeout-ms`: how long a command waits for locks.
     package var timeoutMilliseconds: Int = 5_000
-    /// `cross-shard-max-bytes`: the limit for each of a transaction's fetched values, changed values and elements.
+    /// `cross-shard-max-bytes`: the limit for each of a transaction's votes, commits and elements. Since cluster version 7,
+    /// further values travel in fragments.
     package var bytesMax: Int = 8 << 20
     /// `pipeline-order`: the order of connections that have not chosen one. Only the nodes act on it.
     package var pipelineOrder: PipelineOrder = .strict

@@ -7,6 +7,7 @@ package final class CrossShardTransactions {
     let locks: LockTable = LockTable()
     let parked: ParkedCommands
     let deferred: DeferredWork
+    let transfers: ValueTransfers = ValueTransfers()
     let participant: Participant
     let coordinator: Coordinator
     private let mail: TransactionMail
@@ -15,8 +16,8 @@ package final class CrossShardTransactions {
         mail = TransactionMail(shard: record.shard)
         parked = ParkedCommands(locks)
         deferred = DeferredWork(shard: record.shard, locks)
-        participant = Participant(shard: record.shard, locks, mail, deferred)
-        coordinator = Coordinator(record, locks, mail, participant)
+        participant = Participant(shard: record.shard, locks, mail, deferred, transfers)
+        coordinator = Coordinator(record, locks, mail, participant, transfers)
     }
 
     /// The transactions whose home is this shard.
@@ -26,7 +27,7 @@ package final class CrossShardTransactions {
     package var parkedClients: [ClientReference] { parked.clients }
 
     func isIdle(_ execution: Execution) -> Bool {
-        openCount == 0 && participant.count == 0 && parked.count == 0 && deferred.isEmpty(execution)
+        openCount == 0 && participant.count == 0 && parked.count == 0 && deferred.isEmpty(execution) && transfers.isEmpty
     }
 
     /// Whether a transaction or a share is left that began by this value of `Execution.changes`.
@@ -83,6 +84,15 @@ package final class CrossShardTransactions {
             coordinator.receive(message, from: owner.shard, execution)
         }
         if !execution.isSuspended { execution.endCommand() }
+    }
+
+    /// Executes `InternalCommand.transfersRefused`.
+    @inline(never)
+    func refuseTransfers(_ execution: Execution) {
+        let error: String = ErrorText.disksFull(
+            shortage: "shard \(execution.shardState.record.shard) is low on disk space", usage: "it can't receive a large value")
+        coordinator.abortFetching(error, execution)
+        participant.failTransfers(error, execution)
     }
 
     /// Call when a node's earlier incarnations are certainly gone.

@@ -7,6 +7,8 @@ import Structures
 /// The other shards' values are in the home's keyspace only while the commands run. Whether their results may be sent is known
 /// only afterwards, so the home's own keys are saved and all messages are held, to be able to undo everything. A saved
 /// collection shares its pages with the original. A string must be copied, so that waits until a command is about to write it.
+///
+/// If results must travel in fragments, everything is undone too, and all results are staged until the home commits.
 final class Gathering {
     /// What a shard has sent with its vote.
     struct Vote {
@@ -30,6 +32,8 @@ final class Gathering {
     enum Outcome {
         /// The replies (`ShareRun`), and the payload of `TransactionMessage.Kind.commit` for each shard whose values have changed.
         case executed(replies: [UInt8], changes: [ShardID: [UInt8]])
+        /// Nothing has taken effect, and `OutgoingValues` has large results for these shards.
+        case prepared(PreparedCommit, receivers: Set<ShardID>)
         case refused(String)
         case lostWatch
     }
@@ -61,6 +65,11 @@ final class Gathering {
     /// `Execution.changes` and `MemoryBudget.charged` before the commands.
     private var before: (changes: UInt64, charged: Int) = (0, 0)
     private var messages: [(channel: [UInt8], text: [UInt8], isEvent: Bool)] = []
+    /// The name for the transaction's `ValueTransfers`; nil unless `TransactionOptions.allowsFragments`.
+    var largeValuesName: Participant.Name?
+    /// The changed keys of other shards whose values must travel in fragments.
+    private var large: [(key: KeyName, owner: ShardID)] = []
+    private var transfers: ValueTransfers { execution.shardState.transactions.transfers }
     /// Set if a command was refused for lack of memory.
     var memoryError: String?
     /// Whether a command with `Command.addsData` has run.
@@ -86,7 +95,7 @@ final class Gathering {
     @inline(never)
     func admits(_ command: Command, _ views: Arguments.Views, _ reply: ReplyWriter) -> Bool {
         if command.addsData { hasAddedData = true }
-        guard let ownLimit, !unsaved.isEmpty, !command.runsScript else { return true }
+        guard ownLimit != nil, !unsaved.isEmpty, !command.runsScript else { return true }
         let arguments: Arguments = Arguments()
         arguments.take(views, from: 0, count: views.count)
         for (index, flags) in command.keysToAuthorize(in: arguments) where index < views.count && !flags.contains(.readOnly) {
@@ -94,12 +103,20 @@ final class Gathering {
             for database in unsaved[name] ?? [] {
                 guard let entry = execution.keyspaces[database].find(views[index]) else { continue }
                 savedStringBytes += entry.stringCount
-                if savedStringBytes > ownLimit.bytes { return !execution.refuse(ownLimit.refusal(ofLarge: "values"), reply) }
+                if savedStringBytes > savedBytesMax { return !execution.refuse(savingRefusal, reply) }
                 saved[Slot(database: database, key: name)] = DetachedValue(entry)
             }
             unsaved[name] = nil
         }
         return true
+    }
+
+    /// The limit for the saved strings.
+    private var savedBytesMax: Int { largeValuesName == nil ? (ownLimit ?? limit).bytes : execution.budget.workBytes }
+
+    private var savingRefusal: String {
+        if largeValuesName == nil { return (ownLimit ?? limit).refusal(ofLarge: "values") }
+        return ErrorText.temporaryMemory(needed: savedStringBytes, available: savedBytesMax, on: execution.budget.node)
     }
 
     /// - Parameter share: the gathered commands.
@@ -111,7 +128,7 @@ final class Gathering {
         // The watch has held at its shard's time, but the commands would find the key expired.
         let hasExpired: (ShippedValues.Record) -> Bool = { $0.value?.expiryTime ?? .max <= time.milliseconds }
         if votes.contains(where: { $0.watches && $0.records.contains(where: hasExpired) }) { return completion(.lostWatch) }
-        if !saveOwnKeys(at: time) { return completion(.refused((ownLimit ?? limit).refusal(ofLarge: "values"))) }
+        if !saveOwnKeys(at: time) { return completion(.refused(savingRefusal)) }
         install()
         before = (execution.changes, execution.budget.charged)
         execution.shard?.gathering = self
@@ -138,7 +155,7 @@ final class Gathering {
 
     /// Returns false if too much would have to be copied.
     private func saveOwnKeys(at time: WallTime) -> Bool {
-        let bytesMax: Int = (ownLimit ?? limit).bytes
+        let bytesMax: Int = savedBytesMax
         forEachSlot(of: home) { slot, key, keyspace in
             guard let entry = keyspace.find(key) else { return }
             // Even a read removes an expired key.
@@ -161,7 +178,11 @@ final class Gathering {
             let names: Set<[UInt8]> = Set(keys.lazy.filter { $0.owner == vote.shard }.map(\.name))
             for record in vote.records where names.contains(record.key) && record.value != nil {
                 shippedBytes[Slot(database: record.database, key: record.key)] = record.byteCount
-                record.key.withView { execution.replace($0, in: execution.keyspaces[record.database], with: record.value) }
+                if !record.isStaged {
+                    record.key.withView { execution.replace($0, in: execution.keyspaces[record.database], with: record.value) }
+                } else if largeValuesName.map({ transfers.staged.install(record, of: $0, execution) }) != true {
+                    memoryError = ValueTransfers.unreadable(execution)
+                }
             }
         }
     }
@@ -178,13 +199,15 @@ final class Gathering {
         guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }
         var changes: [ShardID: [UInt8]] = [:]
         var (room, totalGrowth): (Int, Int) = (limit.bytes, 0)
+        var packer: ValuePacker? = largeValuesName == nil ? nil : ValuePacker(wholeBytesMax: room)
+        if packer != nil { room += min(ValuePacker.namesBytesMax, ownLimit?.bytes ?? 0) }
         for vote in votes {
-            guard let (values, growth) = changedValues(of: vote.shard, limit: room, at: time) else {
+            guard let (values, growth) = changedValues(of: vote.shard, limit: room, &packer, at: time) else {
                 return .refused(limit.refusal(ofLarge: "changed values"))
             }
             if values.isEmpty { continue }
             let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(ErrorText.drainLimitEnd) : !vote.memoryError.isEmpty
-            if growth > 0 && isFull { return .refused(vote.memoryError) }
+            if isFull && (growth > 0 || large.last?.owner == vote.shard) { return .refused(vote.memoryError) }
             if let error = mail.refusal(ofBytes: values.count, to: vote.shard, execution) { return .refused(error) }
             changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
             (room, totalGrowth) = (room - values.count, totalGrowth + growth)
@@ -200,7 +223,32 @@ final class Gathering {
             }
             execution.charge(bytes: -totalGrowth)
         }
+        if let name = largeValuesName, !large.isEmpty { return prepare(name, replies: replies, changes: changes) }
         return .executed(replies: replies, changes: changes)
+    }
+
+    /// Stages the large results and all of the home's own, which then get a commit like those of any shard.
+    private func prepare(_ name: Participant.Name, replies: [UInt8], changes: [ShardID: [UInt8]]) -> Outcome {
+        var (own, packer): ([KeyName], ValuePacker) = ([], ValuePacker(wholeBytesMax: 0))
+        let values: [UInt8] = ByteBuffer.bytes { buffer in
+            forEachSlot(of: home) { slot, key, keyspace in
+                guard isWritten(slot, key, keyspace) else { return }
+                if !packer.append(key, keyspace.find(key), database: slot.database, to: buffer, seed: execution.seed) {
+                    own.append(KeyName(key, in: slot.database))
+                }
+            }
+        }
+        for key in own + large.map(\.key) { transfers.staged.stage(key, for: name, execution) }
+        for (key, owner) in large { transfers.outgoing.add(key, for: owner, of: name, execution) }
+        var all: [ShardID: [UInt8]] = changes
+        // The growth is 0, because the values are in this shard's memory already.
+        if !values.isEmpty { all[home] = [UInt8](repeating: 0, count: 8) + values }
+        return .prepared(PreparedCommit(replies: replies, changes: all, messages: messages), receivers: Set(large.map(\.owner)))
+    }
+
+    /// Whether the commands have changed one of the home's keys.
+    private func isWritten(_ slot: Slot, _ key: ByteView, _ keyspace: Keyspace) -> Bool {
+        unsaved[slot.key]?.contains(slot.database) != true && isChanged(keyspace.find(key), existed: saved[slot] != nil)
     }
 
     private var hasNewOwnData: Bool {
@@ -224,7 +272,9 @@ final class Gathering {
     }
 
     /// Nil if they exceed the limit.
-    private func changedValues(of shard: ShardID, limit: Int, at time: WallTime) -> (values: [UInt8], growth: Int)? {
+    private func changedValues(of shard: ShardID, limit: Int, _ packer: inout ValuePacker?, at time: WallTime) -> (
+        values: [UInt8], growth: Int
+    )? {
         var (fits, replaced): (Bool, Int) = (true, 0)
         var removals: Int = 0
         let values: [UInt8] = ByteBuffer.bytes { buffer in
@@ -239,7 +289,13 @@ final class Gathering {
                 let isReported: Bool = reported.contains(slot) && entry?.isString != true
                 guard fits, isReported || isChanged(entry, existed: shippedBytes[slot] != nil) else { return }
                 let start: Int = buffer.count
-                fits = ShippedValues.append(key, entry, database: slot.database, to: buffer, limit: limit, seed: execution.seed)
+                if let isWhole = packer?.append(key, entry, database: slot.database, to: buffer, seed: execution.seed) {
+                    if !isWhole { large.append((KeyName(key, in: slot.database), shard)) }
+                    fits = buffer.count <= limit
+                } else {
+                    fits = ShippedValues.append(
+                        key, entry, database: slot.database, to: buffer, limit: limit, seed: execution.seed)
+                }
                 replaced += shippedBytes[slot] ?? 0
                 if entry == nil { removals += buffer.count - start }
             }
@@ -257,18 +313,12 @@ final class Gathering {
         for (slot, value) in displaced { slot.key.withView { execution.replaceHidden($0, in: slot.database, with: value) } }
         guard case .executed = outcome else { return undo() }
         for case .collection(let value) in saved.values.map(\.content) { execution.lazyFreeQueue.enqueueForFreeing(value) }
-        for (channel, text, isEvent) in messages {
-            channel.withView { channel in text.withView { _ = execution.publish(channel, $0, isEvent: isEvent) } }
-        }
-        execution.endCommand()
+        PreparedCommit.publish(messages, execution)
     }
 
     private func undo() {
         forEachSlot(of: home) { slot, key, keyspace in
-            if unsaved[slot.key]?.contains(slot.database) == true { return }
-            if isChanged(keyspace.find(key), existed: saved[slot] != nil) {
-                execution.replace(key, in: keyspace, with: saved[slot])
-            }
+            if isWritten(slot, key, keyspace) { execution.replace(key, in: keyspace, with: saved[slot]) }
         }
         execution.budget.charged = before.charged
     }

@@ -10,6 +10,7 @@ import Structures
 ///     254      Int64 time in µs | UInt8 flags | the `Step` of each shard
 ///     253      the replies of the gathered commands
 ///     252      `ElementWork.sources`
+///     251      a `PreparedCommit`
 ///     a shard  its vote or, after the commit, its replies
 final class OpenTransaction {
     /// How far one shard is. Raw values are part of the state file format.
@@ -20,12 +21,19 @@ final class OpenTransaction {
         case busy = 2
         case locked = 3
         case done = 4
+        /// It holds its locks, and is sending or receiving `ValueTransfers`. Since cluster version 7.
+        case sending = 5
+        case receiving = 6
+
+        var isTransferring: Bool { self == .sending || self == .receiving }
+        var holdsLocks: Bool { self == .locked || isTransferring }
     }
 
     static let requestField: UInt8 = 255
     static let progressField: UInt8 = 254
     static let gatheredField: UInt8 = 253
     static let elementField: UInt8 = 252
+    static let preparedField: UInt8 = 251
 
     let id: UInt64
     let item: StateMachine.Item
@@ -45,6 +53,8 @@ final class OpenTransaction {
     /// Its next timeout only restarts the timer. A long script leaves the log time behind, so the first entry after it may be
     /// past the timeout already.
     var mayWaitAgain: Bool = false
+    /// The home has asked for the values that the votes have left out.
+    var hasFetched: Bool = false
     /// By position in `plan.shards`.
     var steps: [Step]
     /// The size of the stored votes or replies.
@@ -97,7 +107,8 @@ final class OpenTransaction {
 
     func appendProgress(to buffer: ByteBuffer) {
         buffer.append(integer: time)
-        buffer.append(byte: (isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0))
+        let flags: UInt8 = (isCommitted ? 1 : 0) | (isAnswered ? 2 : 0) | (hasLostReplies ? 4 : 0) | (mayWaitAgain ? 8 : 0)
+        buffer.append(byte: flags | (hasFetched ? 16 : 0))
         for step in steps { buffer.append(byte: step.rawValue) }
     }
 
@@ -107,12 +118,15 @@ final class OpenTransaction {
         time = value.integer(at: 0, as: Int64.self)
         (isCommitted, isAnswered, hasLostReplies) = (value[8] & 1 != 0, value[8] & 2 != 0, value[8] & 4 != 0)
         mayWaitAgain = value[8] & 8 != 0
+        hasFetched = value[8] & 16 != 0
         steps = value.dropFirst(9).array.compactMap(Step.init)
         return steps.count == plan.shards.count
     }
 
     var isRun: Bool { request.options?.isRun == true }
     var isGroup: Bool { request.options?.isGroup == true }
+    var allowsFragments: Bool { request.options?.allowsFragments == true }
+    var name: Participant.Name { Participant.Name(home: plan.home, id: id) }
 
     // MARK: shares
 
@@ -170,6 +184,14 @@ final class OpenTransaction {
             share.bytesMax = min(bytes, min(4 * bytes, StateMachine.guestReplyBytesMax / 2) / replyingShardCount)
         }
         share.isRun = isRun || isGroup
+        if allowsFragments {
+            // The home holds the votes of all shards at once.
+            var senders: Set<ShardID> = []
+            for (index, owner) in plan.gatheredKeys where owner != plan.home && !plan.overwrittenKeys.contains(index) {
+                senders.insert(owner)
+            }
+            share.wholeBytesMax = TransactionLimit(execution, announced: request.limit).bytes / max(1, senders.count)
+        }
         for (index, owner) in plan.gatheredKeys where owner == shard {
             share.gatheredKeys.append(request.arguments[index].array)
             if share.bytesMax != nil {
@@ -262,6 +284,7 @@ struct TransactionSystemTable: SystemTable {
             && payloads.allSatisfy { id, field in
                 guard let plan = transactions[id]?.plan else { return false }
                 if field == OpenTransaction.elementField { return !plan.elementShards.isEmpty }
+                if field == OpenTransaction.preparedField { return transactions[id]?.allowsFragments == true }
                 return field == OpenTransaction.gatheredField || plan.shards.contains(ShardID(Int(field)))
             }
     }

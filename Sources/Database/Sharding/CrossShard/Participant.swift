@@ -37,6 +37,7 @@ final class Participant {
     private let locks: LockTable
     private let mail: TransactionMail
     private let deferred: DeferredWork
+    private let transfers: ValueTransfers
     private var records: [Name: Record] = [:]
     private var waiting: [UInt64: Name] = [:]
     private var byteCount: Int = 0
@@ -45,7 +46,8 @@ final class Participant {
     /// What is reserved for the replies of a share's scripts, which can't be measured.
     private static let scriptReplyBytes: Int = 256 << 10
 
-    init(shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork) {
+    init(shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork, _ transfers: ValueTransfers) {
+        self.transfers = transfers
         self.shard = shard
         self.locks = locks
         self.mail = mail
@@ -80,6 +82,7 @@ final class Participant {
         case .lock, .tryLock:
             if records[name] == nil { add(message.payload, as: name, mayWait: message.kind == .lock, execution) }
         case .commit: if let record = records[name], record.isLocked { commit(record, name, message.payload, execution) }
+        case .fetch, .store: if records[name]?.isLocked == true { transfer(message, name, execution) }
         default: remove(name, execution)
         }
     }
@@ -164,7 +167,8 @@ final class Participant {
         if share.wantsFindings && !appendFindings(of: share, to: payload, bytesMax: limit.bytes, execution) {
             return refuse(name, limit.refusal(ofLarge: "elements"), execution)
         }
-        if name.home != shard && !appendValues(of: share, to: payload, bytesMax: limit.bytes, execution) {
+        var large: [KeyName] = []
+        if name.home != shard && !appendValues(of: share, to: payload, bytesMax: limit.bytes, leavingOut: &large, execution) {
             return refuse(name, limit.refusal(ofLarge: "values"), execution)
         }
         if let error = mail.refusal(ofBytes: payload.count, to: name.home, execution) { return refuse(name, error, execution) }
@@ -172,6 +176,7 @@ final class Participant {
         if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped", execution) }
         (locked.isLocked, locked.time) = (true, execution.now.microseconds)
         store(locked, name, execution)
+        for key in large { transfers.outgoing.add(key, for: name.home, of: name, execution) }
         vote(.locked, name, payload: withExtendedLifetime(payload) { payload.view.array }, execution)
     }
 
@@ -210,8 +215,13 @@ final class Participant {
     }
 
     /// Appends the keys in all databases, because a command may select any of them.
-    private func appendValues(of share: Share, to buffer: ByteBuffer, bytesMax: Int, _ execution: Execution) -> Bool {
-        let limit: Int = buffer.count + bytesMax
+    ///
+    /// - Parameter large: gets the keys whose values must follow in fragments.
+    private func appendValues(
+        of share: Share, to buffer: ByteBuffer, bytesMax: Int, leavingOut large: inout [KeyName], _ execution: Execution
+    ) -> Bool {
+        var packer: ValuePacker? = share.wholeBytesMax.map { ValuePacker(wholeBytesMax: min($0, bytesMax)) }
+        let limit: Int = buffer.count + bytesMax + (packer == nil ? 0 : min(ValuePacker.namesBytesMax, share.bytesMax ?? 0))
         return execution.databases.indices.allSatisfy { database in
             let keyspace: Keyspace = execution.keyspaces[database]
             return keyspace.count == 0
@@ -225,8 +235,13 @@ final class Participant {
                             ShippedValues.appendStandIn(key, for: entry, database: database, to: buffer)
                             return buffer.count <= limit
                         }
-                        return ShippedValues.append(
-                            key, entry, database: database, to: buffer, limit: limit, seed: execution.seed)
+                        guard let isWhole = packer?.append(key, entry, database: database, to: buffer, seed: execution.seed)
+                        else {
+                            return ShippedValues.append(
+                                key, entry, database: database, to: buffer, limit: limit, seed: execution.seed)
+                        }
+                        if !isWhole { large.append(KeyName(key, in: database)) }
+                        return buffer.count <= limit
                     }
                 }
         }
@@ -238,6 +253,32 @@ final class Participant {
 
     private func vote(_ kind: TransactionMessage.Kind, _ name: Name, payload: [UInt8] = [], _ execution: Execution) {
         mail.send(TransactionMessage(kind: kind, id: name.id, payload: payload), to: name.home, execution)
+    }
+
+    // MARK: large values
+
+    /// Answers `fetch` or `store`.
+    private func transfer(_ message: TransactionMessage, _ name: Name, _ execution: Execution) {
+        if message.kind == .store {
+            if let error = transfers.receive(message.payload, of: name, execution) { return fail(name, error, execution) }
+            return vote(.stored, name, payload: Array(message.payload.prefix(1)), execution)
+        }
+        switch transfers.outgoing.next(for: name.home, of: name, execution) {
+        case .fragment(let fragment): vote(.fetched, name, payload: fragment, execution)
+        case .failure(let error): fail(name, error, execution)
+        case .nothing: return
+        }
+    }
+
+    /// Asks the homes to abort the transactions that are sending values here. The values stay, because a commit may be on its way.
+    func failTransfers(_ error: String, _ execution: Execution) {
+        for name in transfers.staged.transactions.ordered(by: { ($0.home, $0.id) < ($1.home, $1.id) }) where name.home != shard {
+            fail(name, error, execution)
+        }
+    }
+
+    private func fail(_ name: Name, _ error: String, _ execution: Execution) {
+        vote(.transferFailed, name, payload: Array(error.utf8), execution)
     }
 
     // MARK: committing
@@ -253,7 +294,7 @@ final class Participant {
             var item: StateMachine.Item = outer
             item.tracksAccess = share.tracksAccess
             execution.origin.setItem(item)
-            storeChanges(payload.dropFirst(reader.offset), execution)
+            storeChanges(payload.dropFirst(reader.offset), of: name, execution)
             execution.origin.setItem(outer)
         }
         let room: Int = Outboxes.bytesMax - (execution.shard?.outboxes[name.home].byteCount ?? 0)
@@ -273,14 +314,18 @@ final class Participant {
         }
     }
 
-    private func storeChanges(_ payload: ByteView, _ execution: Execution) {
+    private func storeChanges(_ payload: ByteView, of name: Name, _ execution: Execution) {
         let growth: Int64 = payload.integer(at: 0, as: Int64.self)
         execution.charge(bytes: Int(Int32(clamping: growth)))
         for record in ShippedValues.records(in: payload.dropFirst(8), seed: execution.seed) ?? [] {
             let keyspace: Keyspace = execution.keyspaces[record.database]
             record.key.withView { key in
                 if record.value == nil { execution.noteChange(key, in: keyspace) }
-                execution.replace(key, in: keyspace, with: record.value)
+                if record.isStaged {
+                    _ = transfers.staged.install(record, of: name, execution)
+                } else {
+                    execution.replace(key, in: keyspace, with: record.value)
+                }
                 if record.value != nil { execution.noteChange(key, in: keyspace) }
             }
         }
@@ -317,6 +362,7 @@ final class Participant {
         name.key.withView { _ = execution.removeSystemKey(.share, $0) }
         waiting[record.sequence] = nil
         if !record.isLocked { return locks.dequeue(record.sequence) }
+        transfers.discard(name, execution)
         locks.release(record.locks)
         deferred.retry(execution)
     }
@@ -324,9 +370,14 @@ final class Participant {
     func load(_ execution: Execution) {
         execution.forEachSystemKey(.share) { key, value, _ in
             guard let record = Record(value) else { unreachable("a stored share can be decoded") }
-            index(record, Name(home: ShardID(Int(key[0])), id: key.integer(at: 1, as: UInt64.self).bigEndian))
+            index(record, Name(key: key))
         }
     }
+}
+
+extension Participant.Name {
+    /// - Parameter key: begins with `key`.
+    init(key: ByteView) { self.init(home: ShardID(Int(key[0])), id: key.integer(at: 1, as: UInt64.self).bigEndian) }
 }
 
 extension Participant.Record {

@@ -7,6 +7,7 @@ import RESP
 ///     with flag 128: UInt32 `bytesMax` and `isRun` as in `TransactionOptions`, and a `KeyNeed` for each gathered key | the commands
 ///
 /// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH. The next five bits hold the `AnnouncedLimit`.
+/// If bit 30 of that UInt32 is set, `wholeBytesMax` (UInt32) follows it.
 /// Keys and scripts are a count (varint), then each after its length.
 /// Each command is its database (UInt8), 1 if it is a part of a `CommandSplit` or 2 if it is silent (UInt8),
 /// and its `StoredArguments`.
@@ -28,6 +29,8 @@ struct Share {
         }
     }
 
+    private static let fragmentsFlag: UInt32 = 1 << 30
+
     let client: ClientReference
     let user: UInt64
     var watches: Bool = false
@@ -37,6 +40,8 @@ struct Share {
     var bytesMax: Int?
     /// `TransactionOptions.isRun` or `isGroup`: the commands must have the same effect as if they had been sent one by one.
     var isRun: Bool = false
+    /// What the values in its vote may take. The others follow in fragments. Nil unless `TransactionOptions.allowsFragments`.
+    var wholeBytesMax: Int?
     /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
     var coverage: UInt64 = 0
     /// The keys that the home's commands use. The shard sends their values with its vote, unless `needs` asks for less.
@@ -59,7 +64,9 @@ struct Share {
                 for word in list { word.withView { StoredArguments.append($0, to: buffer) } }
             }
             if let bytesMax {
-                buffer.append(integer: UInt32(bytesMax) | (isRun ? TransactionOptions.runFlag : 0))
+                let fragments: UInt32 = wholeBytesMax == nil ? 0 : Share.fragmentsFlag
+                buffer.append(integer: UInt32(bytesMax) | (isRun ? TransactionOptions.runFlag : 0) | fragments)
+                if let wholeBytesMax { buffer.append(integer: UInt32(clamping: wholeBytesMax)) }
                 for need in needs { need.append(to: buffer) }
             }
             Share.append(calls, to: buffer)
@@ -254,7 +261,11 @@ extension Share {
             gatheredKeys: keys, scripts: scripts)
         if flags & 128 != 0 {
             guard let bytes = reader.integer(UInt32.self) else { return nil }
-            bytesMax = Int(bytes & ~TransactionOptions.runFlag)
+            bytesMax = Int(bytes & ~TransactionOptions.runFlag & ~Share.fragmentsFlag)
+            if bytes & Share.fragmentsFlag != 0 {
+                guard let whole = reader.integer(UInt32.self) else { return nil }
+                wholeBytesMax = Int(whole)
+            }
             isRun = bytes & TransactionOptions.runFlag != 0
             needs = keys.compactMap { _ in KeyNeed(&reader) }
             if needs.count < keys.count { return nil }

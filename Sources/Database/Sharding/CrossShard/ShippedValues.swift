@@ -61,7 +61,12 @@ enum ShippedValues {
         /// Nil for a removed key.
         let value: DetachedValue?
         let byteCount: Int
+        /// The value is among the `StagedValues`, and `value` has only its expiry time.
+        let isStaged: Bool
     }
+
+    /// The form of a string that stands for a staged value. Since cluster version 7.
+    private static let stagedForm: UInt8 = 7
 
     /// Appends a key, or its removal if `entry` is nil. Returns false if `buffer` would exceed `limit`; it is then unusable.
     static func append(_ key: ByteView, _ entry: StoredKey?, database: Int, to buffer: ByteBuffer, limit: Int, seed: UInt64)
@@ -93,11 +98,13 @@ enum ShippedValues {
     }
 
     /// Appends an empty string with the expiry time of `entry`.
-    static func appendStandIn(_ key: ByteView, for entry: StoredKey, database: Int, to buffer: ByteBuffer) {
+    static func appendStandIn(_ key: ByteView, for entry: StoredKey, database: Int, isStaged: Bool = false, to buffer: ByteBuffer)
+    {
         buffer.append(byte: UInt8(database))
         StoredArguments.append(key, to: buffer)
         let expiryBit: UInt8 = entry.hasExpiry ? StateFormat.expiryBit : 0
-        buffer.append(byte: StateFormat.entryItem | StateForm.plain << 4 | expiryBit | ValueType.string.rawValue)
+        let form: UInt8 = isStaged ? stagedForm : StateForm.plain
+        buffer.append(byte: StateFormat.entryItem | form << 4 | expiryBit | ValueType.string.rawValue)
         if let expiryTime = entry.expiryTime { buffer.append(integer: expiryTime) }
         StoredArguments.append(ByteView.empty, to: buffer)
     }
@@ -106,7 +113,10 @@ enum ShippedValues {
     static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
         var records: [Record] = []
         let isValid: Bool = forEachRecord(in: bytes, seed: seed, databases: Execution.databases) {
-            records.append(Record(database: $0.database, key: $0.key.array, value: $0.value?.owned, byteCount: $0.byteCount))
+            records.append(
+                Record(
+                    database: $0.database, key: $0.key.array, value: $0.value?.owned, byteCount: $0.byteCount,
+                    isStaged: $0.isStaged))
         }
         return isValid ? records : nil
     }
@@ -125,7 +135,9 @@ enum ShippedValues {
     private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Decoded<ByteView> {
         let (database, key, code): (Int, ByteView, UInt8) = (Int(try reader.byte()), try reader.bytes(), try reader.byte())
         let value: DetachedValue? = code == 0 ? nil : try value(code, &reader, seed: seed)
-        return Decoded(database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start)
+        return Decoded(
+            database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start,
+            isStaged: code >> 4 & 7 == stagedForm)
     }
 
     private static func value(_ code: UInt8, _ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> DetachedValue {

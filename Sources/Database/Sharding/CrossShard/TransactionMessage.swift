@@ -38,7 +38,22 @@ package struct TransactionMessage {
         /// In either direction: the beginning of the next message's payload (`MessageParts`).
         case part = 12
 
-        var isFromHome: Bool { rawValue <= Kind.release.rawValue }
+        // For `ValueTransfers`, since cluster version 7. The home sends the first two.
+
+        /// Send the next fragment, if one is left.
+        case fetch = 20
+        /// The payload is a fragment.
+        case store = 21
+        /// The answer to `fetch`: a fragment.
+        case fetched = 22
+        /// The answer to `store`: the fragment's first byte.
+        case stored = 23
+        /// The payload is the error for the client. The shard keeps its locks.
+        case transferFailed = 24
+
+        var isFromHome: Bool { rawValue <= Kind.release.rawValue || self == .fetch || self == .store }
+        /// Whether it changes the locks or the decision. The others only carry bytes.
+        var isStep: Bool { rawValue < Kind.part.rawValue }
     }
 
     package let kind: Kind

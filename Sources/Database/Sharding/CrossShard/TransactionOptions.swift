@@ -4,6 +4,8 @@ import Base
 /// commands (`ElementCommand`), leaves overwritten values where they are, and may exceed `cross-shard-max-bytes` where it divides.
 ///
 ///     UInt8 home, or 255 | UInt32 `bytesMax`, plus `runFlag` if `isRun` and `groupFlag` if `isGroup`
+///
+/// No request is both a run and a group. Since cluster version 7, both flags together stand for `allowsFragments`.
 package struct TransactionOptions {
     /// The size of the largest MULTI block.
     private static let bytesLimit: Int = 576 << 20
@@ -21,12 +23,16 @@ package struct TransactionOptions {
     /// The commands are those of several clients, and the origin sends them one by one if they are refused. So the transaction waits
     /// for locks only briefly, and may not pass a memory limit. Its `home` need not have any of the keys.
     let isGroup: Bool
+    /// All its shards can send and receive `ValueTransfers`, so only their memory limits its values.
+    let allowsFragments: Bool
 
     /// - Parameter workBytes: the least `MemoryBudget.workBytes` of the origin and the transaction's shards.
-    package init(workBytes: Int, home: ShardID? = nil, isRun: Bool = false, isGroup: Bool = false) {
+    package init(workBytes: Int, home: ShardID? = nil, isRun: Bool = false, isGroup: Bool = false, allowsFragments: Bool = false)
+    {
         self.home = home
         self.isRun = isRun
         self.isGroup = isGroup
+        self.allowsFragments = allowsFragments
         bytesMax = max(0, min(TransactionOptions.bytesLimit, AnnouncedLimit.bytes(forWork: workBytes)))
     }
 
@@ -34,13 +40,17 @@ package struct TransactionOptions {
         guard let shard = reader.integer(UInt8.self), let bytes = reader.integer(UInt32.self) else { return nil }
         home = shard == TransactionOptions.noHome ? nil : ShardID(Int(shard))
         bytesMax = min(TransactionOptions.bytesLimit, Int(bytes & ~TransactionOptions.runFlag & ~TransactionOptions.groupFlag))
-        isRun = bytes & TransactionOptions.runFlag != 0
-        isGroup = bytes & TransactionOptions.groupFlag != 0
+        let flags: UInt32 = bytes & (TransactionOptions.runFlag | TransactionOptions.groupFlag)
+        isRun = flags == TransactionOptions.runFlag
+        isGroup = flags == TransactionOptions.groupFlag
+        allowsFragments = flags == TransactionOptions.runFlag | TransactionOptions.groupFlag
     }
 
     func append(to buffer: ByteBuffer) {
         buffer.append(byte: home.map { UInt8($0.rawValue) } ?? TransactionOptions.noHome)
-        let flags: UInt32 = (isRun ? TransactionOptions.runFlag : 0) | (isGroup ? TransactionOptions.groupFlag : 0)
+        let flags: UInt32 =
+            (isRun || allowsFragments ? TransactionOptions.runFlag : 0)
+            | (isGroup || allowsFragments ? TransactionOptions.groupFlag : 0)
         buffer.append(integer: UInt32(bytesMax) | flags)
     }
 }

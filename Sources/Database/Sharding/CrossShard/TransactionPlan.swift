@@ -116,6 +116,21 @@ package struct TransactionPlan {
             .filter { !$0.1.isEmpty }
     }
 
+    /// Whether the home runs commands on copies of other shards' values.
+    package var hasGatheredCommands: Bool { !gatheredKeys.isEmpty }
+
+    /// The RENAME whose source is the only value that the gathered commands read, if its destination's shard may become the home.
+    /// That value travels in any case, but only a home that sends it has to keep a second copy.
+    package func soleRename(_ request: TransactionRequest) -> (key: [UInt8], source: ShardID, target: ShardID)? {
+        guard let step = steps.last(where: \.isGathered), step.command.definition.traits.contains(.movesValue),
+            step.keys.count == 2, mayChooseHome(request), !steps.contains(where: { $0.isGathered && $0.command.runsScript })
+        else { return nil }
+        let fetched: [(index: Int, owner: ShardID)] = gatheredKeys.filter { !overwrittenKeys.contains($0.index) }
+        let (source, destination): (ByteView, ByteView) = (request.arguments[step.keys[0]], request.arguments[step.keys[1]])
+        guard fetched.count == 1, request.arguments[fetched[0].index].equals(source) else { return nil }
+        return (source.array, fetched[0].owner, request.slots.owner(of: destination, rules))
+    }
+
     // MARK: placing the commands
 
     private func place(_ step: inout Step, _ arguments: Arguments, _ table: CommandTable, _ slots: SlotMap) throws(Refusal) {

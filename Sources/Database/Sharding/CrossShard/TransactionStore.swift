@@ -87,7 +87,9 @@ final class TransactionStore {
     }
 
     private func payloadFields(of transaction: OpenTransaction) -> [UInt8] {
-        transaction.plan.shards.map { UInt8($0.rawValue) } + [OpenTransaction.gatheredField, OpenTransaction.elementField]
+        transaction.plan.shards.map { UInt8($0.rawValue) } + [
+            OpenTransaction.gatheredField, OpenTransaction.elementField, OpenTransaction.preparedField,
+        ]
     }
 
     // MARK: the index

@@ -38,7 +38,7 @@ package struct TransactionSummary {
         coordinated = state.transactions.coordinator.store.all.map { transaction in
             let pairs: [(ShardID, OpenTransaction.Step)] = Array(zip(transaction.plan.shards, transaction.steps))
             return Coordinated(
-                id: transaction.id, isCommitted: transaction.isCommitted, locked: pairs.filter { $1 == .locked }.map(\.0),
+                id: transaction.id, isCommitted: transaction.isCommitted, locked: pairs.filter { $1.holdsLocks }.map(\.0),
                 asked: pairs.filter { $1 == .asked }.map(\.0))
         }
         hasOpenFlush = state.transactions.coordinator.store.all.contains { transaction in
@@ -55,7 +55,7 @@ package struct TransactionSummary {
             for number in stride(from: state.outboxes[target].acknowledged + 1, through: state.outboxes[target].last, by: 1) {
                 var reader: ByteReader = ByteReader(machine.execution.message(number, to: target))
                 guard CommandBatch.item(&reader, end: reader.view.count, arguments: arguments) != nil,
-                    let message = TransactionMessage(arguments), message.kind != .part
+                    let message = TransactionMessage(arguments), message.kind.isStep
                 else { continue }
                 sent.append(Sent(from: shard, to: target, number: number, message: message))
             }

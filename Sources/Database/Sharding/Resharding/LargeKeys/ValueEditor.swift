@@ -7,7 +7,7 @@ final class ValueEditor {
     typealias Failure = LargeKeyReceiver.Failure
 
     /// A copy with a TTL has this expiry time until the seal. Adding one later would copy a string.
-    private static let distantTime: Int64 = FieldExpiries.expiryTimeMax
+    static let distantTime: Int64 = FieldExpiries.expiryTimeMax
     /// A copy keeps the encoding that it has in the source.
     private static let noLimits: CollectionLimits = {
         var limits: CollectionLimits = CollectionLimits()

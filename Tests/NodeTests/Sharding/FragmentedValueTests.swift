@@ -1,0 +1,42 @@
+import Testing
+
+@testable import Database
+@testable import Node
+@testable import TestSupport
+
+/// Values in fragments, between whole nodes. `b` belongs to shard 0, and `a` to shard 1.
+@Suite struct FragmentedValueTests {
+    /// A RENAME runs in the destination's shard, and a COPY in the source's.
+    private static let commands = [("RENAME b a", "+OK"), ("COPY b a", ":1")]
+
+    /// Returns when shard 1 has the first fragments.
+    private func start(_ command: String, nodes: UInt32) throws -> (MiniCluster, ConnectionID) {
+        let cluster = try MiniCluster.serving(shards: 2, nodes: nodes)
+        // The shards report their versions with their next status.
+        cluster.skip(milliseconds: 2_000)
+        expectEqual(cluster.call("CONFIG SET cross-shard-max-bytes 200", "SETRANGE b 9999 x"), "+OK :10000")
+        let client = cluster.connect(cluster.machines[0])
+        cluster.send(command + "\r\n", client, cluster.machines[0])
+        func hasFragments() -> Bool { cluster.machines[Int(nodes)...].contains { $0.node!.machine.stagedBytes > 0 } }
+        for _ in 0..<1_000 where !hasFragments() { cluster.settle(rounds: 1) }
+        try #require(hasFragments())
+        return (cluster, client)
+    }
+
+    @Test(arguments: commands) func transferContinuesAfterAFailover(command: String, reply: String) throws {
+        let (cluster, client) = try start(command, nodes: 3)
+        try cluster.failOver(shard: 1)
+        cluster.run(milliseconds: 200)
+        expectEqual(cluster.take(client, cluster.machines[0]), reply + "\r\n")
+        expectEqual(cluster.call("STRLEN a", "GETRANGE a -1 -1"), ":10000 x")
+    }
+
+    @Test(arguments: commands.map(\.0)) func fullDiskInTheReceiverAbortsTheTransfer(command: String) throws {
+        let (cluster, client) = try start(command, nodes: 1)
+        Console(cluster, on: 1).report(.diskSpace(free: 900_000, fileSystem: 7))
+        cluster.run(milliseconds: 200)
+        let reply = cluster.take(client, cluster.machines[0])
+        #expect(reply.hasPrefix("-DISKFULL shard 1 is low on disk space"), "\(reply)")
+        expectEqual(cluster.call("STRLEN a", "STRLEN b"), ":0 :10000")
+    }
+}
