@@ -47,7 +47,7 @@ package struct FindingKind: Equatable, Sendable {
         .shardLost, .noQuorum, .noNodeServing, .shardLinkDown, .outOfMemory, .diskFull, .replicasDisagree, .locksStuck,
         .importAbandoned,
         .certificateExpired, .backupOverdue, .nodeDown, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused, .nodeLagging,
-        .replicaDiverged, .memoryLow, .onceWindowShort,
+        .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
         .remoteCopyBehind, .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
     ]
@@ -111,6 +111,11 @@ package struct FindingKind: Equatable, Sendable {
     package static let onceWindowShort: FindingKind = FindingKind(
         "once-window-short", .warning, impact: "A late retry of a KV.ONCE command executes it again.",
         advice: "Add RAM or shards, or use KV.ONCE for fewer commands. If clients retry sooner, lower once-window-seconds.")
+    package static let scriptRefused: FindingKind = FindingKind(
+        "script-refused", .warning, impact: "The script fails each time, possibly after some of its writes.",
+        advice:
+            "Run the command in the finding, or change the script. The finding ends with a change of the rules, or after an hour."
+    )
     package static let diskLow: FindingKind = FindingKind(
         "disk-low", .warning, impact: "Writes are refused once no quorum has enough disk space.",
         advice: "Free or add disk space.")

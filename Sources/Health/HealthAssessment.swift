@@ -108,6 +108,10 @@ package struct HealthAssessment: Sendable {
             let times: String = "\(report.onceHeldSeconds) s instead of \(report.oncePromisedSeconds) s"
             add(.onceWindowShort, shard, [], "\(name(shard)) remembers KV.ONCE ids for only \(times)")
         }
+        // A follower alone sees the read-only scripts of its clients.
+        if let rule = shard.nodes.compactMap(\.report?.suggestedRule).first(where: { !$0.isEmpty }) {
+            add(.scriptRefused, shard, [], "\(name(shard)) has refused a script or SORT whose keys need one tag: \(rule)")
+        }
         if report.refusesForDisk { add(.diskFull, shard, [], "\(name(shard)) refuses writes for lack of disk space") }
         if shard.current?.hasOldLocks == true {
             add(.locksStuck, shard, [], "a transaction across shards keeps keys of \(name(shard)) locked")

@@ -37,6 +37,8 @@ package struct NodeReport: Equatable, Sendable {
     /// The shards that came back without their data or with older data, and the explanation for the first.
     package var lostShards: [Int] = []
     package var lossReason: String = ""
+    /// The command of `kvctl` that would help a script that it has lately refused for its keys.
+    package var suggestedRule: String = ""
 
     // Resources.
     package var refusesForMemory: Bool = false
@@ -147,7 +149,7 @@ package struct NodeReport: Equatable, Sendable {
         ("role", \.role), ("out", \.outOfService), ("loss", \.lossReason), ("memory-warning", \.memoryWarning),
         ("storage-warning", \.storageWarning), ("access-warning", \.accessWarning), ("move", \.movePhase),
         ("move-slots", \.moveSlots), ("snapshot", \.backup.snapshot), ("backup-failure", \.backup.failure),
-        ("copy-failure", \.backup.copyFailure),
+        ("copy-failure", \.backup.copyFailure), ("suggested-rule", \.suggestedRule),
         ("archive-failure", \.backup.archiveFailure), ("unreachable-reason", \.unreachableReason), ("refusal", \.refusalReason),
     ]
 

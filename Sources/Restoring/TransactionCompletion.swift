@@ -12,6 +12,7 @@ package struct TransactionCompletion {
 
     /// The newest owners that the added shards know.
     private var slots: SlotMap?
+    private var rulesGenerations: [UInt64] = []
 
     package init() {}
 
@@ -20,15 +21,17 @@ package struct TransactionCompletion {
         guard let summary = TransactionSummary(machine) else { return }
         commits[summary.shard] = summary.sent.filter { $0.message.kind == .commit }
         if let known = machine.shard?.record.slots { slots = slots?.merging(known) ?? known }
+        rulesGenerations.append(machine.execution.rulesGeneration)
     }
 
     /// The shards that must be added before `complete` can finish all of this state's committed transactions, and knows
-    /// who owns the slots of its move.
+    /// who owns the keys of its move or change of the rules.
     package func missingHomes(of machine: StateMachine) -> [ShardID] {
         let homes: [ShardID] = TransactionSummary(machine)?.shares.filter(\.isLocked).map(\.home) ?? []
         // Only the source knows whether it has given up the slots.
         let source: [ShardID] = machine.shard.flatMap { $0.moves.move.isPromised ? [$0.moves.move.peer] : nil } ?? []
-        return Set(homes + source).filter { commits[$0] == nil }.ordered()
+        let decider: [ShardID] = machine.awaitedRuleChange == nil ? [] : [.first]
+        return Set(homes + source + decider).filter { commits[$0] == nil }.ordered()
     }
 
     /// Executes this state's shares of the committed transactions, and removes the keys that another shard owns. Afterwards the
@@ -37,11 +40,14 @@ package struct TransactionCompletion {
 
     /// Also returns the keys that the state had, and those that its move counts as another shard's.
     package func completeAndCount(_ machine: StateMachine) -> KeyAccount {
+        machine.settleRuleChange(among: rulesGenerations)
         executeShares(in: machine)
         var account: KeyAccount = KeyAccount(read: machine.storedKeyCount)
         guard let shard = machine.shard else { return account }
         let owners: SlotMap = slots.map { shard.record.slots.merging($0) } ?? shard.record.slots
-        if !owners.owns(shard.moves.move.slots, shard.record.shard) { account.leaveOut(machine.hiddenKeyCount, as: .otherShard) }
+        if shard.moves.isMovingForRules || !owners.owns(shard.moves.move.slots, shard.record.shard) {
+            account.leaveOut(machine.hiddenKeyCount, as: .otherShard)
+        }
         machine.removeKeys(notOwnedIn: owners)
         return account
     }

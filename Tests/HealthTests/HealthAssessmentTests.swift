@@ -158,6 +158,7 @@ import Testing
             $0.set([3], \.certificateExpiry, Self.now + 15 * 86_400_000)
         }
         check("healthy open-access@1") { $0.set([1], \.accessWarning, "no password") }
+        check("degraded script-refused/1") { $0.set([10002], \.suggestedRule, "kvctl shard pin q 'q:*'") }
         for (held, verdict) in [(599, "degraded once-window-short/1"), (600, "healthy")] {
             check(verdict) {
                 $0.set([10001], \.oncePromisedSeconds, 600)

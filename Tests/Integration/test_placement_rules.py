@@ -1,9 +1,11 @@
 """kvctl's commands for placement rules, and the check that proposes them."""
 
+import shlex
 import signal
 
 import pytest
-from harness import Process, until
+from harness import Process, ReplyError, until
+from operator_site import repeating
 
 UNDECLARED = "return redis.call('INCR', KEYS[1] .. ':total')"
 
@@ -52,7 +54,10 @@ def test_rules_are_set_listed_and_removed(new_cluster):
         ["spread"],
     ):
         assert cluster.kvctl("shard", *words, code=None).code not in (0, 1)
-    assert "the tag comes first" in cluster.kvctl("shard", "pin", "a:*", "b:*", code=1).stderr
+    assert (
+        "the tag comes first"
+        in cluster.kvctl("shard", "pin", "a:*", "b:*", code=1).stderr
+    )
     assert "a prefix ends with '*'" in cluster.kvctl("shard", "pin", "a", "a:").stderr
     assert "unsharded" in cluster.kvctl("shard", "list").stdout
 
@@ -73,23 +78,15 @@ def test_rules_survive_a_restart_a_new_shard_and_a_restore(new_cluster, tmp_path
     assert restored.leader(1).ask("EVAL", UNDECLARED, 1, "order") == 2
 
 
-def test_a_rule_for_existing_keys_is_refused_and_diff_follows_the_rules(
-    new_cluster, tmp_path
-):
+def test_a_rule_moves_existing_keys_and_diff_follows_the_rules(new_cluster, tmp_path):
     cluster = new_cluster(nodes=1, shards=3).up("--pin", "q=queue:*")
     node, keys = cluster.leader(), [f"user:{number}" for number in range(30)]
-    fill = ["MSET", *(word for key in keys for word in (key, 1))]
-    node.ask(*fill)
-    refusal = cluster.kvctl("shard", "pin", "users", "user:*", code=1).stderr
-    assert "would get another hash tag" in refusal and "shard move 0-16383 0" in refusal
-    assert "the last change failed" in cluster.kvctl("shard", "rules").stdout
+    node.ask("MSET", *(word for key in keys for word in (key, 1)))
     cluster.kvctl("snapshot", "take", tmp_path / "before")
-    node.ask("DEL", *keys)
     cluster.kvctl("shard", "pin", "users", "user:*")
     assert {slot(cluster.leader(shard), "user:7") for shard in range(3)} == {
         slot(node, "{users}")
     }
-    node.ask(*fill)
     cluster.kvctl("snapshot", "take", tmp_path / "after")
     data = cluster.kvctl(
         "--json", "snapshot", "diff", tmp_path / "before", tmp_path / "after"
@@ -99,6 +96,31 @@ def test_a_rule_for_existing_keys_is_refused_and_diff_follows_the_rules(
         0,
         0,
     )
+
+
+def test_the_health_finding_of_a_refused_script_repairs_it_under_load(new_cluster):
+    cluster = new_cluster(nodes=1, shards=3).up()
+    node, keys = cluster.leader(), [f"shop:jobs:{number}" for number in range(30)]
+    script = ["EVAL", "return redis.call('INCR', 'shop:jobs:total')", 1, "shop:jobs:id"]
+    with pytest.raises(ReplyError, match="kvctl shard pin"):
+        node.ask(*script)
+    command = "kvctl shard pin shopjobs 'shop:jobs:*'"
+    until("the finding", lambda: command in cluster.kvctl("health", code=None).stdout)
+    client, counts = node.client(), dict.fromkeys(keys, 0)
+
+    def increment(_):
+        for key in keys:
+            counts[key] += 1
+            assert client.incr(key) == counts[key]
+        assert client.dbsize() == 30
+
+    increment(0)
+    with repeating(increment):
+        cluster.kvctl(*shlex.split(command)[1:])
+        cluster.kvctl("shard", "spread", "shop:jobs:*")
+        cluster.kvctl("shard", "pin", "b", "shop:jobs:*")
+    assert node.ask(*script) == 1
+    until("its end", lambda: command not in cluster.kvctl("health", code=None).stdout)
 
 
 @pytest.mark.full
@@ -180,8 +202,7 @@ def test_only_what_would_fail_stops_a_new_shard(new_cluster):
     for number in range(5):
         node.client().pipeline().rpush(f"bill:{number}", "x").incr("total").execute()
     assert [
-        (finding["kind"], finding["fails"])
-        for finding in check(cluster)["findings"]
+        (finding["kind"], finding["fails"]) for finding in check(cluster)["findings"]
     ] == [("transaction", False)]
     cluster.kvctl("cluster", "add-shard", "--observe", 0)
 

@@ -170,6 +170,29 @@ import Testing
         expectEqual(account, expected)
     }
 
+    @Test func everyCutOfAChangeOfTheRulesHasEachKeyOnce() throws {
+        for number in 0..<9 { cluster.run("set job:\(number) 1") }
+        let before: StateMachine = try backup(of: 1)
+        var holding: StateMachine?
+        cluster.place("job:*", tag: "c")
+        try cluster.changeRules {
+            let states: [StateMachine] = try (0..<3).map(backup)
+            var completion: TransactionCompletion = TransactionCompletion()
+            for state in states { completion.add(state) }
+            let accounts: [KeyAccount] = states.map(completion.completeAndCount)
+            expectEqual(states.reduce(0) { $0 + $1.storedKeyCount }, 9)
+            expectEqual(accounts.reduce(0) { $0 + $1.unaccounted }, 9)
+            if cluster[1].execution.ruleChange.phase == .holding { holding = try backup(of: 1) }
+            return true
+        }
+        #expect(try plan(1, from: before).mayLackPlacedKeys)
+        let plan: ReplacementPlan = try plan(1, from: holding)
+        #expect(!plan.mayLackPlacedKeys)
+        _ = try install(plan)
+        expectEqual(cluster[1].machine.keyCount(0), 9)
+        #expect(!cluster[1].state.isChanging)
+    }
+
     @Test func ruleForNewKeysRaisesNoDoubt() throws {
         let source: StateMachine = try backup(of: 0)
         pin("new*", to: "b")

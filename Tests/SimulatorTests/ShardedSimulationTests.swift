@@ -42,7 +42,7 @@ import Testing
     }
 
     @Test(arguments: [
-        ("other", "all"), ("a", "exact"), ("ab", "prefix"), ("a{x}", "prefix"), ("abc{x}", "x"), ("abc", "abc"), ("", "empty"),
+        ("other", "all"), ("a", "exact"), ("ab", "prefix"), ("a{x}", "all"), ("x{abc}", "abc"), ("abc", "abc"), ("", "empty"),
     ])
     func checkersFollowTheLongestRule(key: String, tag: String) {
         let rules: [PlacementRule] = [

@@ -133,8 +133,9 @@ final class InterleavingProcedure: Procedure {
 
     private func writeAfterRuleCheck() throws(Violation) {
         let key: String = "checked{\(newTag(in: one))}"
-        holdMessages(from: .first, to: other)
-        try ask("KV.SHARD PLACE PIN checked* \(newTag(in: other))", at: world.group(.first))
+        try pin(key, to: newTag(in: other))
+        try run { $0.execution.ruleChange.phase == .checking }
+        holdMessages(from: .first, to: one)
         try run { $0.execution.ruleChange.phase == .checked }
         try expectSurvival(of: key, writtenBy: start("SET \(key) kept", in: one))
     }
@@ -142,9 +143,14 @@ final class InterleavingProcedure: Procedure {
     private func changeRulesDuringTransaction() throws(Violation) {
         let key: String = "drained{\(newTag(in: one))}"
         let writer: Client = try beginTransaction("MSET home{\(newTag(in: other))} 1 \(key) kept", home: other)
-        try ask("KV.SHARD PLACE PIN drained* \(newTag(in: .first))", at: world.group(.first))
+        try pin(key, to: newTag(in: .first))
         try run { $0.execution.ruleChange.phase == .draining || $0.execution.ruleChange.phase == .holding }
         try expectSurvival(of: key, writtenBy: writer)
+    }
+
+    /// From cluster version 7 on, the rule is for all keys with this key's hash tag.
+    private func pin(_ key: String, to tag: String) throws(Violation) {
+        try ask("KV.SHARD PLACE PIN \(key) \(tag)", at: world.group(.first))
     }
 
     /// The change may succeed or fail, but it must not hide an acknowledged write.
@@ -172,7 +178,7 @@ final class InterleavingProcedure: Procedure {
         try increment(pinned, times: 3)
         try expect("DEL \(pinned)", "1")
         try wait(for: "a rule for \(pinned)") { () throws(Violation) in
-            try ask("KV.SHARD PLACE PIN ticket* \(tag)", at: world.group(.first))
+            try pin(pinned, to: tag)
             try waitForLayout()
             return World.pinnedTag(of: Array(pinned.utf8), world.finalState(of: .first).execution.rules.all) != nil
         }

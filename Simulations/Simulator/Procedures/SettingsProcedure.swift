@@ -152,7 +152,7 @@ final class SettingsProcedure: Procedure {
                 try settle()
                 return options.shards.allSatisfy {
                     let execution: Execution = world.finalState(of: $0).execution
-                    return execution.rules.all == [rule] && execution.ruleChange.phase == .finished
+                    return execution.rules.all.map(\.onHashTag) == [rule] && execution.ruleChange.phase == .finished
                 }
             }
         }

@@ -60,6 +60,7 @@ package struct RunStatistics: Equatable, Sendable {
     package var moves: Int = 0
     /// Changes of the placement rules that `RuleChangeApplication` has seen succeed and fail.
     package var ruleChanges: Int = 0
+    package var movingRuleChanges: Int = 0
     package var failedRuleChanges: Int = 0
     /// Replicas whose state was corrupted.
     package var corruptions: Int = 0
@@ -107,7 +108,7 @@ package struct RunReport: Sendable {
         if s.corruptions > 0 { text += ", \(s.corruptions) replicas corrupted" }
         if s.moves > 0 { text += ", \(s.moves) moves" }
         if s.ruleChanges + s.failedRuleChanges > 0 {
-            text += ", \(s.ruleChanges) changes of rules (\(s.failedRuleChanges) more failed)"
+            text += ", \(s.ruleChanges) changes of rules (\(s.failedRuleChanges) more failed, \(s.movingRuleChanges) copied keys)"
         }
         if !s.versions.isEmpty { text += ", ends at cluster version " + s.versions.map(\.description).joined(separator: "/") }
         if s.losses > 0 { text += ", \(s.losses) data losses" }

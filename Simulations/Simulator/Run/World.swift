@@ -30,7 +30,7 @@ final class World {
     /// Whether a node has had a turn while its disk was full.
     var hasHadFullDisk: Bool = false
     /// The placement rules of the workloads' keys, and whether `RuleApplication` still has to set them.
-    let rules: [PlacementRule]
+    var rules: [PlacementRule]
     var awaitsRules: Bool
     /// No move begins before then, because a move would make the next change of the rules fail.
     var movesWaitUntil: Instant = Instant(nanoseconds: 0)
@@ -53,7 +53,7 @@ final class World {
         phases = PhaseTracker(endOfSafety: time + options.duration)
     }
 
-    /// With several shards, rules can only be set while their keys don't exist. So the clients and faults wait for them.
+    /// With several shards, the clients and faults wait for the drawn rules, which cluster version 6 can't set for existing keys.
     var holdsClients: Bool { awaitsRules && !options.startsUnsharded }
 
     /// Adds a line to the trace.

@@ -4,7 +4,10 @@ import Node
 
 /// A reply to KV.SHARD RULES.
 struct RuleStatus {
+    /// As an operator writes them.
     var rules: [PlacementRule] = []
+    /// The patterns of those that were set at cluster version 7 or later.
+    var hashTagPatterns: [String] = []
     var changeID: Int64 = 0
     var isFinished: Bool = false
     var failure: String = ""
@@ -18,6 +21,7 @@ struct RuleStatus {
             guard let words = pair.elements, words.count == 2, let pattern = words[0].text else { return nil }
             rules.append(PlacementRule(pattern, tag: words[1].text))
         }
+        hashTagPatterns = field("hash-tag-patterns")?.texts ?? []
         changeID = id
         isFinished = phase == "finished"
         failure = reason

@@ -5,6 +5,9 @@ import Database
 final class ProbeApplication: Application {
     override class var name: String { "probes" }
 
+    /// The rules leave these tags in their shards.
+    static let tagNumber: Int = 5
+
     /// An election or two, and the time to attach to the new leader.
     private static let latencyMax: Nanoseconds = .milliseconds(2_500)
     /// After an outage, links time out and are dialled again, and the shard elects a leader.
@@ -32,7 +35,7 @@ final class ProbeApplication: Application {
         else { return client.send("PING", .any, to: buffer) }
         let shard: ShardID = client.random.choice(of: available)
         // No transaction locks this tag.
-        let key: String = "probe" + world.tag(in: shard, number: 5)
+        let key: String = "probe" + world.tag(in: shard, number: Self.tagNumber)
         pending[client.index] = (shard, origin, generation, time)
         send([client.random.choice(of: ["INCR", "STRLEN"]), key], from: client, to: buffer) {
             [unowned self, unowned client] reply throws(Violation) in

@@ -29,6 +29,8 @@ final class RuleApplication: Application {
         if exchange(&isDue, with: false) { return place(from: client, to: buffer) }
         askForRules(from: client, to: buffer) { [unowned self, unowned client] status throws(Violation) in
             if world.rules.allSatisfy(status.rules.contains) {
+                // Their meaning depends on the cluster version at which they were set.
+                if !status.hashTagPatterns.contains(JobApplication.prefix + "*") { world.rules = world.rules.map(\.onWholeKey) }
                 world.awaitsRules = false
                 client.isRetired = true
                 return connections.disconnect(client)
@@ -57,7 +59,9 @@ final class RuleApplication: Application {
             !$0.pattern.starts(with: RuleChangeApplication.prefix.utf8)
         }
         if stored.isEmpty && world.awaitsRules { return }
-        if stored.count == world.rules.count && world.rules.allSatisfy(stored.contains) { return }
+        // The last attempt may have had no answer.
+        let drawn: [PlacementRule] = world.awaitsRules && stored[0].matchesWholeKey ? world.rules.map(\.onWholeKey) : world.rules
+        if stored.count == drawn.count && drawn.allSatisfy(stored.contains) { return }
         throw Violation(.placement, "the rules are \(stored.flatMap(\.words)), not \(world.rules.flatMap(\.words))")
     }
 }

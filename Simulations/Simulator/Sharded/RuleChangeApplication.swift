@@ -3,7 +3,7 @@ import Database
 import Node
 
 /// An operator keeps changing the rule for a prefix, while other clients read, watch and block on its keys, and begin to write them
-/// at a drawn phase of the change. A change may fail, but the lists must stay strictly serializable (`ListHistory`).
+/// at a drawn phase of the change, or have written them before. The keys then move. A change may fail, but the lists must stay strictly serializable (`ListHistory`).
 final class RuleChangeApplication: Application {
     override class var name: String { "ruleChanges" }
 
@@ -12,7 +12,7 @@ final class RuleChangeApplication: Application {
 
     /// Two lists and a counter with a common prefix.
     private struct Group {
-        /// Writes make most later changes fail, so they wait until then.
+        /// Writes wait until then, in order to meet a phase of a change.
         var writesBeginAt: Instant = .never
         /// The number of changes that have been sent for it.
         var changeCount: Int = 0
@@ -31,7 +31,7 @@ final class RuleChangeApplication: Application {
     }
 
     private static let moments: [RuleChange.Phase?] = [
-        .checking, .checking, .checked, .checked, .draining, .draining, .holding, .holding, .holding, .finished, nil, nil,
+        .preparing, .checking, .checking, .checked, .checked, .draining, .draining, .sealed, .holding, .holding, .finished, nil,
     ]
     private static let script: String = "return {redis.call('RPUSH',KEYS[1],ARGV[1]),redis.call('RPUSH',KEYS[2],ARGV[2])}"
 
@@ -40,6 +40,8 @@ final class RuleChangeApplication: Application {
     private lazy var lists: [String] = tags.map { "anchor" + $0 }
     private var groups: [Group] = []
     private var current: Int = 0
+    /// The ids of the changes in which a shard had complete copies of some keys.
+    private var movingChanges: Set<UInt64> = []
     private var attempt: Attempt?
     private var writers: [Client] = []
     private var watcher: Client?
@@ -65,7 +67,7 @@ final class RuleChangeApplication: Application {
     private func addGroup() {
         current = groups.count
         groups.append(Group())
-        lists += ["\(Self.prefix)\(current):a", "\(Self.prefix)\(current):b" + tags[current % tags.count]]
+        lists += ["\(Self.prefix)\(current):a", "b{\(Self.prefix)\(current):b}"]
     }
 
     private func drawList(of group: Int, _ client: Client) -> Int {
@@ -118,11 +120,11 @@ final class RuleChangeApplication: Application {
         }
     }
 
-    /// Mostly takes a prefix without keys: a new one, or one that has a rule already.
+    /// Takes an earlier prefix, whose keys must then move, or one without keys.
     private func plan(_ random: inout RandomGenerator) {
-        if random.chance(1, in: 5) {
+        if random.chance(1, in: 3) {
             current = random.index(below: groups.count)
-        } else if groups[current].writesBeginAt != .never {
+        } else if groups[current].writesBeginAt != .never && random.chance(1, in: 2) {
             addGroup()
         }
         let stem: String = "\(Self.prefix)\(current):"
@@ -132,7 +134,7 @@ final class RuleChangeApplication: Application {
         let moment: RuleChange.Phase? = random.choice(of: Self.moments)
         // The delay lets the other clients turn to the group.
         attempt = Attempt(pattern: pattern, rule: removes ? nil : rule, writesBeginIn: moment, dueAt: time + options.thinkTime)
-        if random.chance(1, in: 10) { groups[current].writesBeginAt = min(groups[current].writesBeginAt, time) }
+        if random.chance(1, in: 4) { groups[current].writesBeginAt = min(groups[current].writesBeginAt, time) }
         if random.chance(5, in: 6) { world.movesWaitUntil = time + .milliseconds(600) }
         if blockedOn.map(isCurrent) == false { releaseBlockedClients() }
     }
@@ -163,6 +165,12 @@ final class RuleChangeApplication: Application {
 
     /// Call after a node's turn. The first write follows within a few commits of the drawn phase, in any shard.
     func observe(_ machine: Machine) {
+        if let state = machine.node?.machine, state.execution.ruleChange.phase == .holding, !state.isSuspended,
+            state.hiddenKeyCount > 0
+        {
+            movingChanges.insert(state.execution.ruleChange.id)
+            world.statistics.movingRuleChanges = movingChanges.count
+        }
         guard attempt?.sentAt != nil, let moment = attempt?.writesBeginIn, moment != .finished,
             groups[current].writesBeginAt == .never, machine.node?.machine.execution.ruleChange.phase == moment,
             let writer = writers.first(where: { $0.link != nil && $0.waiting.isEmpty })

@@ -21,9 +21,9 @@ extension RunOptions {
         return "\(tag)"
     }
 
-    /// Prefixes of the workloads' keys. Some contain others, and most of these keys have braces.
+    /// Prefixes of the workloads' keys. Some contain others. The many keys with braces match them only at cluster version 6.
     private static let prefixes: [String] = [
-        "key:", "key:{1", "list", "list:", "list:a", "string", "hash", "set", "zset", "stream", "account:", "account:1", "shared",
+        "key:", "key:1", "list", "list:", "list:a", "string", "hash", "set", "zset", "stream", "account:", "account:1", "shared",
         "jobs", "done", "tasks", "taken", "token", "lease:", "lease:user", "same", "news", "local", "cached", "cached1", "event:",
         "counted:", "counted:1", "scan", "modes", "ballast:",
     ]
@@ -31,14 +31,16 @@ extension RunOptions {
     /// Either pins some prefixes and names, or pins everything and spreads some.
     mutating func drawRules(_ random: inout RandomGenerator) {
         let (tags, pinsAll): ([String], Bool) = (pinTags, random.chance(1, in: 3))
-        let braces: String = "{\(bareTag(in: random.choice(of: shards)))}"
         let names: [String] =
-            ["", "key:{0}", "key:{1}", "counted:1", "list:0"] + ["list:a", "shared", "jobs"].map { $0 + braces }
+            ["", "counted:1", "list:0"] + shards.flatMap { shard in (0...1).map { bareTag(in: shard, number: $0) } }
         // `MemoryWorkload` uses this prefix too, and needs its keys in one shard.
         let prefixes: [String] = Self.prefixes + (evictionPolicies.isEmpty ? ["expiring:"] : [])
         drawnRules = [PlacementRule(JobApplication.prefix + "*", tag: random.choice(of: tags))]
         // `ProbeApplication` needs a key in each shard.
-        if pinsAll { drawnRules += [PlacementRule("*", tag: random.choice(of: tags)), PlacementRule("probe*", tag: nil)] }
+        let probes: [String] = ["probe*"] + shards.map { bareTag(in: $0, number: ProbeApplication.tagNumber) }
+        if pinsAll {
+            drawnRules += [PlacementRule("*", tag: random.choice(of: tags))] + probes.map { PlacementRule($0, tag: nil) }
+        }
         let oneIn: UInt64 = random.choice(of: [2, 4, 12])
         for pattern in prefixes.map({ $0 + "*" }) + names where random.chance(1, in: oneIn) {
             let isSpread: Bool = random.chance(pinsAll ? 3 : 1, in: 4)

@@ -5,29 +5,32 @@ import Node
 /// Where keys belong, computed from the Redis Cluster specification and docs/internals/placement.md, and independently of `SlotMap`
 /// and `PlacementRules`.
 extension World {
-    /// The tag of the longest rule that matches the key. An exact name beats a prefix of the same length.
+    /// The tag of the longest rule that matches the key's hash tag, or the whole key if it has none or the rule is from cluster
+    /// version 6. An exact name beats a prefix of the same length.
     static func pinnedTag(of key: [UInt8], _ rules: [PlacementRule]) -> [UInt8]? {
-        var best: PlacementRule?
+        var best: (rank: Int, tag: [UInt8]?) = (-1, nil)
         for rule in rules {
-            if rule.pattern.last != UInt8(ascii: "*") {
-                if rule.pattern == key { return rule.tag }
-            } else if rule.pattern.count > best?.pattern.count ?? 0 && key.starts(with: rule.pattern.dropLast()) {
-                best = rule
+            let subject: ArraySlice<UInt8> = rule.matchesWholeKey ? key[...] : hashTag(of: key)
+            let isPrefix: Bool = rule.pattern.last == UInt8(ascii: "*")
+            let rank: Int = isPrefix ? 2 * (rule.pattern.count - 1) : 2 * rule.pattern.count + 1
+            if rank > best.rank && (isPrefix ? subject.starts(with: rule.pattern.dropLast()) : subject == rule.pattern[...]) {
+                best = (rank, rule.tag)
             }
         }
-        return best?.tag
+        return best.tag
+    }
+
+    /// The whole key if it has none.
+    private static func hashTag(of key: [UInt8]) -> ArraySlice<UInt8> {
+        guard let open = key.firstIndex(of: UInt8(ascii: "{")), let close = key[open...].firstIndex(of: UInt8(ascii: "}")),
+            close > open + 1
+        else { return key[...] }
+        return key[(open + 1)..<close]
     }
 
     /// CRC-16/XMODEM of the tag that a rule gives the key, or else of its hash tag, or else of the whole key.
     static func slot(of key: [UInt8], _ rules: [PlacementRule] = []) -> Int {
-        var hashed: ArraySlice<UInt8> = key[...]
-        if let tag = pinnedTag(of: key, rules) {
-            hashed = tag[...]
-        } else if let open = key.firstIndex(of: UInt8(ascii: "{")), let close = key[open...].firstIndex(of: UInt8(ascii: "}")),
-            close > open + 1
-        {
-            hashed = key[(open + 1)..<close]
-        }
+        let hashed: ArraySlice<UInt8> = pinnedTag(of: key, rules)?[...] ?? hashTag(of: key)
         var sum: UInt16 = 0
         for byte in hashed {
             sum ^= UInt16(byte) << 8
@@ -41,7 +44,7 @@ extension World {
 
     func owner(of key: String) -> ShardID { owner(of: Array(key.utf8)) }
 
-    /// The newest owner that any of the states knows. If they differ in a rule, that changes the owner of no existing key.
+    /// The newest owner that any of the states knows. The first state's rules count, which in a cut are the newest.
     func owner(of key: [UInt8], in states: [StateMachine]) -> ShardID {
         let maps: [SlotMap] = states.compactMap { $0.shard?.record.slots }
         guard let first = maps.first else { return .first }

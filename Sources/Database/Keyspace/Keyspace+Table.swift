@@ -193,6 +193,7 @@ extension Keyspace {
         directoryDepth = 0
         count = 0
         moving?.count = 0
+        outgoing?.count = 0
         slotCounts = nil
         entryBytes = 0
         expiringCollectionBytes = 0

@@ -56,6 +56,8 @@ extension StateMachine {
 }
 
 extension Execution {
-    /// False for a key that a transaction has locked, or whose slot is frozen or in another shard.
-    func mayEvict(_ key: ByteView) -> Bool { !isLocked(key) && shard?.serves(rules.slot(of: key)) != false }
+    /// False for a key that a transaction has locked, that is about to change its shard, or that is in another one.
+    func mayEvict(_ key: ByteView) -> Bool {
+        !isLocked(key) && shard?.serves(rules.slot(of: key)) != false && !(isHeld(key) && ruleChange.movesKeys)
+    }
 }

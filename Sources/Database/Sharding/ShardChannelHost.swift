@@ -58,9 +58,9 @@ struct ShardChannelHost {
     }
 
     /// Call on the source of a move, at its commit point.
-    func endSubscriptions(in slots: SlotSet, epoch: UInt64) {
+    func endSubscriptions(to leaving: KeySelection, epoch: UInt64) {
         let names: [[UInt8]] = execution.pubSub.subscriptions.names(.shard, matching: nil).filter {
-            $0.withView { slots.contains($0, execution.rules) }
+            $0.withView(leaving.contains)
         }
         for name in names.ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             name.withView { channel in

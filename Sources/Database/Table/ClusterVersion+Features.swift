@@ -123,6 +123,8 @@ extension ClusterVersion {
     @inlinable package static var pacedExpiry: Self { seventh }
     /// A move sends changed keys again during its first walk, if their names take much memory.
     @inlinable package static var earlyCatchUp: Self { seventh }
+    /// A new placement rule applies to a key's hash tag, and a change of the rules moves keys.
+    @inlinable package static var movingRuleChanges: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var remoteCopyReports: Self { seventh }

@@ -100,7 +100,8 @@ final class OnceReplyStore {
         value.overwrite(at: 16, integer: (execution.changes + 1) | (keepsWindow ? UserOnceWindows.timeOrderFlag : 0))
         execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
         guard let entry = execution.systemEntry(kind, key) else { unreachable("a system key exists after it was set") }
-        execution.shard?.moves.noteStoredReply(entry, execution)
+        // In a change of the rules, two shards would keep sending it to each other.
+        if !isAdopted { execution.shard?.moves.noteStoredReply(entry, execution) }
         if kind == .onceReply {
             sharedWindow.add(execution.changes, key, bytes: key.count + value.count)
             return removeOldest(execution)

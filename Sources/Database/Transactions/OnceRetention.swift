@@ -123,6 +123,13 @@ package struct OnceRetention {
     /// Every id that is younger than this has its reply.
     package func replySeconds(at now: WallTime) -> Int { ageSeconds(max(latest(.id), latest(.reply)), at: now.milliseconds) }
 
+    /// The latest expiry times of a forgotten id and of a dropped reply. They go wherever this shard's ids go.
+    var losses: [Int64] { [latest(.id), latest(.reply)] }
+
+    func inherit(losses: ArraySlice<Int64>) {
+        for (loss, expiryTime) in zip([Loss.id, .reply], losses) { note(loss, expiryTime: min(expiryTime, 1 << 48)) }
+    }
+
     /// Call when the cluster reaches version 7.
     func noteEarlierLosses() { note(.id, expiryTime: earlierLoss) }
 

@@ -33,7 +33,17 @@ struct PlacementCommands: LocalCommandFamily {
             index += isPin ? 3 : 2
         }
         if let error = node.replica.isRefusingCommands ? node.replica.refusal : obstacleInOtherShards { return replyError(error) }
-        own.write(.internalCommand, words: ShardRequest.place(PlacementRules(rules), removing: removed).words, for: connection)
+        let shardCount: Int? = allShardsMoveKeys ? machine.shard?.record.slots.shardCount ?? 1 : nil
+        let request: ShardRequest = .place(PlacementRules(rules), removing: removed, movingAmong: shardCount)
+        own.write(.internalCommand, words: request.words, for: connection)
+    }
+
+    private var allShardsMoveKeys: Bool {
+        let others: [ShardID] = machine.shard?.record.slots.shards.filter { $0 != node.ownShard } ?? []
+        return machine.clusterVersion >= .movingRuleChanges
+            && others.allSatisfy {
+                node.shardLinks?.shards[$0.rawValue].leader?.status?.role.clusterVersion ?? .first >= .movingRuleChanges
+            }
     }
 
     /// Every shard must vote, and an older one would ignore the question.
@@ -54,7 +64,7 @@ struct PlacementCommands: LocalCommandFamily {
     private func list() {
         let (rules, change): ([PlacementRule], RuleChange) = (machine.execution.rules.all, machine.execution.ruleChange)
         let writer: ReplyWriter = connection.writer
-        writer.map(5)
+        writer.map(6)
         writer.bulk(text: "rules")
         writer.array(rules.count)
         for rule in rules {
@@ -65,6 +75,9 @@ struct PlacementCommands: LocalCommandFamily {
         writer.bulk(text: "change-id")
         writer.integer(Int(change.id))
         for text in ["change-phase", "\(change.phase)", "change-failure", change.failure] { writer.bulk(text: text) }
-        for text in ["change-cursor", "\(change.position)"] { writer.bulk(text: text) }
+        for text in ["change-cursor", "\(machine.execution.ruleChangeProgress)"] { writer.bulk(text: text) }
+        writer.bulk(text: "hash-tag-patterns")
+        writer.array(rules.count { !$0.matchesWholeKey })
+        for rule in rules where !rule.matchesWholeKey { rule.pattern.withView { writer.bulk($0) } }
     }
 }

@@ -50,13 +50,13 @@ struct WorkloadCommands: LocalCommandFamily {
         writer.array(entries.count)
         for entry in entries {
             let group: KeyGroup = entry.group
-            writer.array(8)
+            writer.array(9)
             writer.bulk(text: group.kind.rawValue)
             writer.bulk(text: group.command)
             writer.integer(group.calls)
             writer.integer(max(0, context.now.wall.milliseconds - entry.seenAt.milliseconds) / 1000)
             writer.integer(group.publishes ? 1 : 0)
-            for words in [group.scripts, group.keys, group.prefixes] {
+            for words in [group.scripts, group.keys, group.prefixes, group.stems.patterns] {
                 writer.array(words.count)
                 for word in words { word.withView { writer.bulk($0) } }
             }

@@ -46,7 +46,7 @@ struct DashboardData {
 
     /// The move that this shard takes part in, if there is one.
     private var moves: [String] {
-        guard let moves = node.replica.machine.shard?.moves, !moves.isIdle else { return [] }
+        guard let moves = node.replica.machine.shard?.moves, moves.move.phase != .finished else { return [] }
         let move: SlotMove = moves.move
         let (source, target): (ShardID, ShardID) = move.isSource ? (node.ownShard, move.peer) : (move.peer, node.ownShard)
         return [

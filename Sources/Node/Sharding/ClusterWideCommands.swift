@@ -120,7 +120,7 @@ final class ClusterWideCommands: NodeComponent {
 
     // MARK: reads
 
-    /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once.
+    /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once, by the same rules.
     private func askAll(_ request: Request, for connection: ClientConnection) {
         let (command, stored): (Command, StoredRequest) = (request.command, StoredRequest(request, from: shards.own.shard))
         let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: stored.words) }
@@ -128,7 +128,8 @@ final class ClusterWideCommands: NodeComponent {
             [unowned self] answers, connection in
             // The failure of a shard that has lost its slots since does not count.
             let hasFailed: Bool = zip(parts, answers).contains { $1.stamp == nil && links.slots.owners.contains($0.shard) }
-            if !hasFailed && answers.reduce(0, { $0 &+ ($1.stamp?.high ?? 0) }) != SlotSet.all.coverage {
+            let isMixed: Bool = Set(answers.compactMap { $0.stamp?.low }).count > 1
+            if !hasFailed && (isMixed || answers.reduce(0, { $0 &+ ($1.stamp?.high ?? 0) }) != SlotSet.all.coverage) {
                 return bounced.retry(stored, of: connection.id)
             }
             responder.endShardWait(of: connection.id, isRead: true) {

@@ -207,7 +207,7 @@ final class CrossShardCommands {
             let arguments: Arguments = Arguments()
             sender.encode(request, limit: nil, options: nil, into: arguments)
             return withExtendedLifetime(arguments) {
-                context.topology.rules.command(joining: decode(arguments).keys(replica.table))
+                context.topology.rules.command(joining: decode(arguments).keys(replica.table), at: replica.clusterVersion)
             }
         }
         return replica.clusterVersion >= .placementRules ? ErrorText.suggesting(rule: rule(), in: error) : error

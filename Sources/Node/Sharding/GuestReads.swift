@@ -184,7 +184,8 @@ final class GuestReads: NodeComponent {
         // An empty reply is the encoding of `ShardReply.locked`.
         if !options.isDisjoint(with: [.stamped, .stampOnly]) || machine.isLocked(command, arguments) { return }
         if options.contains(.covered), let record = machine.shard?.record {
-            ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: 0).append(to: replies)
+            ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: machine.execution.rulesGeneration)
+                .append(to: replies)
         }
         if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))

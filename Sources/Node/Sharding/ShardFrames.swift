@@ -187,7 +187,7 @@ struct GuestReadOptions: OptionSet {
     /// transaction. A read with `stampOnly` needs no read index.
     static let stamped: GuestReadOptions = GuestReadOptions(rawValue: 4)
     static let stampOnly: GuestReadOptions = GuestReadOptions(rawValue: 8)
-    /// The reply begins with a stamp that holds the `SlotSet.coverage` of the shard's slots.
+    /// The reply begins with a stamp that holds the `SlotSet.coverage` of the shard's slots, and its `rulesGeneration`.
     static let covered: GuestReadOptions = GuestReadOptions(rawValue: 16)
     /// The reply is a `KeyProbe`.
     static let probe: GuestReadOptions = GuestReadOptions(rawValue: 32)

@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// On a leader: proposes the steps of its shard's move, and of the check before a change of the rules. The state machine does the work, so
+/// On a leader: proposes the steps of its shard's move or change of the rules. The state machine does the work, so
 /// any leader can continue it.
 final class SlotMover: NodeComponent {
     private let context: NodeContext
@@ -12,6 +12,8 @@ final class SlotMover: NodeComponent {
     private let background: BackgroundBudget
     private var pacer: MovePacer
     private var lastProposal: UInt64 = 0
+    /// In a change of the rules: the last message for each target, as of the move's latest send.
+    private var awaited: (move: UInt64, send: UInt64, messages: [UInt64])?
 
     init(
         _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ directory: ShardDirectory,
@@ -27,7 +29,8 @@ final class SlotMover: NodeComponent {
     }
 
     func beforeProposing() {
-        guard activeDeadline <= context.now.instant, let move = replica.machine.shard?.moves.move else { return }
+        noteSends()
+        guard activeDeadline <= context.now.instant, let move = replica.machine.shard?.moves.transfer else { return }
         pacer.share = background.share(debt: replica.machine.moveDebt)
         if isChecking {
             proposer.propose(.ruleStep, [replica.machine.execution.ruleChange.id, UInt64(pacer.check(now: context.now.instant))])
@@ -36,9 +39,9 @@ final class SlotMover: NodeComponent {
         } else {
             let budget: MoveBudget = pacer.step(move, sending: replica.machine.keyInTransit, now: context.now.instant)
             var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
-            if let wholeBytes = budget.wholeBytesMax, commonVersion(with: move.peer) ?? .shards >= .largeKeyMoves {
+            if let wholeBytes = budget.wholeBytesMax, commonVersion ?? .shards >= .largeKeyMoves {
                 numbers.append(UInt64(wholeBytes))
-                if commonVersion(with: move.peer) ?? .shards >= .verifiedLargeKeyMoves {
+                if commonVersion ?? .shards >= .verifiedLargeKeyMoves {
                     numbers.append(UInt64(pacer.checkBytes))
                 }
             }
@@ -53,27 +56,57 @@ final class SlotMover: NodeComponent {
         else { return .never }
         if isChecking { return pacer.nextCheck }
         if !replica.machine.wantsMoveStep { return .never }
-        let move: SlotMove = shard.moves.move
+        let move: SlotMove = shard.moves.transfer
         if obstacle(to: move) != nil { return context.now.instant }
         // A step that doesn't know the target's version would send a large key in one piece.
-        if move.isOutgoing && commonVersion(with: move.peer) == nil { return .never }
-        let applied: UInt64 = max(shard.outboxes[move.peer].acknowledged, endpoints.session(of: move.peer)?.appliedMessages ?? 0)
-        return pacer.nextStep(of: move, applied: applied, now: context.now.instant)
+        if move.isOutgoing && commonVersion == nil { return .never }
+        return pacer.nextStep(of: move, applied: lastApplied(of: move, shard), now: context.now.instant)
     }
 
-    private var isChecking: Bool { replica.machine.execution.ruleChange.phase == .checking }
-
-    /// The cluster version that both shards have; nil while the other has no known leader.
-    private func commonVersion(with shard: ShardID) -> ClusterVersion? {
-        endpoints.session(of: shard)?.leaderStatus.map { min($0.role.clusterVersion, replica.clusterVersion) }
+    /// The `SlotMove.lastMessage` that has arrived. With several targets, a step waits until all have the last one.
+    private func lastApplied(of move: SlotMove, _ shard: ShardState) -> UInt64 {
+        func last(at peer: ShardID) -> UInt64 {
+            max(shard.outboxes[peer].acknowledged, endpoints.session(of: peer)?.appliedMessages ?? 0)
+        }
+        if !move.isForRules { return last(at: move.peer) }
+        return zip(shard.moves.peers, awaitedMessages(of: move, shard)).allSatisfy { last(at: $0) >= $1 } ? move.lastMessage : 0
     }
 
-    private func obstacle(to move: SlotMove) -> String? {
-        guard move.isOutgoing, let status = endpoints.session(of: move.peer)?.leaderStatus else { return nil }
+    private func awaitedMessages(of move: SlotMove, _ shard: ShardState) -> [UInt64] {
+        if let awaited, awaited.move == move.id, awaited.send == move.lastMessage { return awaited.messages }
+        return shard.moves.peers.map { shard.outboxes[$0].last }
+    }
+
+    /// The messages of transactions follow in the same outboxes, and a step must not wait for those.
+    private func noteSends() {
+        guard let shard = replica.machine.shard, shard.isChangingRules, case let move = shard.moves.transfer, move.isOutgoing
+        else {
+            return
+        }
+        awaited = (move.id, move.lastMessage, awaitedMessages(of: move, shard))
+    }
+
+    /// Whether the shard looks for keys that would make a change of cluster version 6 fail.
+    private var isChecking: Bool {
+        replica.machine.execution.ruleChange.phase == .checking && !replica.machine.execution.ruleChange.movesKeys
+    }
+
+    private var peers: [ShardID] { replica.machine.shard?.moves.peers ?? [] }
+
+    /// The cluster version that this shard and its targets have; nil while one of them has no known leader.
+    private var commonVersion: ClusterVersion? {
+        let versions: [ClusterVersion] = peers.compactMap { endpoints.session(of: $0)?.leaderStatus?.role.clusterVersion }
+        return versions.count == peers.count ? versions.reduce(replica.clusterVersion, min) : nil
+    }
+
+    private func obstacle(to move: SlotMove) -> String? { move.isOutgoing ? peers.compactMap(obstacle(in:)).first : nil }
+
+    private func obstacle(in peer: ShardID) -> String? {
+        guard let status = endpoints.session(of: peer)?.leaderStatus else { return nil }
         // A shard never refuses a message, so the source must stop when the target's disk is full.
-        if status.role.refusedWrites != .nothing { return "shard \(move.peer) refuses writes: \(status.diskError)" }
+        if status.role.refusedWrites != .nothing { return "shard \(peer) refuses writes: \(status.diskError)" }
         if status.role.clusterVersion < .onceWindow && OnceRetention(replica.machine.execution).exceedsEarlierLimits {
-            return "shard \(move.peer) has cluster version \(status.role.clusterVersion) and would forget KV.ONCE ids; "
+            return "shard \(peer) has cluster version \(status.role.clusterVersion) and would forget KV.ONCE ids; "
                 + "upgrade and start all its nodes first"
         }
         return nil

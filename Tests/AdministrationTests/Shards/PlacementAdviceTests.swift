@@ -50,8 +50,36 @@ import Testing
         expectEqual(proposal([group(.writes, ":1:a", ":1:b", inBlock: true)]), rules(["django=:1:*"]))
     }
 
-    @Test func keysWithAHashTagKeepIt() {
-        expectEqual(proposal([group(.undeclared, "other:1", "{q}id")]), rules(["q=other:*", "q={q}*"]))
+    @Test func rulesNameHashTags() {
+        expectEqual(proposal([group(.undeclared, "other:1", "{q}id")]), rules(["other=other:*", "other=q"]))
+        expectEqual(
+            proposal([group(.transaction, "users", "deadlines:{users}", "audit")]), rules(["users=users", "users=audit"]))
+    }
+
+    private func seen(_ keys: String...) -> KeyGroup {
+        var group: KeyGroup = KeyGroup(.undeclared, command: "get")
+        group.keys = keys.map { Array($0.utf8) }
+        for key in group.keys { key.withView { group.stems.add($0, origin: 0) } }
+        return group
+    }
+
+    @Test func rulesAreAsNarrowAsTheKeysAllow() {
+        expectEqual(proposal([seen("shop:bull:mail:id", "shop:bull:mail:7")]), rules(["shopbull=shop:bull:*"]))
+        expectEqual(proposal([seen("shop:jobs:waiting", "shop:jobs:data:7")]), rules(["shopjobs=shop:jobs:*"]))
+        expectEqual(proposal([seen("shop:orders:1", "shop:stock:7")]), rules(["shop=shop:*"]))
+    }
+
+    @Test func noRuleNamesAHost() {
+        func patterns(_ group: KeyGroup) -> [String] {
+            PlacementAdvice([.init(group)], sizes: [], rules: PlacementRules(), copiedBytesMax: 1, hosts: ["mars"]).proposal.map {
+                String(decoding: $0.pattern, as: UTF8.self)
+            }
+        }
+        expectEqual(patterns(seen("jobs", "app:workers:mars:4711")), ["app:workers:*", "jobs"])
+        expectEqual(patterns(seen("jobs", "worker-mars")), ["jobs", "worker-*"])
+        expectEqual(patterns(seen("jobs", "celery@venus.pidbox")), ["celery@*", "jobs"])
+        expectEqual(patterns(seen("jobs", "mars:4711:work")), ["*"])
+        expectEqual(patterns(seen("mars:queue", "mars:7")), ["mars:*"])
     }
 
     @Test func storedKeysRevealALibraryAfterARestart() {
@@ -100,8 +128,11 @@ import Testing
         var locks: PrefixSize = size("timeout:*", untagged: 0)
         locks.companions = [Array("timeout:{lock:7}".utf8)]
         expectEqual(advice([], [locks]).findings, [])
-        expectEqual(advice([], [locks], rules: rules(["x=lock:*"])).findings.map(\.kind), ["rule"])
-        expectEqual(proposal([group(.undeclared, "lock:1", "lock:2")], [locks]), rules(["lock=lock:*", "lock=timeout:*"]))
+        expectEqual(proposal([group(.undeclared, "lock:1", "lock:2")], [locks]), rules(["lock=lock:*"]))
+        // Of the rules from cluster version 6, only the one that separates them is replaced.
+        let old: PlacementRules = PlacementRules(rules(["x=lock:*", "x=jobs:*", "y=other:*"]).all.map(\.onWholeKey))
+        expectEqual(advice([], [locks], rules: old).findings.map(\.kind), ["rule"])
+        expectEqual(advice([], [locks], rules: old).proposal, rules(["x=lock:*"]).all)
     }
 
     @Test func everythingIsPinnedIfNothingLessHelps() {

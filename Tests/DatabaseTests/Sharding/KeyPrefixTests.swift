@@ -17,7 +17,7 @@ import Testing
         for (key, pattern) in cases {
             let found: [UInt8] = Array(key.utf8).withView(KeyPrefix.pattern(of:))
             expectEqual(String(decoding: found, as: UTF8.self), pattern)
-            let rule: PlacementRule = PlacementRule(pattern: found, tag: [0x74])
+            let rule: PlacementRule = PlacementRule(pattern: found, tag: [0x74], matchesWholeKey: true)
             #expect(rule.problem == nil && Array(key.utf8).withView { PlacementRules([rule]).pinnedTag(of: $0) != nil })
         }
     }

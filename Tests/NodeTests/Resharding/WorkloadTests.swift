@@ -50,6 +50,15 @@ import Testing
         expectEqual(groups(after: #"EVAL "return redis.call('DBSIZE')" 0"#), ["keyspace dbsize"])
     }
 
+    @Test func stemsLeaveOutWhatVariesBetweenTheCallsOfAScript() {
+        let (queue, profile) = (#"EVAL "return 1" 2 "#, #"EVAL "return 2" 2 "#)
+        _ = groups(
+            after: queue + "shop:jobs:mail:id shop:jobs:mail:7", profile + "shop:user:ada:a shop:user:ada:b",
+            profile + "shop:user:bob:a shop:user:bob:b")
+        let stems = console.node.machine.execution.workload.all.flatMap(\.group.stems.patterns)
+        expectEqual(stems.map { String(decoding: $0, as: UTF8.self) }.sorted(), ["shop:jobs:mail:*", "shop:user:*"])
+    }
+
     @Test func aFloodOfNamesDoesNotDisplaceAFailingScript() {
         console.ask(#"EVAL "return redis.call('GET', 'other')" 1 a"#)
         for number in 0..<Workload.groupsMax + 100 {
@@ -67,7 +76,7 @@ import Testing
             """
             MSET lock 1 queue:{lock} 2 queue:7 3 => +OK
             KV.SHARD WORKLOAD => [node :1 … transactions :0 scripts :0 dropped :0 log-readers :0 exports :0 \
-            groups [[writes mset :1 :0 :0 [] [lock queue:{lock} queue:7] []]]]
+            groups [[writes mset :1 :0 :0 [] [lock queue:{lock} queue:7] [] [lock queue:*]]]]
             KV.SHARD WORKLOAD OTHER => -ERR syntax error
             KV.SHARD PREFIXES 0 => [:0 [[lock :1 :… :… :1 ''] [queue:* :2 :… :… :1 queue:{lock}]]]
             KV.SHARD PREFIXES x => -ERR invalid cursor

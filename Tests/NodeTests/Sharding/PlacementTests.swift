@@ -16,7 +16,7 @@ import Testing
 
     private func place(_ rules: String) {
         first.expect("KV.SHARD PLACE \(rules) => :…")
-        first.wait(50)
+        first.wait(200)
         second.expect("KV.SHARD RULES => …change-phase finished change-failure…")
     }
 
@@ -82,6 +82,34 @@ import Testing
             2> SSUBSCRIBE q:news => …ssubscribe q:news :1…
             SPUBLISH q:news x => :1
             """)
+    }
+
+    @Test func suggestedRuleRepairsARefusedScript() {
+        let script = #"EVAL "redis.call('incr',KEYS[1]) return redis.call('incr','q:2')" 1 q:1"#
+        first.expect("\(script) => -ERR…kvctl shard pin q 'q:*'…")
+        let reports = {
+            (0..<3).filter { Console(cluster, on: $0).ask("KV.STATUS").contains("suggested-rule=kvctl shard pin q 'q:*'") }
+        }
+        expectEqual(reports().count, 1)
+        second.expect("MSET q:2 5 q:3 1 q:4 1 q:5 1 => +OK")
+        for rule in ["PIN q:* a", "PIN q:* b", "SPREAD q:*", "PIN q:* c"] { place(rule) }
+        second.expect(
+            """
+            \(script) => :6
+            MGET q:1 q:3 q:4 q:5 => [2 1 1 1]
+            DBSIZE => :5
+            """)
+        expectEqual(reports(), [])
+    }
+
+    @Test func subscriberFollowsItsShardChannel() {
+        let subscriber = ShardedClient(cluster, on: 0)
+        #expect(subscriber("SSUBSCRIBE news{c}").contains("ssubscribe"))
+        for tag in ["a", "b", "b2"] {
+            place("PIN c \(tag)")
+            second.expect("SPUBLISH news{c} \(tag) => :1")
+            expectEqual(subscriber(), "*3 smessage news{c} \(tag)")
+        }
     }
 
     @Test func blockedClientFollowsTheRule() {

@@ -29,16 +29,22 @@ package struct PlacementAdvice {
     private let sizes: [PrefixSize]
     private let rules: PlacementRules
     private let copiedBytesMax: Int
+    private let hosts: [String]
     private var needs: [RulePlanner.Need] = []
 
     /// - Parameters:
     ///   - sizes: the largest comes first.
     ///   - copiedBytesMax: `cross-shard-max-bytes`.
-    package init(_ sightings: [WorkloadReport.Sighting], sizes: [PrefixSize], rules: PlacementRules, copiedBytesMax: Int) {
+    ///   - hosts: the names that no pattern should contain.
+    package init(
+        _ sightings: [WorkloadReport.Sighting], sizes: [PrefixSize], rules: PlacementRules, copiedBytesMax: Int,
+        hosts: [String] = []
+    ) {
         self.sightings = sightings
         self.sizes = sizes
         self.rules = rules
         self.copiedBytesMax = copiedBytesMax
+        self.hosts = hosts
         // Their wide patterns come first, so that the other needs find them.
         for library in KnownLibrary.all { assess(library) }
         for sighting in sightings.sorted(by: { $0.group.kind.rank > $1.group.kind.rank }) { assess(sighting) }
@@ -47,7 +53,7 @@ package struct PlacementAdvice {
             if !pair.isTogether(under: rules) { add(separation: pair, fails: false) }
         }
         let spreadable: [[UInt8]] = sizes.prefix(16).filter { $0.bytes >= totalBytes / 100 && $0.keys > 1 }.map(\.pattern)
-        if !findings.isEmpty { proposal = RulePlanner.proposal(for: needs, current: rules, spreadable: spreadable) }
+        if !findings.isEmpty { proposal = RulePlanner.proposal(for: needs, current: rules, spreadable: spreadable, hosts: hosts) }
     }
 
     /// The requests whose keys have several hash tags.
@@ -177,7 +183,8 @@ package struct PlacementAdvice {
         text += spans ? "span shards" : "pass its PUBLISH on to shard 0, which takes more log entries"
         if copies { text += " and copy values" + (largest == 0 ? "" : "; the largest such key has \(byteSize(Int64(largest)))") }
         if isLarge { text += ", and other commands on these keys wait while it is copied" }
-        if !isLarge && patterns.contains(KeyPrefix.any) { return notes.append("\(text). Its keys have no prefix to pin \(seen)") }
+        let hasNoPrefix: Bool = group.keys.contains { RulePatterns(hosts: hosts).pattern(for: $0, in: group) == KeyPrefix.any }
+        if !isLarge && hasNoPrefix { return notes.append("\(text). Its keys have no prefix to pin \(seen)") }
         if !isLarge && isBulk(group) {
             return notes.append("\(text). Its keys are most of the data, so they stay spread \(seen)")
         }

@@ -32,18 +32,23 @@ struct RulePlanner {
     private static let firstShardSlots: Int = 32
 
     private let current: PlacementRules
+    private let choices: RulePatterns
     private var bundles: [Bundle] = []
+    /// The patterns that a need depends on. Other rules for whole keys keep their meaning.
+    private var needed: [[UInt8]] = []
     private var rules: PlacementRules
 
     /// The rules to add or to replace.
     ///
     /// - Parameter spreadable: the patterns to exempt if everything must be pinned.
-    static func proposal(for needs: [Need], current: PlacementRules, spreadable: [[UInt8]]) -> [PlacementRule] {
+    static func proposal(for needs: [Need], current: PlacementRules, spreadable: [[UInt8]], hosts: [String]) -> [PlacementRule] {
         let vital: [Need] = needs.filter(\.isVital)
         var everything: KeyGroup = KeyGroup(.pattern, command: "")
         everything.prefixes = [[]]
-        for attempt in [needs, vital, [Need(group: everything, isVital: true)]] {
-            var planner: RulePlanner = RulePlanner(current)
+        for (attempt, areNarrow) in [
+            (needs, true), (needs, false), (vital, false), ([Need(group: everything, isVital: true)], false),
+        ] {
+            var planner: RulePlanner = RulePlanner(current, RulePatterns(hosts: hosts, areNarrow: areNarrow))
             if !planner.meet(attempt) { continue }
             planner.simplify(keeping: needs, spreadable: spreadable)
             return planner.rules.all.filter { !current.all.contains($0) }
@@ -51,8 +56,9 @@ struct RulePlanner {
         return []
     }
 
-    private init(_ current: PlacementRules) {
+    private init(_ current: PlacementRules, _ choices: RulePatterns) {
         self.current = current
+        self.choices = choices
         rules = current
         for rule in current.all where rule.tag != nil {
             if let index = bundles.firstIndex(where: { $0.tag == rule.tag }) {
@@ -83,19 +89,23 @@ struct RulePlanner {
 
     /// The patterns that must have one tag for the group to have one.
     private func patterns(for group: KeyGroup) -> [[UInt8]] {
-        func choice(for name: [UInt8], usual narrow: [UInt8], isPrefix: Bool) -> [UInt8] {
-            let usual: [UInt8] = PlacementRule.widened(narrow)
-            let matching: [PlacementRule] = rules.all.filter {
-                isPrefix ? RulePlanner.covers($0.pattern, name + KeyPrefix.any) : RulePlanner.matches($0.pattern, name)
-            }
-            guard let rule = matching.max(by: { RulePlanner.specificity($0.pattern) < RulePlanner.specificity($1.pattern) })
-            else { return usual }
+        func choice(_ winner: PlacementRule?, usual: [UInt8]) -> [UInt8] {
+            guard let rule = winner else { return usual }
             return rule.tag != nil || RulePlanner.specificity(rule.pattern) > RulePlanner.specificity(usual)
                 ? rule.pattern : usual
         }
-        var patterns: [[UInt8]] = group.keys.map { choice(for: $0, usual: $0.withView(KeyPrefix.pattern(of:)), isPrefix: false) }
+        func rule(covering pattern: [UInt8]) -> PlacementRule? {
+            rules.all.filter { $0.pattern == pattern || RulePlanner.covers($0.pattern, pattern) }
+                .max { RulePlanner.specificity($0.pattern) < RulePlanner.specificity($1.pattern) }
+        }
+        var patterns: [[UInt8]] = group.keys.map {
+            choice($0.withView(rules.rule(for:)), usual: choices.pattern(for: $0, in: group))
+        }
+        patterns += choices.stems(of: group).map { choice(rule(covering: $0), usual: $0) }
         for prefix in group.prefixes {
-            patterns.append(choice(for: prefix, usual: prefix.withView(KeyPrefix.pattern(ofPrefix:)), isPrefix: true))
+            let isTagged: Bool = RulePatterns.subject(of: prefix) != prefix
+            let winner: PlacementRule? = isTagged ? prefix.withView(rules.rule(for:)) : rule(covering: prefix + KeyPrefix.any)
+            patterns.append(choice(winner, usual: choices.pattern(forPrefix: prefix, in: group)))
             patterns += rules.all.map(\.pattern).filter { RulePlanner.covers(prefix + KeyPrefix.any, $0) }
         }
         return patterns
@@ -114,12 +124,14 @@ struct RulePlanner {
         let place: Int = bundles.firstIndex { $0.patterns.contains(where: patterns.contains) } ?? bundles.count
         bundles.removeAll { $0.patterns.contains(where: patterns.contains) }
         bundles.insert(joined, at: place)
+        needed += patterns
         var taken: [[UInt8]] = current.all.compactMap(\.tag)
         var all: [PlacementRule] = current.all
         for bundle in bundles {
             let tag: [UInt8] = bundle.tag ?? RulePlanner.newTag(for: bundle, besides: taken)
             taken.append(tag)
-            all += bundle.patterns.map { PlacementRule(pattern: $0, tag: tag) }
+            let new: [PlacementRule] = bundle.patterns.map { PlacementRule(pattern: $0, tag: tag) }
+            all += new.filter { needed.contains($0.pattern) || !current.all.contains($0.onWholeKey) }
         }
         rules = PlacementRules(all)
     }
@@ -155,7 +167,7 @@ struct RulePlanner {
 
     private static func isPrefix(_ pattern: [UInt8]) -> Bool { pattern.last == KeyPrefix.any.last }
 
-    private static func matches(_ pattern: [UInt8], _ key: [UInt8]) -> Bool {
+    static func matches(_ pattern: [UInt8], _ key: [UInt8]) -> Bool {
         isPrefix(pattern) ? key.starts(with: pattern.dropLast()) : key == pattern
     }
 

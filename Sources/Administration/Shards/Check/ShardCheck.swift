@@ -60,7 +60,8 @@ struct ShardCheck {
             prefixes[index].untaggedKeys = 0
         }
         rules = changed
-        advice = PlacementAdvice(report.sightings, sizes: prefixes, rules: rules, copiedBytesMax: copiedBytesMax)
+        advice = PlacementAdvice(
+            report.sightings, sizes: prefixes, rules: rules, copiedBytesMax: copiedBytesMax, hosts: RulePatterns.localHosts)
     }
 
     // MARK: measuring

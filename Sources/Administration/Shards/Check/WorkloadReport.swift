@@ -51,6 +51,7 @@ package struct WorkloadReport {
             group.scripts = words(parts[5])
             group.keys = words(parts[6])
             group.prefixes = words(parts[7])
+            if parts.count > 8 { group.stems = KeyStems(patterns: words(parts[8])) }
             add(Sighting(group, idleSeconds: Int(idle)), rules)
         }
     }

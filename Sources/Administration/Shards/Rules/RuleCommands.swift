@@ -59,6 +59,8 @@ enum RuleCommands {
             Console.error("warning: \(word) matches only the key with exactly this name; a prefix ends with '*'\n")
         } else if pattern.contains(where: "?[".utf8.contains) {
             Console.error("warning: '?' and '[' in \(word) match only themselves\n")
+        } else if case let tag = PlacementRule(pattern: pattern, tag: nil).onHashTag.pattern, tag != pattern {
+            Console.error("warning: \(word) stands for all keys with the hash tag \(PlacementRule.shellWord(tag))\n")
         }
     }
 
@@ -83,9 +85,13 @@ enum RuleCommands {
             rows.isEmpty
             ? "there are no placement rules, so all keys are spread by their names and hash tags\n"
             : TextTable(["PATTERN", "TAG", "SLOT", "SHARD"], rows).text
+        if let old = state?.rules.all.filter(\.matchesWholeKey).map({ PlacementRule.shellWord($0.pattern) }), !old.isEmpty {
+            text += "from cluster version 6, and matching whole keys until they are set again: \(old.joined(separator: " "))\n"
+        }
         var change: String = "null"
         if let state, state.changeID != 0 {
-            if !state.isIdle { text += "a change is under way (\(state.phase)); 'kvctl shard abort' stops it\n" }
+            if state.phase == "cleaning" { text += "the shards are removing the keys that the last change has left behind\n" }
+            if !state.isDecided { text += "a change is under way (\(state.phase)); 'kvctl shard abort' stops it\n" }
             if !state.failure.isEmpty { text += "the last change failed: \(state.failure)\n" }
             change = JSON.object([
                 ("id", "\(state.changeID)"), ("phase", JSON.string(state.phase)),

@@ -37,14 +37,14 @@ enum RuleOptions {
     }
 
     private static let condition: String = """
-        Rules can change freely while one shard owns all slots. Afterwards a change fails if it would give an existing key \
-        another tag. All shards then look at all their keys, and the change is aborted if that takes longer than --wait, or if \
-        you interrupt it.
+        Existing keys move to their new shards while clients keep using them. The change is aborted if it makes no progress \
+        for --wait, or if you interrupt it.
         """
 
     static let pin: ToolCommand<Tool.Action> = ToolCommand(
         "pin", on: .server, abstract: "Keeps the keys that match the patterns together, as if they had one hash tag.",
-        discussion: "The longest matching pattern wins. \(condition)\n\n    kvctl shard pin bull 'bull:*'",
+        discussion:
+            "A key with a hash tag matches by that tag, and the longest matching pattern wins. \(condition)\n\n    kvctl shard pin bull 'bull:*'",
         declares: [Tool.wait, tag, patterns], action: .pinKeys)
 
     static let spread: ToolCommand<Tool.Action> = ToolCommand(

@@ -14,6 +14,9 @@ struct RuleState {
     let cursor: String?
 
     var isIdle: Bool { changeID == 0 || phase == "finished" }
+    var isDecided: Bool { isIdle || phase == "cleaning" }
+    /// Whether `cursor` shows progress.
+    var isWalking: Bool { phase == "checking" || phase == "cleaning" }
 
     init(_ reply: Reply) throws(Failure) {
         guard let rules = PlacementRules(reply: reply), let id = reply.number(named: "change-id"),

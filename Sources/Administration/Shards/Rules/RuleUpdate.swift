@@ -27,8 +27,7 @@ enum RuleEdit {
 struct RuleUpdate {
     static let unsupported: Failure = Failure("placement rules need cluster version 6; upgrade all nodes first")
     private static let remedyForExistingKeys: String = """
-        Stop the application, delete these keys and try again. To keep them, run 'kvctl shard move 0-16383 0' first and \
-        'kvctl shard rebalance' afterwards; all data must then fit shard 0.
+        Upgrade all nodes and try again: from cluster version 7 on, the keys move to their new shard.
         """
 
     let service: ShardService
@@ -43,6 +42,7 @@ struct RuleUpdate {
 
     private func apply(_ edits: [RuleEdit], awaitsVersion: Bool) throws(Failure) -> PlacementRules {
         var problem: String = ""
+        waitForCleaning()
         let rules: PlacementRules = try service.wait(orFail: "the rules were not changed: \(problem)") {
             () throws(Failure) -> PlacementRules? in
             try stop.check()
@@ -65,6 +65,7 @@ struct RuleUpdate {
             return nil
         }
         try waitForOtherShards()
+        waitForCleaning()
         return rules
     }
 
@@ -78,9 +79,9 @@ struct RuleUpdate {
         while true {
             guard let state = try service.rules() else { throw RuleUpdate.unsupported }
             if state.changeID > id { return nil }
-            if state.changeID == id && state.isIdle {
+            if state.changeID == id && state.isDecided {
                 if state.failure.isEmpty { return state.rules }
-                let remedy: String = state.failure.hasPrefix("the key ") ? ".\n" + RuleUpdate.remedyForExistingKeys : ""
+                let remedy: String = state.failure.contains("another hash tag") ? ".\n" + RuleUpdate.remedyForExistingKeys : ""
                 throw Failure("the rules were not changed: \(abortReason ?? state.failure + remedy)")
             }
             if abortReason == nil && (stop.isPending || patience.isExhausted(progress: cursors)) {
@@ -100,14 +101,27 @@ struct RuleUpdate {
         }
     }
 
-    /// How far the shards have got that are still checking their keys. Any node of a shard can tell, so this waits for no leader.
-    private func cursors() -> [String] {
-        service.cluster.shards.compactMap { shard in
-            for node in service.cluster.nodes(in: shard) {
-                guard let state = try? RuleState(service.ask(node: node.id, ["KV.SHARD", "RULES"])) else { continue }
-                return state.phase == "checking" ? state.cursor : nil
+    /// Any node of a shard can tell, so this waits for no leader.
+    private func state(of shard: ShardID) -> RuleState? {
+        for node in service.cluster.nodes(in: shard) {
+            if let state = try? RuleState(service.ask(node: node.id, ["KV.SHARD", "RULES"])) { return state }
+        }
+        return nil
+    }
+
+    /// How far the shards have got that are still walking their keys.
+    private func cursors() -> [String] { service.cluster.shards.compactMap(state).filter(\.isWalking).compactMap(\.cursor) }
+
+    /// No move and no other change can begin before the shards have removed their old copies. They do that without `kvctl`, so this
+    /// doesn't fail.
+    private func waitForCleaning() {
+        var patience: Patience = Patience(service.patience)
+        for shard in service.cluster.shards {
+            while !stop.isPending, ["holding", "cleaning"].contains(state(of: shard)?.phase),
+                !patience.isExhausted(progress: cursors)
+            {
+                poll(nil, 0, 25)
             }
-            return nil
         }
     }
 

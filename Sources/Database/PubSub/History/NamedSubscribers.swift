@@ -291,7 +291,9 @@ final class NamedSubscribers {
     }
 
     /// Returns one position for each channel and name, in a fixed order, and removes their departures.
-    func takePositions(_ execution: Execution, ofShardChannels isMoving: (ByteView) -> Bool) -> [Position] {
+    func takePositions(_ execution: Execution, keepingDepartures: Bool = false, ofShardChannels isMoving: (ByteView) -> Bool)
+        -> [Position]
+    {
         var found: [(channel: [UInt8], name: [UInt8], sequence: UInt64)] = []
         for channel in execution.pubSub.subscriptions.names(.shard, matching: nil) where channel.withView(isMoving) {
             channel.withView { topic in
@@ -318,7 +320,7 @@ final class NamedSubscribers {
         var positions: [Position] = []
         for (channel, name, sequence) in found where positions.last?.channel != channel || positions.last?.name != name {
             channel.withView { topic in
-                _ = takeDeparture(.shard, topic, name, execution)
+                if !keepingDepartures { _ = takeDeparture(.shard, topic, name, execution) }
                 let last: UInt64 =
                     execution.pubSub.history.find(.shard, topic)?.lastSequence ?? execution.pubSub.history.evictedThrough
                 positions.append(Position(channel: channel, name: name, hasGap: last > sequence))

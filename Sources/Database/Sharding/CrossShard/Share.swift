@@ -139,7 +139,7 @@ struct Share {
     func isServed(by shard: ShardState, _ execution: Execution) -> Bool {
         let needs: ItemSlots = itemSlots(execution)
         if needs.usesAllKeys
-            && (shard.moves.move.isPromised || coverage != shard.record.slots.slots(of: shard.record.shard).coverage)
+            && (shard.moves.transfer.isPromised || coverage != shard.record.slots.slots(of: shard.record.shard).coverage)
         {
             return false
         }

@@ -127,7 +127,7 @@ package struct KeyScope {
         let keys: Arguments = Arguments()
         keys.replace(with: others + [name.array + (isPrefix ? [UInt8(ascii: "*")] : [])])
         return withExtendedLifetime(keys) {
-            "keep the keys together with: " + rules.command(joining: (0..<keys.count).map { keys[$0] })
+            "keep the keys together with: " + execution.suggestRule(joining: (0..<keys.count).map { keys[$0] })
         }
     }
 

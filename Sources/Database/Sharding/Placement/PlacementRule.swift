@@ -1,6 +1,8 @@
 import Base
 
 /// Gives the keys that match a pattern a hash tag without renaming them, or says that they are hashed as usual.
+///
+/// The pattern is compared with a key's own hash tag if it has one, so `name` and `x:{name}` always stay together.
 package struct PlacementRule: Equatable, Sendable {
     package static let bytesMax: Int = 256
 
@@ -8,10 +10,26 @@ package struct PlacementRule: Equatable, Sendable {
     package let pattern: [UInt8]
     /// Nil if the keys are spread.
     package let tag: [UInt8]?
+    /// True for a rule from cluster version 6, whose pattern is compared with the whole key, braces included.
+    package let matchesWholeKey: Bool
 
-    package init(pattern: [UInt8], tag: [UInt8]?) {
+    package init(pattern: [UInt8], tag: [UInt8]?, matchesWholeKey: Bool = false) {
         self.pattern = pattern
         self.tag = tag
+        self.matchesWholeKey = matchesWholeKey
+    }
+
+    /// The rule as cluster version 6 stores it.
+    package var onWholeKey: PlacementRule { PlacementRule(pattern: pattern, tag: tag, matchesWholeKey: true) }
+
+    /// The rule as later versions store it. A pattern that contains a hash tag stands for all keys with that tag.
+    package var onHashTag: PlacementRule {
+        PlacementRule(pattern: PlacementRule.hashTag(in: pattern).map { Array(pattern[$0]) } ?? pattern, tag: tag)
+    }
+
+    package func matches(_ key: ByteView) -> Bool {
+        let subject: UnsafeRawBufferPointer = (matchesWholeKey ? key : KeySlot.tag(of: key)).rawBuffer
+        return isPrefix ? subject.starts(with: name) : subject.elementsEqual(name)
     }
 
     var isPrefix: Bool { pattern.last == UInt8(ascii: "*") }
@@ -27,8 +45,8 @@ package struct PlacementRule: Equatable, Sendable {
         return tag.contains(UInt8(ascii: "{")) || tag.contains(UInt8(ascii: "}")) ? "a tag is written without braces" : nil
     }
 
-    /// The pattern that a key probably shares with the other keys of its application: up to its first separator, or else its name.
-    package static func pattern(for key: ByteView) -> [UInt8] {
+    /// The pattern that an error of cluster version 6 suggests for a key: up to its first separator, or else its name.
+    static func pattern(for key: ByteView) -> [UInt8] {
         let head: [UInt8] = Array(key.slice(0, min(key.count, 64)).array.prefix { $0 != UInt8(ascii: "*") })
         // Django's keys begin with a colon.
         let end: Int? =
@@ -38,7 +56,7 @@ package struct PlacementRule: Equatable, Sendable {
     }
 
     /// A pattern that contains a hash tag ends behind it, so that a rule for it doesn't separate the keys with that tag.
-    package static func widened(_ pattern: [UInt8]) -> [UInt8] {
+    static func widened(_ pattern: [UInt8]) -> [UInt8] {
         hashTag(in: pattern).map { pattern[...$0.upperBound] + [UInt8(ascii: "*")] } ?? pattern
     }
 

@@ -1,11 +1,13 @@
 import Base
 
-/// The rules that decide each key's hash tag, and so its slot and its lock (docs/internals/placement.md). The longest match wins,
-/// also over braces in the key.
+/// The rules that decide each key's hash tag, and so its slot and its lock (docs/internals/placement.md). The longest match wins.
 ///
 ///     varint count | for each rule: varint length, pattern | varint length, tag (empty if the keys are spread)
+///
+/// Unless the rule `matchesWholeKey`, a `{` precedes its tag. A release before cluster version 7 can't read such a rule.
 package struct PlacementRules: Equatable {
     package static let countMax: Int = 256
+    private static let brace: UInt8 = UInt8(ascii: "{")
 
     /// It owns the bytes that lookups return.
     private final class Table {
@@ -14,6 +16,9 @@ package struct PlacementRules: Equatable {
             let isPrefix: Bool
             /// Empty if the keys are spread.
             let tag: ByteView
+            let matchesWholeKey: Bool
+
+            func matches(_ subject: ByteView) -> Bool { isPrefix ? subject.begins(with: name) : subject.equals(name) }
         }
 
         let rules: [PlacementRule]
@@ -32,14 +37,15 @@ package struct PlacementRules: Equatable {
             entries = ordered.map {
                 Entry(
                     name: reader.bytes($0.name.count) ?? .empty, isPrefix: $0.isPrefix,
-                    tag: reader.bytes($0.tag?.count ?? 0) ?? .empty)
+                    tag: reader.bytes($0.tag?.count ?? 0) ?? .empty, matchesWholeKey: $0.matchesWholeKey)
             }
         }
 
         /// The tag of a pinned key; empty for other keys.
         @inline(never)
         func pinnedTag(of key: ByteView) -> ByteView {
-            for entry in entries where entry.isPrefix ? key.begins(with: entry.name) : key.equals(entry.name) { return entry.tag }
+            let own: ByteView = KeySlot.tag(of: key)
+            for entry in entries where entry.matches(entry.matchesWholeKey ? key : own) { return entry.tag }
             return .empty
         }
     }
@@ -75,7 +81,13 @@ package struct PlacementRules: Equatable {
         return tag
     }
 
-    /// The tag of all keys that begin with a prefix; nil if they may have different ones.
+    /// The rule that decides on a key.
+    package func rule(for key: ByteView) -> PlacementRule? {
+        all.filter { $0.matches(key) }.max { ($0.name.count, $0.isPrefix ? 0 : 1) < ($1.name.count, $1.isPrefix ? 0 : 1) }
+    }
+
+    /// The tag of all keys that begin with a prefix; nil if they may have different ones. Keys whose own hash tag begins after the
+    /// prefix don't count, or no pinned prefix would have a tag.
     package func tag(ofPrefix prefix: ByteView) -> ByteView? {
         let braces: ByteView = KeySlot.tag(of: prefix)
         var common: ByteView?
@@ -86,9 +98,14 @@ package struct PlacementRules: Equatable {
             return common?.equals(tag) == true
         }
         for entry in table?.entries ?? [] {
+            if !entry.matchesWholeKey && braces.count < prefix.count {
+                if entry.matches(braces) { return agrees(entry.tag) ? common : nil }
+                continue
+            }
+            let known: ByteView = entry.matchesWholeKey || prefix.firstIndex(of: PlacementRules.brace) == nil ? prefix : .empty
             // It matches all of the keys, so no later rule decides on any.
-            if entry.isPrefix && prefix.begins(with: entry.name) { return agrees(entry.tag) ? common : nil }
-            if entry.name.begins(with: prefix) && !agrees(entry.tag) { return nil }
+            if entry.isPrefix && known.begins(with: entry.name) { return agrees(entry.tag) ? common : nil }
+            if entry.name.begins(with: known) && !agrees(entry.tag) { return nil }
         }
         return agrees(.empty) ? common : nil
     }
@@ -96,9 +113,36 @@ package struct PlacementRules: Equatable {
     /// Whether other rules would give the key another tag.
     package func differs(from other: PlacementRules, for key: ByteView) -> Bool { !tag(of: key).equals(other.tag(of: key)) }
 
+    /// The slots in which a key can be if its tag differs from that under earlier rules.
+    func slots(reachedFrom earlier: PlacementRules) -> SlotSet {
+        let (before, after): ([PlacementRule], [PlacementRule]) = (earlier.all, all)
+        // Without its rule, a key may fall to any other.
+        let keepsPatterns: Bool = before.allSatisfy { old in
+            after.contains { $0.pattern == old.pattern && $0.matchesWholeKey == old.matchesWholeKey }
+        }
+        let changed: [PlacementRule] = after.filter { !before.contains($0) }
+        if !keepsPatterns || changed.contains(where: { $0.tag == nil }) { return .all }
+        return SlotSet(changed.compactMap { $0.tag?.withView(KeySlot.of(tag:)) }.map { $0..<$0 + 1 })
+    }
+
     /// A command of `kvctl` that would give the keys one tag, for the text of an error. It names at most eight patterns.
-    package func command(joining keys: [ByteView]) -> String {
+    package func command(joining keys: [ByteView], at version: ClusterVersion = .newest) -> String {
         let pinned: [UInt8]? = keys.lazy.compactMap { self.pinnedTag(of: $0)?.array }.first
+        if version < .movingRuleChanges { return command(joiningWholeKeys: keys, to: pinned) }
+        let apart: [ByteView] = keys.filter { tag(of: $0).array != pinned }
+        var stems: KeyStems = KeyStems()
+        for key in apart { stems.add(key, origin: 0) }
+        var patterns: [[UInt8]] = stems.patterns
+        // A rule that is as long would win over them.
+        for key in apart {
+            guard let rule = rule(for: key), !patterns.contains(rule.pattern) else { continue }
+            let proposed: PlacementRules = PlacementRules(all + patterns.map { PlacementRule(pattern: $0, tag: nil) })
+            if proposed.rule(for: key) == rule { patterns.append(rule.pattern) }
+        }
+        return PlacementRule.command(pinning: Array(patterns.prefix(8)), to: pinned ?? PlacementRule.tag(for: patterns))
+    }
+
+    private func command(joiningWholeKeys keys: [ByteView], to pinned: [UInt8]?) -> String {
         var patterns: [[UInt8]] = []
         for key in keys where patterns.count < 8 && tag(of: key).array != pinned {
             var pattern: [UInt8] = PlacementRule.widened(PlacementRule.pattern(for: key))
@@ -114,15 +158,20 @@ package struct PlacementRules: Equatable {
 
     func append(to buffer: ByteBuffer) {
         buffer.append(variable: UInt64(all.count))
-        for word in all.flatMap({ [$0.pattern, $0.tag ?? []] }) { word.withView { StoredArguments.append($0, to: buffer) } }
+        for rule in all {
+            let tag: [UInt8] = (rule.matchesWholeKey ? [] : [PlacementRules.brace]) + (rule.tag ?? [])
+            for word in [rule.pattern, tag] { word.withView { StoredArguments.append($0, to: buffer) } }
+        }
     }
 
     init?(_ reader: inout ByteReader) {
         guard let count = reader.variable(), count <= PlacementRules.countMax else { return nil }
         var rules: [PlacementRule] = []
         for _ in 0..<count {
-            guard let pattern = reader.word(), let tag = reader.word() else { return nil }
-            rules.append(PlacementRule(pattern: pattern.array, tag: tag.isEmpty ? nil : tag.array))
+            guard let pattern = reader.word(), let word = reader.word() else { return nil }
+            let isMarked: Bool = !word.isEmpty && word[0] == PlacementRules.brace
+            let tag: ByteView = word.dropFirst(isMarked ? 1 : 0)
+            rules.append(PlacementRule(pattern: pattern.array, tag: tag.isEmpty ? nil : tag.array, matchesWholeKey: !isMarked))
         }
         if rules.contains(where: { $0.problem != nil }) { return nil }
         self.init(rules)

@@ -3,18 +3,26 @@ import Base
 /// A shard's part in the current or last change of the placement rules.
 ///
 ///     UInt64 id | UInt8 `Phase` | UInt64 cursor | UInt64 held since | UInt8 missing votes | `PlacementRules` | varint length, failure
+///
+/// `appendMove` has the rest of a change that moves keys.
 package struct RuleChange: Equatable {
     /// Raw values are part of the state file format.
     package enum Phase: UInt8 {
         case finished = 0
-        /// The shard walks its keys, and watches for writes to the *affected* keys: those whose tag would change.
+        /// The shard has reported its slots, and takes copies from the others. Only a change that moves keys has this phase.
+        case preparing = 5
+        /// It walks its keys, and watches for writes to the *affected* keys: those whose tag would change.
         case checking = 1
-        /// It has found none, and still watches.
+        /// It has sent those that leave, or has found no affected key. It still watches.
         case checked = 2
         /// It bounces commands on affected keys, and waits for its earlier transactions.
         case draining = 3
-        /// It has promised that no affected key exists or will be written.
+        /// It has sent everything, and waits for the keys of the other shards.
+        case sealed = 6
+        /// It has promised that it has all its keys under the new rules, and that no affected key will be written.
         case holding = 4
+        /// The change is decided, and the shard removes the keys that are not its own.
+        case cleaning = 7
     }
 
     /// Shard 0 assigns it. 0 if there has been no change.
@@ -25,13 +33,45 @@ package struct RuleChange: Equatable {
     var heldSince: UInt64 = 0
     /// In shard 0: how many shards have not voted in this round.
     var missingVotes: Int = 0
+    /// The rules that are not in force: while cleaning after a success, the earlier ones.
     var proposed: PlacementRules = PlacementRules()
     /// Empty unless it has failed.
     package var failure: String = ""
 
-    /// Changes while the shard walks its keys.
-    package var position: UInt64 { cursor.number }
-    var holdsKeys: Bool { phase == .draining || phase == .holding }
+    /// False for a change of cluster version 6, which fails if an affected key exists. The other fields are 0 then.
+    package var movesKeys: Bool = false
+    /// How many shards may still send keys.
+    var missingSeals: Int = 0
+    /// In µs: the latest log time at which one of them has served those keys.
+    var sealTime: Int64 = 0
+    /// In µs, in shard 0: the latest log time at which a shard has begun holding.
+    var readyTime: Int64 = 0
+    /// In µs: when the pause has become too long; 0 while this shard holds no keys, or can't refuse any more.
+    var deadline: Int64 = 0
+
+    var holdsKeys: Bool { phase == .draining || phase == .sealed || phase == .holding }
+    var isUndecided: Bool { phase != .finished && phase != .cleaning }
+
+    /// When an entry is needed although nothing is proposed, in µs.
+    var nextTimeout: Int64? { deadline == 0 ? nil : phase == .sealed && missingSeals == 0 ? min(sealTime, deadline) : deadline }
+
+    ///     UInt8 1 if it moves keys | UInt8 missing seals | an Int64 each: seal time, ready time, deadline
+    func appendMove(to buffer: ByteBuffer) {
+        buffer.append([movesKeys ? 1 : 0, UInt8(missingSeals)])
+        for time in [sealTime, readyTime, deadline] { buffer.append(integer: time) }
+    }
+
+    /// Returns false if the bytes are malformed.
+    mutating func readMove(_ reader: inout ByteReader) -> Bool {
+        guard let head = reader.bytes(2), let words = reader.bytes(24) else { return false }
+        let times: [Int64] = (0..<3).map { words.integer(at: 8 * $0, as: Int64.self) }
+        movesKeys = head[0] == 1
+        missingSeals = Int(head[1])
+        sealTime = times[0]
+        readyTime = times[1]
+        deadline = times[2]
+        return times.allSatisfy { $0 >= 0 && $0 < StateLoader.counterLimit }
+    }
 
     func append(to buffer: ByteBuffer) {
         buffer.append(integer: id)

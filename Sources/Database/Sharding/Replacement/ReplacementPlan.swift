@@ -53,9 +53,11 @@ package struct ReplacementPlan {
         restoredSlots = SlotSet(
             sourceSlots.ranges.flatMap { had in owned.ranges.filter(had.overlaps).map { $0.clamped(to: had) } })
         if let source, let earlier = source.shard?.record.slots, earlier.ownerOfAllKeys(source.execution.rules) != shard {
-            // Existing keys change their slots only while one shard owns all.
-            mayLackPlacedKeys =
-                !owned.isEmpty && source.execution.rules != sponsor.rules && slots.mayHaveHadOneOwner(since: earlier)
+            // Unless a change moves keys, they change their slots only while one shard owns all.
+            let keysHaveMoved: Bool = ![source.execution.rulesGeneration, source.awaitedRuleChange].contains(
+                sponsor.rulesGeneration)
+            let rulesDiffer: Bool = source.execution.rules != sponsor.rules
+            mayLackPlacedKeys = !owned.isEmpty && (keysHaveMoved || rulesDiffer && slots.mayHaveHadOneOwner(since: earlier))
         }
         let all: [UnfinishedTransaction] =
             healthy.flatMap(\.unfinished) + (source.map { UnfinishedTransaction.all(in: $0, with: nil) } ?? [])
@@ -143,10 +145,8 @@ package struct ReplacementPlan {
         machine.raiseVersion(to: UInt64(healthy.reduce(ClusterVersion.newest) { min($0, $1.version) }.rawValue))
         if execution.isImporting && !sponsor.isImporting { execution.endImport(execution.importState, isCancelled: false) }
         var account: KeyAccount = KeyAccount(read: machine.storedKeyCount)
-        let move: SlotMove = machine.shard?.moves.move ?? SlotMove.none
-        let hasCopies: Bool = !move.isPromised && machine.hiddenKeyCount > 0
         if let old = machine.shard { countEffects(on: machine, in: &account) { detach(old, of: machine) } }
-        countForeignKeys(of: machine, copied: hasCopies ? move.slots : SlotSet(), in: &account)
+        countForeignKeys(of: machine, in: &account)
         machine.sessions.removeAll { _ in true }
         let oldRules: PlacementRules = execution.rules
         execution.setShardRecord(record(identity: identity, lastUserID: machine.shard?.record.lastUserID ?? machine.changes))
@@ -178,6 +178,7 @@ package struct ReplacementPlan {
         execution.set(.awaited, false, for: old.repair.awaited)
         execution.set(.lagging, false, for: old.repair.lagging)
         let reason: String = "shard \(shard) was replaced"
+        machine.settleRuleChange(among: [sponsor.rulesGeneration])
         RuleChanger(execution).abandon(reason)
         old.moves.discard(execution)
         let others: [ShardID] = old.record.slots.shards.filter { $0 != shard }
@@ -220,15 +221,13 @@ package struct ReplacementPlan {
     }
 
     /// Counts the keys that the shard need not have, by the route that a healthy shard gives them.
-    ///
-    /// - Parameter copied: the slots of which a move had left only some keys in the source.
-    private func countForeignKeys(of machine: StateMachine, copied: SlotSet, in account: inout KeyAccount) {
+    private func countForeignKeys(of machine: StateMachine, in account: inout KeyAccount) {
         let rules: PlacementRules = sponsor.rules
         for database in 0..<Execution.databases {
             machine.forEachEntry(database) { entry in
                 if slots.owner(of: entry.key, rules) != shard {
                     account.leaveOut(as: .otherShard)
-                } else if copied.contains(entry.key, machine.execution.rules) {
+                } else if !sourceSlots.contains(entry.key, machine.execution.rules) {
                     account.leaveOut(as: .unfinishedMove)
                 }
             }

@@ -23,6 +23,7 @@ package struct ShardDescription {
     package let unfinished: [UnfinishedTransaction]
 
     var rules: PlacementRules { placement.withView(PlacementStore.rules) ?? PlacementRules() }
+    var rulesGeneration: UInt64 { placement.withView(PlacementStore.generation) }
 
     package init?(_ bytes: ByteView) {
         var reader: ByteReader = ByteReader(bytes)
@@ -55,7 +56,8 @@ package struct ShardDescription {
         ]
         return ByteBuffer.bytes { buffer in
             buffer.append([
-                format, machine.clusterVersion.rawValue, (shard.isChangingRules ? 1 : 0) | (execution.isImporting ? 2 : 0),
+                format, machine.clusterVersion.rawValue,
+                (execution.ruleChange.isUndecided ? 1 : 0) | (execution.isImporting ? 2 : 0),
             ])
             buffer.append(integer: machine.seed)
             buffer.append(integer: generations.reduce(shard.record.generation, max))

@@ -49,7 +49,7 @@ final class Bounces {
         let needs: ItemSlots = ItemSlots(arguments, isMulti: kind == .transaction, execution)
         let isRelayed: Bool = kind == .transaction && execution.relaysSettingsOfTransactions && !needs.wrapsSetting
         return !needs.slots.allSatisfy(shard.serves) || needs.isHeld(in: shard) || needs.changesSetting && hasOthers && !isRelayed
-            || needs.changesAllKeys && shard.moves.move.isPromised
+            || needs.changesAllKeys && shard.moves.transfer.isPromised
     }
 
     private func send(

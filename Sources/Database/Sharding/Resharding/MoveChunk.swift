@@ -24,6 +24,8 @@ final class MoveChunk {
     /// The payloads of `ShardMessage.Kind.keys` and `edits`. No key is in both.
     let values: ByteBuffer = ByteBuffer()
     let edits: ByteBuffer = ByteBuffer()
+    /// The places in `values` of the keys that are not system keys.
+    private(set) var userKeys: [Range<Int>] = []
     private(set) var keyCount: UInt64 = 0
     /// Why the move must be aborted.
     private(set) var failure: String?
@@ -51,7 +53,10 @@ final class MoveChunk {
         let isDivisible: Bool = database < Execution.databases && entry != nil && entry?.integer == nil
         let wholeBytes: Int? = isDivisible ? budget.wholeBytesMax.map { $0 + key.count } : nil
         let limit: Int = start + (wholeBytes ?? MoveChunk.keyBytesMax)
-        if ShippedValues.append(key, entry, database: database, to: values, limit: limit, seed: seed) { return }
+        if ShippedValues.append(key, entry, database: database, to: values, limit: limit, seed: seed) {
+            if database < Execution.databases { userKeys.append(start..<values.count) }
+            return
+        }
         guard let wholeBytes else { return refuse("the key '\(MoveChunk.shown(key))'", limit: MoveChunk.keyBytesMax) }
         values.truncate(to: start)
         if entry?.isString == false { discardedBytes += wholeBytes }

@@ -65,21 +65,29 @@ final class MoveSource {
                 store.move.lastChangedKey = []
             }
             if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) {
-                freeze(execution)
+                if store.move.isForRules { keepUp(execution) } else { freeze(execution) }
             }
         }
         store.save(execution)
     }
 
+    /// All shards freeze together in a change of the rules. Until then this one sends each change.
+    private func keepUp(_ execution: Execution) {
+        store.move.passes = 0
+        RuleChanger(execution).noteCopied()
+    }
+
     /// Returns false after aborting the move.
     private func send(_ chunk: MoveChunk, _ execution: Execution) -> Bool {
         execution.endCommand()
-        if let failure = chunk.failure ?? execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: store.move.peer) {
+        let excesses: [String] = store.peers.compactMap { execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: $0) }
+        if let failure = chunk.failure ?? excesses.first {
             abort(failure, execution)
             return false
         }
         if !chunk.values.isEmpty {
-            store.send(.keys, payload: withExtendedLifetime(chunk) { chunk.values.view.array }, execution)
+            store.send(
+                .keys, payload: withExtendedLifetime(chunk) { chunk.values.view.array }, userKeys: chunk.userKeys, execution)
         }
         if !chunk.edits.isEmpty { store.send(.edits, payload: withExtendedLifetime(chunk) { chunk.edits.view.array }, execution) }
         store.move.keyCount += chunk.keyCount
@@ -121,11 +129,11 @@ final class MoveSource {
 
     private func copy(into chunk: MoveChunk, _ execution: Execution) {
         var cursor: KeyCursor = store.move.cursor
-        let slots: SlotSet = store.move.slots
+        let leaving: KeySelection = store.leaving
         cursor.advance(in: execution) { entry, database in
             let isUserKey: Bool = database < Execution.databases
-            if isUserKey ? slots.contains(entry.key, execution.rules) : OnceReplyStore.travels(entry, with: slots, execution) {
-                execution.keyspaces[database].moving?.count += 1
+            if isUserKey ? leaving.contains(entry.key) : OnceReplyStore.travels(entry, with: leaving.slots, execution) {
+                execution.keyspaces[database].outgoing?.count += 1
                 chunk.add(entry.key, entry, in: database)
             }
             return chunk.noteVisit()
@@ -176,6 +184,7 @@ final class MoveSource {
         if changed.byteCount > changedBytesMax {
             abort("the names of the changed keys take more than \(changedBytesMax) bytes; raise the rate", execution)
         }
+        if store.move.isForRules { return }
         if let deadline, deadline <= execution.now.microseconds {
             let waitsForRelay: Bool =
                 execution.clusterVersion >= .narrowMoveWaits
@@ -236,12 +245,12 @@ final class MoveSource {
     }
 
     /// Until it was ready, at `time` in ms, the target removed its expired copies without an event.
-    private func reportExpiries(by time: Int64, _ execution: Execution) {
+    func reportExpiries(by time: Int64, _ execution: Execution) {
         guard execution.notified.contains(.expired), !execution.configuration.isExpirySuspended else { return }
         for keyspace in execution.databases {
             var keys: [[UInt8]] = []
             _ = keyspace.heap.countDue(by: time) { entry in
-                if store.move.slots.contains(entry.key, execution.rules) { keys.append(entry.key.array) }
+                if store.leaving.contains(entry.key) { keys.append(entry.key.array) }
                 return true
             }
             // The layout of the heap differs between replicas.
@@ -258,7 +267,7 @@ final class MoveSource {
         store.move.epoch = record.slots.epoch + 1
         record.slots = record.slots.assigning(store.move.slots, to: store.move.peer, epoch: store.move.epoch)
         execution.setShardRecord(record)
-        let subscribers: MovedSubscribers = MovedSubscribers(leaving: store.move.slots, execution)
+        let subscribers: MovedSubscribers = MovedSubscribers(keepingDepartures: false, execution, store.leaving.contains)
         store.send(
             .take,
             payload: ByteBuffer.bytes { payload in
@@ -268,7 +277,7 @@ final class MoveSource {
             }, execution)
         store.beginCleaning(execution)
         execution.statistics.slotsMovedOut += UInt64(store.move.slots.count)
-        ShardChannelHost(execution: execution).endSubscriptions(in: store.move.slots, epoch: store.move.epoch)
+        ShardChannelHost(execution: execution).endSubscriptions(to: store.leaving, epoch: store.move.epoch)
         if execution.changeTracker.observers.contains(.caches) { execution.deliveries.changedAll() }
         execution.shardState.transactions.deferred.retry(execution)
     }
@@ -283,6 +292,7 @@ final class MoveSource {
 
     /// Does nothing unless a move is under way that the source can still abort.
     func abort(_ reason: String, _ execution: Execution) {
+        if store.move.isForRules && store.move.isOpenForRules { return RuleChanger(execution).refuse(reason) }
         if !store.move.isOutgoing { return }
         execution.statistics.movesAborted += 1
         store.send(.abort, payload: Array(reason.utf8), execution)

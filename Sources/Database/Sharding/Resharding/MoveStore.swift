@@ -6,8 +6,18 @@ final class MoveStore {
     /// Call `save` after changing it.
     var move: SlotMove = SlotMove()
 
-    /// Whether another shard owns the slots of the move.
+    /// The shards that a `RuleMove` sends to.
+    var targets: [ShardID] = []
+    /// The keys that a source sends, and those that a target takes. They differ only in a `RuleMove`.
+    private(set) var leaving: KeySelection = KeySelection()
+    private(set) var arriving: KeySelection = KeySelection()
+
+    /// The shards that get the keys.
+    var peers: [ShardID] { move.isForRules ? targets : [move.peer] }
+
+    /// Whether another shard owns the keys that `Keyspace.moving` counts.
     func hidesKeys(_ execution: Execution) -> Bool {
+        if move.isForRules { return true }
         guard let record = execution.shard?.record, let slot = move.slots.ranges.first?.lowerBound else { return false }
         return record.slots.owner(ofSlot: slot) != record.shard
     }
@@ -15,7 +25,7 @@ final class MoveStore {
     /// The error if no move can begin now; otherwise nil.
     func obstacle(_ execution: Execution) -> String? {
         let shard: ShardState = execution.shardState
-        if move.phase != .finished { return "shard \(shard.record.shard) is in another move" }
+        if move.phase != .finished && !move.isForRules { return "shard \(shard.record.shard) is in another move" }
         if shard.isChangingRules { return "the placement rules are being changed" }
         if shard.transactions.locks.isWholeShardHeld { return "FLUSHALL, FLUSHDB or SWAPDB is running" }
         return execution.importObstacle
@@ -23,8 +33,24 @@ final class MoveStore {
 
     func begin(_ move: SlotMove, _ execution: Execution) {
         self.move = move
-        for keyspace in execution.databases { keyspace.moving = MovingKeys(move.slots, execution.rules) }
+        selectKeys(execution)
         save(execution)
+    }
+
+    private func selectKeys(_ execution: Execution) {
+        if move.isForRules, let record = execution.shard?.record {
+            let (own, other): (SlotSet, PlacementRules) = (record.slots.slots(of: record.shard), execution.ruleChange.proposed)
+            leaving = KeySelection(slots: own, rules: execution.rules, unless: other)
+            arriving = KeySelection(slots: own, rules: other, unless: execution.rules)
+        } else {
+            leaving = KeySelection(slots: move.slots, rules: execution.rules)
+            arriving = leaving
+        }
+        targets = move.isForRules && move.isOutgoing ? RuleMove(execution).targets : []
+        for keyspace in execution.databases {
+            keyspace.moving = MovingKeys(arriving)
+            if move.isForRules { keyspace.moving?.leaving = MovingKeys(leaving) }
+        }
     }
 
     func save(_ execution: Execution) {
@@ -32,9 +58,16 @@ final class MoveStore {
         follow(execution)
     }
 
-    func send(_ kind: ShardMessage.Kind, payload: [UInt8] = [], _ execution: Execution) {
+    /// - Parameter userKeys: `MoveChunk.userKeys`.
+    func send(_ kind: ShardMessage.Kind, payload: [UInt8] = [], userKeys: [Range<Int>] = [], _ execution: Execution) {
+        sendUnpaced(kind, payload: payload, userKeys: userKeys, execution)
+        move.lastMessage = move.isForRules ? move.lastMessage + 1 : execution.shard?.outboxes[move.peer].last ?? 0
+    }
+
+    /// The pacer does not wait for this message.
+    func sendUnpaced(_ kind: ShardMessage.Kind, payload: [UInt8], userKeys: [Range<Int>] = [], _ execution: Execution) {
+        if move.isForRules { return payload.withView { RuleMove(execution).send(kind, $0, userKeys: userKeys) } }
         execution.send(ShardMessage(kind: kind, number: move.id, payload: payload), to: move.peer)
-        move.lastMessage = execution.shard?.outboxes[move.peer].last ?? 0
     }
 
     /// Whether a message belongs to the move.
@@ -44,6 +77,7 @@ final class MoveStore {
 
     func beginCleaning(failure: String = "", _ execution: Execution) {
         (move.phase, move.failure, move.cursor, move.lastChangedKey) = (.cleaning, failure, KeyCursor(), [])
+        targets = []
         save(execution)
     }
 
@@ -52,7 +86,10 @@ final class MoveStore {
         let areHidden: Bool = hidesKeys(execution)
         for (database, keyspace) in execution.databases.enumerated() {
             if move.phase == .finished || move.phase == .cleaning && !areHidden { keyspace.moving = nil }
-            keyspace.moving?.extent = move.phase == .copying ? move.cursor.extent(in: database) : Keyspace.positionEnd
+            if move.phase == .cleaning { keyspace.moving?.leaving = nil }
+            let isWalking: Bool = move.isSource && (move.phase == .copying || move.phase == .receiving)
+            keyspace.moving?.extent = Keyspace.positionEnd
+            keyspace.outgoing?.extent = isWalking ? move.cursor.extent(in: database) : Keyspace.positionEnd
             keyspace.moving?.areHidden = areHidden
             keyspace.moving?.areMuted = areHidden && !move.isPromised
         }
@@ -61,7 +98,7 @@ final class MoveStore {
     func load(_ execution: Execution) {
         guard let stored = execution.systemValue(.slotMove, .empty).flatMap(SlotMove.init) else { return }
         move = stored
-        for keyspace in execution.databases { keyspace.moving = MovingKeys(move.slots, execution.rules) }
+        selectKeys(execution)
         follow(execution)
         for keyspace in execution.databases {
             guard let moving = keyspace.moving else { continue }

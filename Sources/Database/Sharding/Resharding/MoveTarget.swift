@@ -17,8 +17,7 @@ final class MoveTarget {
         if message.kind == .begin { return message.payload.withView { begin(message.number, from: source, $0, execution) } }
         guard store.expects(message, from: source, asSource: false) else { return }
         switch (message.kind, store.move.phase) {
-        case (.keys, .receiving): message.payload.withView { storeKeys($0, execution) }
-        case (.edits, .receiving): message.payload.withView { applyEdits($0, execution) }
+        case (.keys, .receiving), (.edits, .receiving): take(copies: message, from: source, execution)
         case (.seal, .receiving):
             large.seal(execution)
             execution.indexes.placement.receive(sealPayload: message.payload, execution)
@@ -55,9 +54,14 @@ final class MoveTarget {
         return store.obstacle(execution)
     }
 
+    /// Takes a message `keys` or `edits`.
+    func take(copies message: ShardMessage, from source: ShardID, _ execution: Execution) {
+        message.payload.withView { message.kind == .keys ? storeKeys($0, execution) : applyEdits($0, from: source, execution) }
+    }
+
     private func storeKeys(_ payload: ByteView, _ execution: Execution) {
         // Each use of the unowned property would retain and release it.
-        let slots: SlotSet = store.move.slots
+        let arriving: KeySelection = store.arriving
         if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         var count: UInt64 = 0
         let last: Int = execution.clusterVersion >= .onceWindow ? MovingIDs.database : Execution.databases
@@ -70,7 +74,7 @@ final class MoveTarget {
             count += 1
             if record.database == Execution.databases {
                 execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)
-            } else if slots.contains(record.key, execution.rules) {
+            } else if arriving.contains(record.key) {
                 execution.replaceHidden(record.key, in: record.database, with: record.value)
                 large.setExpiry(nil, of: record.key, in: record.database, execution)
             }
@@ -81,14 +85,16 @@ final class MoveTarget {
         noteReceived(keys: count, bytes: payload.count, execution)
     }
 
-    private func applyEdits(_ payload: ByteView, _ execution: Execution) {
+    private func applyEdits(_ payload: ByteView, from source: ShardID, _ execution: Execution) {
         // A source sends none before it has seen version 6 here, but a restored snapshot may hold an earlier state of this shard.
         if execution.clusterVersion < .largeKeyMoves {
             return fail("shard \(execution.shardState.record.shard) has not reached cluster version 6", execution)
         }
         if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         do throws(LargeKeyReceiver.Failure) {
-            noteReceived(keys: try large.apply(payload, in: store.move.slots, execution), bytes: payload.count, execution)
+            let count: UInt64 = try large.apply(
+                payload, to: store.arriving, from: store.move.isForRules ? source : nil, execution)
+            noteReceived(keys: count, bytes: payload.count, execution)
         } catch {
             switch error {
             case .malformed: fail("shard \(execution.shardState.record.shard) can't read the keys", execution)
@@ -103,6 +109,8 @@ final class MoveTarget {
     }
 
     private func noteReceived(keys: UInt64, bytes: Int, _ execution: Execution) {
+        // There the counts are those of the source, which its pacer needs.
+        if store.move.isForRules { return }
         store.move.keyCount += keys
         store.move.byteCount += UInt64(bytes)
         store.save(execution)
@@ -118,7 +126,7 @@ final class MoveTarget {
         if max(time, epoch) >= StateLoader.counterLimit { return }
         (store.move.phase, store.move.time, store.move.epoch) = (.taking, Int64(time), epoch)
         store.save(execution)
-        subscribers.arrive(in: store.move.slots, execution)
+        subscribers.arrive(execution, store.arriving.contains)
         SlotArrivals.add(store.move.slots, epoch: epoch, to: execution)
         advance(execution)
     }
@@ -131,7 +139,7 @@ final class MoveTarget {
 
     /// Does nothing unless the source could still abort the move.
     func abort(_ reason: String, _ execution: Execution) {
-        guard store.move.phase == .receiving || store.move.phase == .ready else { return }
+        guard store.move.phase == .receiving || store.move.phase == .ready, !store.move.isForRules else { return }
         store.beginCleaning(failure: reason, execution)
         execution.shardState.transactions.deferred.retry(execution)
     }
@@ -161,6 +169,7 @@ final class MoveTarget {
 
     /// Does nothing unless the target is still receiving.
     func fail(_ reason: String, _ execution: Execution) {
+        if store.move.isForRules && store.move.isOpenForRules { return RuleChanger(execution).refuse(reason) }
         if store.move.phase != .receiving { return }
         store.send(.failed, payload: Array(reason.utf8), execution)
         store.beginCleaning(failure: reason, execution)

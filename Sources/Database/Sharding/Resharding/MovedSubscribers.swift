@@ -12,8 +12,11 @@ struct MovedSubscribers {
     private var positions: [NamedSubscribers.Position] = []
 
     /// Call on the source, before it ends the subscriptions.
-    init(leaving slots: SlotSet, _ execution: Execution) {
-        positions = execution.indexes.namedSubscribers.takePositions(execution) { slots.contains($0, execution.rules) }
+    ///
+    /// - Parameter keepingDepartures: true while the move can still be aborted.
+    init(keepingDepartures: Bool, _ execution: Execution, _ isLeaving: (ByteView) -> Bool) {
+        positions = execution.indexes.namedSubscribers.takePositions(
+            execution, keepingDepartures: keepingDepartures, ofShardChannels: isLeaving)
     }
 
     init?(_ encoded: ByteView) {
@@ -36,12 +39,12 @@ struct MovedSubscribers {
     }
 
     /// Call on the target, before it serves the slots.
-    func arrive(in slots: SlotSet, _ execution: Execution) {
+    func arrive(_ execution: Execution, _ isArriving: (ByteView) -> Bool) {
         if execution.historyLimits.isOff { return }
         let subscribers: NamedSubscribers = execution.indexes.namedSubscribers
         let before: UInt64 = execution.changes
         // If this shard has owned a slot before, its old messages must not seem to lead up to the new ones.
-        let stale: [ChannelHistory] = execution.pubSub.history.channels(.shard) { slots.contains($0, execution.rules) }
+        let stale: [ChannelHistory] = execution.pubSub.history.channels(.shard) { isArriving($0) }
         let interrupted: Set<[UInt8]> = Set(stale.map(\.name) + positions.filter(\.hasGap).map(\.channel))
         for channel in Array(interrupted).ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             channel.withView { execution.appendToHistory(.shard, $0, nil) }

@@ -21,7 +21,7 @@ struct MovingIDs {
 
     /// Continues the walk until the step is over.
     func copy(_ move: inout SlotMove, into chunk: MoveChunk) {
-        let slots: SlotSet = move.slots
+        let slots: SlotSet = execution.shardState.moves.store.leaving.slots
         while !chunk.isFull, let page = nextPage(of: move) {
             let ids: [CompactID] = store.ids(in: page, execution).filter {
                 OnceReplyStore.travels(slot: $0.slot, expiryTime: $0.expiryTime, with: slots, execution)

@@ -1,11 +1,11 @@
 import Base
 
-/// Counts one database's keys in the slots of a move. The keyspace has no index by slot, and DBSIZE must leave these keys out while
+/// Counts one database's keys in a move. The keyspace has no index by slot, and DBSIZE must leave these keys out while
 /// another shard owns them.
 final class MovingKeys {
-    fileprivate let slots: SlotSet
-    /// They can't change during a move.
-    private let rules: PlacementRules
+    fileprivate let selection: KeySelection
+    /// In a change of the rules this object has the keys that arrive, and that one takes its place at the switch.
+    var leaving: MovingKeys?
     /// Only the keys before this position are counted.
     var extent: UInt64 = 0
     var count: Int = 0
@@ -14,16 +14,14 @@ final class MovingKeys {
     /// Whether the other shard reports their expiry.
     var areMuted: Bool = false
 
-    init(_ slots: SlotSet, _ rules: PlacementRules) {
-        self.slots = slots
-        self.rules = rules
-    }
+    init(_ selection: KeySelection) { self.selection = selection }
 
-    func contains(_ key: ByteView) -> Bool { slots.contains(key, rules) }
+    func contains(_ key: ByteView) -> Bool { selection.contains(key) }
 
     @inline(never)
     func note(_ key: ByteView, hash: UInt64, change: Int) {
         if Keyspace.position(hash) < extent && contains(key) { count += change }
+        leaving?.note(key, hash: hash, change: change)
     }
 }
 
@@ -32,7 +30,10 @@ extension Keyspace {
     @inline(__always)
     package func hides(_ key: ByteView) -> Bool { moving.map { $0.areHidden && $0.contains(key) } ?? false }
 
-    func hides(slot: Int) -> Bool { moving.map { $0.areHidden && $0.slots.contains(slot) } ?? false }
+    func hides(slot: Int) -> Bool { moving.map { $0.areHidden && $0.selection.covers(slot: slot) } ?? false }
+
+    /// What the walk of a source counts.
+    var outgoing: MovingKeys? { moving?.leaving ?? moving }
 
     var hiddenCount: Int { moving.map { $0.areHidden ? $0.count : 0 } ?? 0 }
 }

@@ -161,7 +161,8 @@ extension StateMachine {
     /// The newest setting in use that a new shard of an earlier cluster version would ignore; nil if any shard can be added.
     package var newShardRequirement: (feature: String, version: ClusterVersion)? {
         var newest: (feature: String, version: ClusterVersion)? =
-            execution.ruleChange.id != 0 ? ("placement rules", .placementRules) : nil
+            execution.ruleChange.id != 0
+            ? ("placement rules", execution.rulesGeneration != 0 ? .movingRuleChanges : .placementRules) : nil
         var values: ClusterParameter.Values = execution.parameters
         var defaults: ClusterParameter.Values = ClusterParameter.Values()
         for parameter in ClusterParameter.all where parameter.isSettable && parameter.version > newest?.version ?? .shards {

@@ -12,7 +12,7 @@ struct ShardMessage {
         case begin = 1
         /// The payload is `ShippedValues`. Database 16 holds the replies of KV.ONCE, and 17 its compact ids.
         case keys = 2
-        /// Everything has been sent. The payload is empty, or since cluster version 7 `PlacementStore.staleRepliesExpiry` (Int64).
+        /// Everything has been sent. The payload is empty, or since cluster version 7 `PlacementStore.sealPayload`.
         case seal = 3
         /// The source has given up the slots. The payload is its log time (Int64), their new epoch (UInt64) and the
         /// `MovedSubscribers`.
@@ -60,6 +60,20 @@ struct ShardMessage {
         /// For these two, the payload is the reason why the change fails, or empty.
         case rulesVote = 18
         case rulesDecided = 19
+
+        // About a `RuleChange` that moves keys, since cluster version 7. It also uses the last three, and `keys` and `edits`.
+
+        /// In place of `rulesProposed`.
+        case rulesPrepare = 36
+        /// The first vote, and shard 0's answer to all of them. The payload is the sender's `SlotMap`.
+        case rulesPrepared = 37
+        case rulesCopy = 38
+        /// From a source to each of its targets (`RuleMove.seal`).
+        case rulesSeal = 39
+        /// The last vote. The payload is the sender's log time (Int64).
+        case rulesReady = 40
+        /// The payload is the latest of those times.
+        case rulesCommitted = 41
 
         /// From shard 0, since cluster version 6: the live import whose generation is the number has ended. A payload of 1 ends any.
         case importEnded = 27

@@ -13,7 +13,8 @@ package enum ShardRequest {
     /// Aborts the move with this id, or if that is 0, any move or else a change of the rules.
     case abort(id: UInt64, reason: String)
     /// In shard 0, or in an unsharded cluster: adds or replaces placement rules, and removes those with the given patterns.
-    case place(PlacementRules, removing: [[UInt8]])
+    /// With `movingAmong`, the node has seen that this many shards have cluster version 7. The new rules then apply to hash tags.
+    case place(PlacementRules, removing: [[UInt8]], movingAmong: Int? = nil)
     /// Returns this shard's `ShardDescription`. Since cluster version 6, like the next two.
     case describe(lost: ShardID)
     case replace(ReplacementOrder)
@@ -40,11 +41,12 @@ package enum ShardRequest {
                 number = 5
                 payload.append(integer: id)
                 payload.append(text: reason)
-            case .place(let rules, let removed):
-                number = 6
-                rules.append(to: payload)
+            case .place(let rules, let removed, let shardCount):
+                number = shardCount == nil ? 6 : 12
+                PlacementRules(rules.all.map(\.onWholeKey)).append(to: payload)
                 payload.append(variable: UInt64(removed.count))
                 for pattern in removed { pattern.withView { StoredArguments.append($0, to: payload) } }
+                if let shardCount { payload.append(byte: UInt8(shardCount)) }
             case .describe(let lost):
                 number = 9
                 payload.append(byte: UInt8(lost.rawValue))
@@ -84,9 +86,10 @@ package enum ShardRequest {
         case 5:
             guard let id = reader.integer(UInt64.self) else { return nil }
             self = .abort(id: id, reason: arguments[2].dropFirst(8).text)
-        case 6:
+        case 6, 12:
             guard let rules = PlacementRules(&reader), let removed = reader.words() else { return nil }
-            self = .place(rules, removing: removed)
+            let shardCount: Int? = arguments[1][0] == 12 ? Int(reader.integer(UInt8.self) ?? 0) : nil
+            self = .place(rules, removing: removed, movingAmong: shardCount)
         case 9:
             guard let lost = reader.integer(UInt8.self) else { return nil }
             self = .describe(lost: ShardID(Int(lost)))
@@ -115,7 +118,12 @@ extension StateMachine {
     private func execute(_ request: ShardRequest) -> String? {
         switch (request, shard) {
         case (.enable(let identity), _): return ShardLayout(self).enable(identity: identity)
-        case (.place(let rules, let removed), _): return RuleChanger(execution).begin(setting: rules, removing: removed)
+        case (.place(let rules, let removed, let shardCount), _):
+            // An older shard would never answer.
+            if let shardCount, shardCount != shard?.record.slots.shardCount ?? 1 {
+                return "the shards have just changed; try again"
+            }
+            return RuleChanger(execution).begin(setting: rules, removing: removed, movesKeys: shardCount != nil)
         case (_, nil): return "the cluster is not sharded; KV.SHARD ENABLE comes first"
         case (.add(let members, let version), _): return ShardLayout(self).add(members, version: version)
         case (.describe, _) where clusterVersion < .shardReplacement, (.replace, _) where clusterVersion < .shardReplacement,
@@ -133,7 +141,7 @@ extension StateMachine {
             RuleChanger(execution).abort(reason.isEmpty ? "it was aborted" : reason)
             return nil
         case (.abort(let id, let reason), let shard?):
-            let move: SlotMove = shard.moves.move
+            let move: SlotMove = shard.moves.transfer
             guard move.isOutgoing || move.phase == .receiving, id == 0 || id == move.id else {
                 return "shard \(shard.record.shard) is in no move that it can abort"
             }
@@ -147,14 +155,18 @@ extension StateMachine {
         let sender: ShardID = current.owner.shard
         guard let shard, current.owner == sender.sender, shard.record.isOther(sender), let message = ShardMessage(arguments)
         else { return }
+        let isForRules: Bool = message.number & RuleMove.flag != 0
         switch message.kind {
+        case .keys where isForRules, .edits where isForRules: RuleMove(execution).receive(message, from: sender)
         case .begin, .keys, .edits, .seal, .take, .abort: shard.moves.target.receive(message, from: sender, execution)
         case .ready, .failed: shard.moves.source.receive(message, from: sender, execution)
         case .importEnded: execution.receiveEndOfImport(message, from: sender)
         case .requeue: message.payload.withView { execution.requeue($0, for: shard.transactions.deferred.requeuer) }
         case .slots, .left, .added, .removed, .setting, .joined: ShardLayout(self).receive(message, from: sender)
         case .settingsReset, .settingResent, .welcome: ShardReplacer(self).receive(message, from: sender)
-        case .rulesProposed, .rulesHeld, .rulesVote, .rulesDecided: RuleChanger(execution).receive(message, from: sender)
+        case .rulesProposed, .rulesHeld, .rulesVote, .rulesDecided, .rulesPrepare, .rulesPrepared, .rulesCopy, .rulesSeal,
+            .rulesReady, .rulesCommitted:
+            RuleChanger(execution).receive(message, from: sender)
         }
         execution.endCommand()
     }

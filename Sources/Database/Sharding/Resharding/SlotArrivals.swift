@@ -25,7 +25,9 @@ struct SlotArrivals {
 
     /// Nil if the slot's last arrival is forgotten or had another epoch. Another shard may have published messages then.
     func sequence(of slot: Int, epoch: UInt64) -> UInt64? {
-        moves.first { $0.slots.contains(slot) }.flatMap { $0.epoch == epoch ? $0.sequence : nil }
+        // A change of the rules names all slots of the shard, but leaves most of their channels in place.
+        moves.first { $0.slots.contains(slot) && ($0.epoch == epoch || $0.epoch & RuleMove.flag == 0) }
+            .flatMap { $0.epoch == epoch ? $0.sequence : nil }
     }
 
     /// Call on the target, before it serves the slots.

@@ -4,6 +4,9 @@ import Base
 ///
 ///     UInt8 `Phase` | UInt8 1 in the source | UInt8 the other shard | UInt8 database | UInt8 passes | a UInt64 each: id, position,
 ///     time, epoch, last message, rate, pause limit, keys, bytes, relayed | `SlotSet` | varint length, last changed key | the failure
+///
+/// A `RuleMove` keeps its progress here too, with no slots and with the shard itself as the other one. Its phases are `receiving`, the
+/// four of a source, `ready` and `cleaning`.
 package struct SlotMove: Equatable, Sendable {
     /// Raw values are part of the state file format.
     package enum Phase: UInt8, Sendable {
@@ -51,7 +54,7 @@ package struct SlotMove: Equatable, Sendable {
     var time: Int64 = 0
     /// The slots' epoch after the move. The source resets it when the target has taken them.
     var epoch: UInt64 = 0
-    /// The number of the source's last message in its outbox.
+    /// The number of the source's last message in its outbox. A `RuleMove` counts its sends instead.
     package var lastMessage: UInt64 = 0
     /// The limit for copying, in bytes per second; 0 for none.
     package var rate: UInt64 = 0
@@ -73,6 +76,10 @@ package struct SlotMove: Equatable, Sendable {
     package static let wrongCopyEnding: String =
         "differs from the original, which stays in its shard; try again, and report a bug"
 
+    /// Whether it belongs to a `RuleMove`.
+    package var isForRules: Bool { slots.isEmpty && id != 0 }
+    /// Whether the shard of a `RuleMove` takes copies, and can still refuse the change.
+    var isOpenForRules: Bool { isOutgoing || phase == .receiving }
     /// Whether the source can still abort it.
     package var isOutgoing: Bool { phase == .copying || phase == .catchingUp || isFrozen }
     /// Whether the source waits until shard 0 has acknowledged its messages.
@@ -100,7 +107,8 @@ extension SlotMove {
     init?(_ value: ByteView) {
         var reader: ByteReader = ByteReader(value)
         guard let head = reader.bytes(5), let phase = Phase(rawValue: head[0]), head[3] <= KeyCursor.end.database,
-            head[4] <= MoveSource.passesMax, let words = reader.bytes(80), let slots = SlotSet(&reader), !slots.isEmpty,
+            head[4] <= MoveSource.passesMax, let words = reader.bytes(80), let slots = SlotSet(&reader),
+            !slots.isEmpty || head[1] == 1,
             let key = reader.word()
         else { return nil }
         let numbers: [UInt64] = (0..<10).map { words.integer(at: $0 * 8, as: UInt64.self) }
@@ -121,6 +129,7 @@ struct SlotMoveSystemTable: SystemTable {
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         if key.equals(ByteView(SlotArrivals.key)) { return state.shard != nil && SlotArrivals(value) != nil }
         guard key.isEmpty, let record = state.shard, let move = SlotMove(value) else { return false }
+        if move.slots.isEmpty { return move.isForRules && move.peer == record.shard && move.phase != .taking }
         if move.phase == .finished || move.phase == .cleaning { return true }
         let own: SlotSet = record.slots.slots(of: record.shard)
         let shared: Int = own.count + move.slots.count - SlotSet(own.ranges + move.slots.ranges).count

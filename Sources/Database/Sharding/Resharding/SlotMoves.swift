@@ -9,6 +9,8 @@ package final class SlotMoves {
     let receiver: LargeKeyReceiver
     let source: MoveSource
     let target: MoveTarget
+    /// `RuleChange.nextTimeout`.
+    var ruleTimeout: Int64?
 
     init() {
         store = MoveStore()
@@ -19,8 +21,13 @@ package final class SlotMoves {
         target = MoveTarget(store, receiver)
     }
 
-    /// The move that is under way, or else the last one.
-    package var move: SlotMove { store.move }
+    /// The move of slots that is under way, or else the last one.
+    package var move: SlotMove { store.move.isForRules ? .none : store.move }
+    /// The same, but it may belong to a change of the rules.
+    package var transfer: SlotMove { store.move }
+    /// The shards that get the keys of `transfer`.
+    package var peers: [ShardID] { store.peers }
+    package var isMovingForRules: Bool { !isIdle && store.move.isForRules }
     package var changedKeyCount: Int { changed.count }
     @inline(__always) package var isIdle: Bool { store.move.phase == .finished }
 
@@ -39,7 +46,7 @@ package final class SlotMoves {
     // MARK: changes
 
     func noteChange(_ key: ByteView, in database: Int, _ execution: Execution) {
-        if store.move.isSource && store.move.slots.contains(key, execution.rules) {
+        if store.move.isSource && store.leaving.contains(key) {
             source.noteChange(key, in: database, execution)
         }
     }
@@ -66,7 +73,7 @@ package final class SlotMoves {
 
     /// Call after storing the reply of a KV.ONCE.
     func noteStoredReply(_ entry: StoredKey, _ execution: Execution) {
-        if store.move.isOutgoing && OnceReplyStore.travels(entry, with: store.move.slots, execution) {
+        if store.move.isOutgoing && !peers.isEmpty && OnceReplyStore.travels(entry, with: store.leaving.slots, execution) {
             source.noteChange(entry.key, in: Execution.databases, execution)
         }
     }
@@ -75,6 +82,8 @@ package final class SlotMoves {
 
     func wantsStep(_ execution: Execution) -> Bool {
         switch store.move.phase {
+        case .catchingUp where store.move.isForRules && execution.ruleChange.phase != .checking:
+            !changed.isEmpty || sender.hasWork
         case .copying, .catchingUp: true
         case .cleaning: !changed.isEmpty || !sender.isEmpty || !receiver.isEmpty(execution) || hasHiddenKeys(execution)
         case .frozen: !changed.isEmpty || sender.hasWork
@@ -128,7 +137,7 @@ package final class SlotMoves {
     }
 
     /// When an entry is needed although nothing is proposed, in milliseconds since 1970.
-    var nextTimeout: Int64? { (source.deadline ?? target.deadline).map { ($0 + 999) / 1000 } }
+    var nextTimeout: Int64? { (ruleTimeout ?? source.deadline ?? target.deadline).map { ($0 + 999) / 1000 } }
 
     // MARK: elements that go back
 

@@ -18,13 +18,11 @@ extension KeyGroup {
         }
         guard command.placement == .firstKey || command.placement == .keys else { return nil }
         self.init(KeyGroup.kind(of: command, arguments), command: command.name)
-        setKeys(command.routingKeys(in: arguments).prefix(KeyGroup.inspectedMax).map { arguments[$0] }, execution.rules)
         prefixes = KeyGroup.prefixes(in: command, arguments)
         if !prefixes.isEmpty { kind = .pattern }
-        if command.runsScript {
-            scripts = [KeyGroup.scriptName(command, arguments.views)]
-            if keys.isEmpty && isWrapped { kind = .wrappedKeyless }
-        }
+        if command.runsScript { scripts = [KeyGroup.scriptName(command, arguments.views)] }
+        setKeys(command.routingKeys(in: arguments).prefix(KeyGroup.inspectedMax).map { arguments[$0] }, execution.rules)
+        if command.runsScript && keys.isEmpty && isWrapped { kind = .wrappedKeyless }
     }
 
     /// - Parameter arguments: those of a `TransactionItem`.
@@ -32,7 +30,7 @@ extension KeyGroup {
         guard var reader = TransactionItem.Reader(arguments) else { return nil }
         self.init(.reads, command: "multi")
         let one: Arguments = Arguments()
-        var (first, all): (Int, [[UInt8]]) = (0, [])
+        var (first, all, code): (Int, [[UInt8]], [UInt8]) = (0, [], [])
         for _ in 0..<min(reader.commands, KeyGroup.inspectedMax) {
             let count: Int = reader.next()
             one.take(arguments.views, from: exchange(&first, with: first + count), count: count)
@@ -49,11 +47,12 @@ extension KeyGroup {
             if added.rank > kind.rank { (kind, scripts) = (added, part.scripts) }
             if prefixes.isEmpty { prefixes = part.prefixes }
             all += part.keys
+            code += part.scripts.first ?? Array(part.command.utf8)
         }
         let bytes: [UInt8] = Array(all.joined())
         bytes.withView { (view: ByteView) in
             var offset: Int = 0
-            setKeys(all.map { view.slice(exchange(&offset, with: offset + $0.count), $0.count) }, execution.rules)
+            setKeys(all.map { view.slice(exchange(&offset, with: offset + $0.count), $0.count) }, from: code, execution.rules)
         }
     }
 
@@ -78,6 +77,7 @@ extension KeyGroup {
         if kind == .undeclared && others.keys.isEmpty { return nil }
         setKeys(Array(own.prefix(KeyGroup.inspectedMax)), execution.rules)
         keys += others.keys
+        stems.absorb(others.stems)
     }
 
     private static func kind(of command: Command, _ arguments: Arguments) -> Kind {

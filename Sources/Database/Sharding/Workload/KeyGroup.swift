@@ -40,6 +40,8 @@ package struct KeyGroup: Equatable, Sendable {
     package var keys: [[UInt8]] = []
     /// The literal beginnings of its patterns.
     package var prefixes: [[UInt8]] = []
+    /// The patterns that cover the keys of all requests that it stands for. A node of an earlier release reports none.
+    package var stems: KeyStems = KeyStems()
     /// Whether a MULTI block also has a PUBLISH, which goes through shard 0.
     package var publishes: Bool = false
     /// An estimate of the clients' requests that it stands for; 0 for what a script does inside.
@@ -76,11 +78,17 @@ package struct KeyGroup: Equatable, Sendable {
     /// Adds the calls and scripts of a group with the same identity.
     package mutating func absorb(_ other: KeyGroup) {
         calls += other.calls
+        stems.absorb(other.stems)
         scripts = Array((scripts + other.scripts.filter { !scripts.contains($0) }).prefix(KeyGroup.scriptsMax))
     }
 
     /// Chooses the examples among a request's keys.
-    mutating func setKeys(_ all: [ByteView], _ rules: PlacementRules) {
+    ///
+    /// - Parameter code: tells apart the places in an application that such requests come from; by default the script or command.
+    mutating func setKeys(_ all: [ByteView], from code: [UInt8]? = nil, _ rules: PlacementRules) {
+        let origin: UInt64 = (code ?? scripts.first ?? Array(command.utf8)).withView { hash($0, seed: 0) }
+        // Reads get no rule, and may have many keys.
+        for key in all.prefix(kind == .reads ? 0 : KeyGroup.keysMax) { stems.add(key, origin: origin) }
         /// By pattern: the tag of its only example; nil once it has two.
         var tags: [[UInt8]: [UInt8]?] = [:]
         var bytes: Int = 0

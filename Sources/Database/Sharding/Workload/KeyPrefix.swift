@@ -1,6 +1,6 @@
 import Base
 
-/// Guesses which keys belong together from their names.
+/// Guesses which keys belong together from their names. Scripts see the patterns in errors, so they change only with a cluster version.
 package enum KeyPrefix {
     /// For the keys that begin with an id, and so have nothing in common.
     package static let any: [UInt8] = [star]
@@ -26,6 +26,32 @@ package enum KeyPrefix {
         return found.last == star ? found : found + [star]
     }
 
+    /// Continues `pattern` through the words that the same separator ends: `shop:bull:mail:*` for `shop:bull:mail:17`. A word with a
+    /// digit or a dot is probably an id or a host's name.
+    package static func narrowPattern(of key: ByteView) -> [UInt8] {
+        let root: [UInt8] = pattern(of: key)
+        guard root.last == star, let separator = root.dropLast().last, isSeparator(separator) else { return root }
+        var end: Int = root.count - 1
+        for index in end..<min(key.count, bytesMax) {
+            let byte: UInt8 = key[index]
+            let isVersion: Bool = isDigit(byte) && index == end + 1 && key[end] == UInt8(ascii: "v")
+            if byte == separator {
+                end = index + 1
+            } else if !isLetter(byte) && !"_-".utf8.contains(byte) && !isVersion {
+                break
+            }
+        }
+        return key.slice(0, end).array + [star]
+    }
+
+    /// The longest pattern that covers two `narrowPattern`s, whose `pattern` is `root`.
+    static func pattern(covering a: [UInt8], _ b: [UInt8], root: [UInt8]) -> [UInt8] {
+        if a == b { return a }
+        let shared: [UInt8] = zip(a, b).prefix { $0 == $1 }.map(\.0)
+        guard let end = shared.lastIndex(where: isSeparator), end >= root.count else { return root }
+        return shared[...end] + [star]
+    }
+
     private static func length(of head: ByteView) -> Int {
         // Django puts a version between two colons.
         if head.count > 2 && head[0] == UInt8(ascii: ":") && head[2] == UInt8(ascii: ":") && isDigit(head[1]) { return 3 }
@@ -33,6 +59,8 @@ package enum KeyPrefix {
         while index < head.count {
             let byte: UInt8 = head[index]
             if isSeparator(byte) && index > 0 { return index + 1 }
+            // A host's name follows, as in the names of Celery's workers.
+            if byte == UInt8(ascii: "@") && index > 0 { return index + 1 }
             if byte < 0x20 || byte == 0x7F || byte == star { return index }
             var end: Int = index
             while end < head.count && (isDigit(head[end]) || isLetter(head[end])) { end += 1 }

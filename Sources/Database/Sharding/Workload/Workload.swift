@@ -5,6 +5,7 @@ import RESP
 /// (docs/internals/workload.md). It is not replicated, and no command's result depends on it.
 package final class Workload {
     package static let groupsMax: Int = 512
+    private static let refusalMilliseconds: Int64 = 3_600_000
 
     package struct Entry {
         package fileprivate(set) var group: KeyGroup
@@ -29,6 +30,8 @@ package final class Workload {
     package private(set) var scriptCount: Int = 0
     /// How often a group of a script or pattern was dropped for lack of space.
     package private(set) var droppedCount: Int = 0
+    /// The last script or SORT that was refused for its keys, and the command of `kvctl` that its error has suggested.
+    private var refusal: (command: String, at: WallTime, rules: PlacementRules)?
     /// The node's uptime and its count of commands when it began to remember.
     package let start: (seconds: Int, commands: Int)
 
@@ -45,6 +48,18 @@ package final class Workload {
             scaled.group.calls = Int(Double(entry.group.calls) * Double(sampler.requests) / Double(max(1, sampler.weighed)))
             return scaled
         }
+    }
+
+    // MARK: refusals
+
+    func noteRefusal(suggesting command: String, _ execution: Execution) {
+        refusal = (command, execution.observedTime, execution.rules)
+    }
+
+    /// The command that was suggested within the last hour, unless the rules have changed since.
+    package func suggestedRule(at time: WallTime, _ execution: Execution) -> String? {
+        guard let refusal, time.milliseconds - refusal.at.milliseconds < Workload.refusalMilliseconds else { return nil }
+        return refusal.rules == execution.rules ? refusal.command : nil
     }
 
     // MARK: requests

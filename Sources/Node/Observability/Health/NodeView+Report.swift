@@ -10,7 +10,7 @@ final class MoveWatch {
 
     /// Takes a sample. A target that is receiving can't tell, because the source may be walking over other keys.
     @discardableResult func stalledSeconds(of machine: StateMachine, at now: Instant) -> Int {
-        guard let moves = machine.shard?.moves, !moves.isIdle, moves.move.phase != .receiving else {
+        guard let moves = machine.shard?.moves, moves.move.phase != .finished, moves.move.phase != .receiving else {
             last = nil
             return 0
         }
@@ -110,7 +110,8 @@ extension NodeView {
         addRefusedNodes(to: &report)
         report.causalLeadMilliseconds = Int(machine.causalTime.milliseconds - now.wall.milliseconds)
         report.hasOldLocks = machine.hasLocks(takenBy: now.wall.microseconds - NodeView.lockMicrosecondsMax)
-        guard let moves = machine.shard?.moves, !moves.isIdle else { return }
+        report.suggestedRule = machine.execution.workload.suggestedRule(at: now.wall, machine.execution) ?? ""
+        guard let moves = machine.shard?.moves, moves.move.phase != .finished else { return }
         let move: SlotMove = moves.move
         report.movePhase = move.phase.name
         report.moveSlots = move.slots.description

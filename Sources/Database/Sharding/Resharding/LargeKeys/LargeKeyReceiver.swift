@@ -4,7 +4,7 @@ import Base
 ///
 /// A copy must not expire while edits may follow, because the source can still extend its TTL. So until the seal its expiry time is
 /// in a system key of kind `arrivingKey`, under its `KeyName`. The key of that kind with the empty name holds the slices of a long
-/// element.
+/// element. A `RuleMove` has one for each source, named by `sliceMark` and that shard (UInt8).
 final class LargeKeyReceiver {
     enum Failure: Error {
         case malformed
@@ -12,23 +12,38 @@ final class LargeKeyReceiver {
         case outOfMemory(needed: Int)
     }
 
-    private var expiring: OrderedSet<KeyName> = OrderedSet()
+    private static let sliceMark: UInt8 = 255
 
-    func isEmpty(_ execution: Execution) -> Bool { expiring.isEmpty && execution.systemEntry(.arrivingKey, .empty) == nil }
+    private var expiring: OrderedSet<KeyName> = OrderedSet()
+    /// The names of the system keys with slices.
+    private var assembling: OrderedSet<KeyName> = OrderedSet()
+
+    func isEmpty(_ execution: Execution) -> Bool { expiring.isEmpty && assembling.isEmpty }
 
     /// Returns how many keys have begun.
-    func apply(_ payload: ByteView, in slots: SlotSet, _ execution: Execution) throws(Failure) -> UInt64 {
+    ///
+    /// - Parameter source: nil if there is only one.
+    func apply(_ payload: ByteView, to keys: KeySelection, from source: ShardID?, _ execution: Execution) throws(Failure)
+        -> UInt64
+    {
+        let slices: ByteBuffer = ByteBuffer(capacity: 8)
+        if let source { slices.append([LargeKeyReceiver.sliceMark, UInt8(source.rawValue)]) }
+        defer { withExtendedLifetime(slices) {} }
         var reader: ByteReader = ByteReader(payload)
         var count: UInt64 = 0
         while reader.remaining > 0 {
-            guard let head = EditedKey(&reader), slots.contains(head.key, execution.rules) else { throw .malformed }
+            guard let head = EditedKey(&reader), keys.contains(head.key) else { throw .malformed }
             let editor: ValueEditor = ValueEditor(head, execution)
             do throws(Failure) {
                 while true {
                     guard let edit = ValueEdit(&reader) else { throw .malformed }
                     if edit.kind == .end { break }
                     if edit.kind == .clear { count += 1 }
-                    if edit.kind == .slice { try assemble(edit, for: editor, execution) } else { try editor.apply(edit) }
+                    if edit.kind == .slice {
+                        try assemble(edit, in: slices.view, for: editor, execution)
+                    } else {
+                        try editor.apply(edit)
+                    }
                 }
             } catch {
                 editor.discard()
@@ -40,26 +55,32 @@ final class LargeKeyReceiver {
         return count
     }
 
-    private func assemble(_ slice: ValueEdit, for editor: ValueEditor, _ execution: Execution) throws(Failure) {
+    private func assemble(_ slice: ValueEdit, in key: ByteView, for editor: ValueEditor, _ execution: Execution) throws(Failure) {
         let (offset, total): (Int, Int) = try slice.place()
         if offset == 0 {
-            execution.removeSystemKey(.arrivingKey, .empty)
+            removeSlices(key, execution)
             // The element is copied once more when it is complete, and a stream's node twice.
             if 3 * total > execution.budget.nodeRemaining { throw .outOfMemory(needed: 3 * total) }
         }
-        guard offset == execution.systemValue(.arrivingKey, .empty)?.count ?? 0 else { throw .malformed }
+        guard offset == execution.systemValue(.arrivingKey, key)?.count ?? 0 else { throw .malformed }
         let (stamp, replaced): (ChangeStamp, Int) = (
-            execution.stamp(), execution.systemEntry(.arrivingKey, .empty)?.creditBytes ?? 0
+            execution.stamp(), execution.systemEntry(.arrivingKey, key)?.creditBytes ?? 0
         )
-        execution.indexes.sizes.added(.arrivingKey, bytes: 1 + offset + slice.first.count, replaced: replaced)
-        let name: ByteView = execution.systemKeys.key(.arrivingKey, .empty)
+        execution.indexes.sizes.added(.arrivingKey, bytes: 1 + key.count + offset + slice.first.count, replaced: replaced)
+        let name: ByteView = execution.systemKeys.key(.arrivingKey, key)
+        assembling.insert(KeyName(bytes: key.array))
         execution.system.write(slice.first, at: offset, into: name, capacity: total, isRaw: false, expiryTime: nil, stamp: stamp)
         if replaced == 0 { execution.indexes.directory.added(.arrivingKey, name, execution) }
-        guard let bytes = execution.systemValue(.arrivingKey, .empty), bytes.count == total else { return }
+        guard let bytes = execution.systemValue(.arrivingKey, key), bytes.count == total else { return }
         var reader: ByteReader = ByteReader(bytes)
         guard let edit = ValueEdit(&reader) else { throw .malformed }
         try editor.apply(edit)
-        execution.removeSystemKey(.arrivingKey, .empty)
+        removeSlices(key, execution)
+    }
+
+    private func removeSlices(_ key: ByteView, _ execution: Execution) {
+        assembling.remove(KeyName(bytes: key.array))
+        execution.removeSystemKey(.arrivingKey, key)
     }
 
     /// Sets the time at which a key will expire once the move is sealed.
@@ -85,8 +106,12 @@ final class LargeKeyReceiver {
 
     /// Removes one system key. Returns false if none is left.
     func removeFirst(_ execution: Execution) -> Bool {
-        guard let name = expiring.first else { return execution.removeSystemKey(.arrivingKey, .empty) }
-        remove(name, execution)
+        if let name = expiring.first {
+            remove(name, execution)
+            return true
+        }
+        guard let name = assembling.first else { return false }
+        name.bytes.withView { removeSlices($0, execution) }
         return true
     }
 
@@ -94,10 +119,14 @@ final class LargeKeyReceiver {
         if expiring.remove(name) { name.bytes.withView { _ = execution.removeSystemKey(.arrivingKey, $0) } }
     }
 
+    fileprivate static func namesSlices(_ key: ByteView) -> Bool { key.isEmpty || key.count == 2 && key[0] == sliceMark }
+
     fileprivate static func time(_ value: ByteView) -> Int64 { value.integer(at: 0, as: Int64.self).bigEndian }
 
     func load(_ execution: Execution) {
-        execution.forEachSystemKey(.arrivingKey) { name, _, _ in if !name.isEmpty { expiring.insert(KeyName(bytes: name.array)) }
+        execution.forEachSystemKey(.arrivingKey) { key, _, _ in
+            let name: KeyName = KeyName(bytes: key.array)
+            if LargeKeyReceiver.namesSlices(key) { assembling.insert(name) } else { expiring.insert(name) }
         }
     }
 }
@@ -115,7 +144,8 @@ struct ArrivingKeySystemTable: SystemTable {
 
     func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
         state.shard != nil
-            && (key.isEmpty || key[0] < Execution.databases && value.count == 8 && LargeKeyReceiver.time(value) >= 0)
+            && (LargeKeyReceiver.namesSlices(key)
+                || key[0] < Execution.databases && value.count == 8 && LargeKeyReceiver.time(value) >= 0)
     }
 
     static func index(_ execution: Execution) { execution.shard?.moves.receiver.load(execution) }

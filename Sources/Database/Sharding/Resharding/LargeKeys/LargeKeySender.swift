@@ -129,7 +129,7 @@ final class LargeKeySender {
     func sendEdits(_ execution: Execution) {
         if batch.journals.isEmpty { return }
         let isWanted: Bool = store.move.isOutgoing && store.move.phase != .sealed
-        let backlog: Int = execution.shard?.outboxes[store.move.peer].byteCount ?? 0
+        let backlog: Int = store.peers.compactMap { execution.shard?.outboxes[$0].byteCount }.max() ?? 0
         // The other half of the outbox is for the clients' transactions and messages.
         let backlogMax: Int = min(LargeKeySender.backlogBytesMax, execution.share(of: .outboxes) / 2)
         let limit: Int = min(EditJournal.Batch.bytesMax, backlogMax - backlog)
@@ -150,9 +150,9 @@ final class LargeKeySender {
             }
         }
         if output.isEmpty { return }
-        // Not through the store: the pacer must not wait for these messages, or count them against the rate.
+        // The pacer must not wait for these messages, or count them against the rate.
         let payload: [UInt8] = withExtendedLifetime(output) { output.view.array }
-        execution.send(ShardMessage(kind: .edits, number: store.move.id, payload: payload), to: store.move.peer)
+        store.sendUnpaced(.edits, payload: payload, execution)
     }
 
     /// Returns false if the key must be sent again.

@@ -1,0 +1,182 @@
+import Base
+
+/// Takes the keys of a `RuleChange` to their new shards, with the components of a slot move (docs/internals/placement.md).
+///
+/// Unlike in a slot move, a shard may send to several others and receive from them at once, and shard 0 decides for all. A shard
+/// that owns all slots, or none, has no part in it.
+struct RuleMove {
+    /// Set in the numbers of the messages `keys` and `edits`, and in the epoch of moved shard channels. No slot move has it.
+    static let flag: UInt64 = 1 << 63
+
+    private let execution: Execution
+    private var placement: PlacementStore { execution.indexes.placement }
+    private var moves: SlotMoves { execution.shardState.moves }
+    private var record: ShardRecord { execution.shardState.record }
+
+    init(_ execution: Execution) { self.execution = execution }
+
+    /// The shards that may get keys or KV.ONCE ids, this one included. All shards compute the same ones.
+    private var receivers: [ShardID] {
+        let reached: SlotSet = placement.change.proposed.slots(reachedFrom: execution.rules)
+        return record.slots.owners.filter { owner in
+            let owned: SlotSet = record.slots.slots(of: owner)
+            return SlotSet(owned.ranges + reached.ranges).count < owned.count + reached.count
+        }
+    }
+
+    var targets: [ShardID] { receivers.filter { $0 != record.shard } }
+
+    // MARK: copying
+
+    /// From here on the shard takes copies. Returns the reason if it can't.
+    func prepare() -> String? {
+        if execution.shardState.isRejoining { return "shard \(record.shard) is being replaced" }
+        if execution.shardState.ownsAllSlots || record.slots.slots(of: record.shard).isEmpty { return nil }
+        if execution.shardState.transactions.locks.isWholeShardHeld { return "FLUSHALL, FLUSHDB or SWAPDB is running" }
+        moves.store.begin(SlotMove(phase: .receiving, isSource: true, peer: record.shard, id: execution.changes + 1), execution)
+        return nil
+    }
+
+    /// Returns false if no key can leave this shard.
+    func beginCopy() -> Bool {
+        if !moves.isMovingForRules { return false }
+        placement.change.missingSeals = receivers.contains(record.shard) ? record.slots.owners.count - 1 : 0
+        moves.store.targets = targets
+        let hasTargets: Bool = !moves.store.targets.isEmpty
+        moves.store.move.phase = hasTargets ? .copying : .catchingUp
+        moves.store.move.cursor = hasTargets ? KeyCursor() : .end
+        moves.store.save(execution)
+        return hasTargets
+    }
+
+    /// Divides the payload of `keys` or `edits` among the targets. A KV.ONCE id doesn't name its key, so it goes to all of them.
+    ///
+    /// - Parameter userKeys: where the records of user keys are in a payload of `keys`.
+    func send(_ kind: ShardMessage.Kind, _ payload: ByteView, userKeys: [Range<Int>]) {
+        let (targets, slots, rules): ([ShardID], SlotMap, PlacementRules) = (
+            moves.store.targets, record.slots, placement.change.proposed
+        )
+        var parts: [[UInt8]] = targets.map { _ in [] }
+        var offset: Int = 0
+        for range in (kind == .edits ? RuleMove.editedKeys(in: payload) : userKeys) + [payload.count..<payload.count] {
+            for index in parts.indices where offset < range.lowerBound {
+                parts[index] += payload.slice(offset, range.lowerBound - offset).rawBuffer
+            }
+            offset = range.upperBound
+            if range.isEmpty { continue }
+            // Both kinds of records begin with the database and the key.
+            var reader: ByteReader = ByteReader(payload.dropFirst(range.lowerBound + 1))
+            guard let key = reader.word(), let index = targets.firstIndex(of: slots.owner(of: key, rules)) else {
+                unreachable("a key that leaves goes to one of the targets")
+            }
+            parts[index] += payload.slice(range.lowerBound, range.count).rawBuffer
+        }
+        for (target, part) in zip(targets, parts) where !part.isEmpty {
+            execution.send(ShardMessage(kind: kind, number: placement.change.id | RuleMove.flag, payload: part), to: target)
+        }
+    }
+
+    private static func editedKeys(in payload: ByteView) -> [Range<Int>] {
+        var reader: ByteReader = ByteReader(payload)
+        var ranges: [Range<Int>] = []
+        while EditedKey(&reader) != nil {
+            while let edit = ValueEdit(&reader), edit.kind != .end {}
+            ranges.append((ranges.last?.upperBound ?? 0)..<reader.offset)
+        }
+        return ranges
+    }
+
+    /// Takes a message `keys` or `edits`.
+    func receive(_ message: ShardMessage, from source: ShardID) {
+        guard message.number == placement.change.id | RuleMove.flag, moves.isMovingForRules, moves.transfer.isOpenForRules else {
+            return
+        }
+        moves.target.take(copies: message, from: source, execution)
+    }
+
+    // MARK: switching
+
+    /// Half of the time after which a waiting client gets an error.
+    private var pauseMilliseconds: Int { max(1000, execution.crossShard.timeoutMilliseconds / 2) }
+
+    func freeze() {
+        placement.change.deadline = execution.now.microseconds + Int64(pauseMilliseconds) * 1000
+        if !moves.isMovingForRules { return }
+        moves.store.move.phase = .frozen
+        moves.store.save(execution)
+    }
+
+    /// The reason to give up, once the keys have been held for too long.
+    var overduePause: String? {
+        let deadline: Int64 = placement.change.deadline
+        if deadline == 0 || execution.now.microseconds < deadline { return nil }
+        return "the keys were paused for \(pauseMilliseconds) ms, which is the limit; check that all shards are available and "
+            + "that their clocks agree, or raise cross-shard-timeout-ms for large keys that keep changing"
+    }
+
+    /// Tells the targets that they have everything. Returns false if keys are left to send.
+    ///
+    ///     Int64 log time, or 0 if nothing was sent | varint length, `PlacementStore.sealPayload` | `MovedSubscribers`
+    func seal() -> Bool {
+        if !moves.isMovingForRules { return true }
+        if !moves.changed.isEmpty || moves.sender.hasWork { return false }
+        moves.sender.verifyOutdated(execution)
+        let (leaving, slots, rules): (KeySelection, SlotMap, PlacementRules) = (
+            moves.store.leaving, record.slots, placement.change.proposed
+        )
+        for target in moves.store.targets {
+            let subscribers: MovedSubscribers = MovedSubscribers(keepingDepartures: true, execution) {
+                leaving.contains($0) && slots.owner(of: $0, rules) == target
+            }
+            let payload: [UInt8] = ByteBuffer.bytes { payload in
+                payload.append(integer: moves.transfer.byteCount > 0 ? execution.now.microseconds : 0)
+                placement.sealPayload(execution).withView { StoredArguments.append($0, to: payload) }
+                subscribers.append(to: payload)
+            }
+            execution.send(ShardMessage(kind: .rulesSeal, number: placement.change.id, payload: payload), to: target)
+        }
+        moves.store.move.phase = .sealed
+        moves.store.save(execution)
+        return true
+    }
+
+    func receiveSeal(_ payload: ByteView, from source: ShardID) {
+        var reader: ByteReader = ByteReader(payload)
+        guard placement.change.missingSeals > 0, let time = reader.integer(UInt64.self), time < StateLoader.counterLimit,
+            let once = reader.word(), let subscribers = MovedSubscribers(payload.dropFirst(reader.offset))
+        else { return }
+        placement.change.missingSeals -= 1
+        placement.change.sealTime = max(placement.change.sealTime, Int64(time))
+        placement.receive(sealPayload: once.array, execution)
+        let (arriving, slots): (KeySelection, SlotMap) = (moves.store.arriving, record.slots)
+        subscribers.arrive(execution) { arriving.contains($0) && slots.owner(of: $0, execution.rules) == source }
+    }
+
+    /// Call when all copies are complete. From here on only shard 0 can abort.
+    func promise() {
+        if !moves.isMovingForRules { return }
+        moves.receiver.seal(execution)
+        moves.store.move.phase = .ready
+        moves.store.save(execution)
+    }
+
+    /// - Parameter readyTime: until then, in µs, a target may have removed its expired copies without an event.
+    func commit(readyTime: Int64) {
+        if moves.isMovingForRules {
+            let (leaving, epoch): (KeySelection, UInt64) = (moves.store.leaving, placement.change.id | RuleMove.flag)
+            moves.source.reportExpiries(by: readyTime / 1000, execution)
+            // The targets have the departures since the seal.
+            _ = MovedSubscribers(keepingDepartures: false, execution, leaving.contains)
+            ShardChannelHost(execution: execution).endSubscriptions(to: leaving, epoch: epoch)
+            if receivers.contains(record.shard) { SlotArrivals.add(leaving.slots, epoch: epoch, to: execution) }
+        }
+        switchRules()
+    }
+
+    /// Shows the copies, and hides the keys that have left.
+    func switchRules() {
+        placement.commit(execution)
+        if !moves.isMovingForRules { return }
+        for keyspace in execution.databases { keyspace.moving = keyspace.moving?.leaving }
+    }
+}
