@@ -105,7 +105,11 @@ def test_the_health_finding_of_a_refused_script_repairs_it_under_load(new_cluste
     with pytest.raises(ReplyError, match="kvctl shard pin"):
         node.ask(*script)
     command = "kvctl shard pin shopjobs 'shop:jobs:*'"
-    until("the finding", lambda: command in cluster.kvctl("health", code=None).stdout)
+
+    def is_reported():
+        return command in cluster.kvctl("--json", "health", code=None).stdout
+
+    until("the finding", is_reported)
     client, counts = node.client(), dict.fromkeys(keys, 0)
 
     def increment(_):
@@ -120,7 +124,7 @@ def test_the_health_finding_of_a_refused_script_repairs_it_under_load(new_cluste
         cluster.kvctl("shard", "spread", "shop:jobs:*")
         cluster.kvctl("shard", "pin", "b", "shop:jobs:*")
     assert node.ask(*script) == 1
-    until("its end", lambda: command not in cluster.kvctl("health", code=None).stdout)
+    until("its end", lambda: not is_reported())
 
 
 @pytest.mark.full
