@@ -14,7 +14,7 @@ extension CommandWork {
         switch self {
         case .argumentsAndReply, .result: return 0
         case .database: return execution.keyspace.count * 16
-        case .subscriptions: return execution.subscriptions.count * 16
+        case .subscriptions: return max(execution.subscriptions.count, execution.topics(.channel).count) * 16
         case .allKeys: return sources().reduce(0, +)
         case .smallestKey, .intersectionCount:
             let sizes: [Int] = sources()

@@ -208,7 +208,7 @@ enum PubSubCommands {
     private static func channelSubscribers(_ execution: Execution) { countSubscribers(execution, .channel) }
     private static func shardSubscribers(_ execution: Execution) { countSubscribers(execution, .shard) }
     private static func patternCount(_ execution: Execution) {
-        execution.reply.integer(execution.subscriptions.topicCounts.patterns)
+        execution.reply.integer(execution.topics(.pattern).topicCounts.patterns)
     }
 
     private static func list(_ execution: Execution, _ kind: TopicKind) {
@@ -216,7 +216,7 @@ enum PubSubCommands {
         if arguments.count > 3 {
             return CommandTable.subcommandSyntaxError(container: "PUBSUB", arguments[1], execution.reply)
         }
-        let names = execution.subscriptions.names(kind, matching: arguments.count == 3 ? arguments[2] : nil)
+        let names = execution.topics(kind).names(kind, matching: arguments.count == 3 ? arguments[2] : nil)
         execution.reply.array(names.count)
         for name in names { name.withView { execution.reply.bulk($0) } }
     }
@@ -226,7 +226,7 @@ enum PubSubCommands {
         execution.reply.array((arguments.count - 2) * 2)
         for index in 2..<max(2, arguments.count) {
             execution.reply.bulk(arguments[index])
-            execution.reply.integer(execution.subscriptions.find(kind, arguments[index]).map { execution.receiverCount($0) } ?? 0)
+            execution.reply.integer(execution.receiverCount(kind, arguments[index]))
         }
     }
 

@@ -16,22 +16,27 @@ extension Execution {
     /// Sends a message to a channel's subscribers, including pattern subscribers, and adds it to the channel's history. Any
     /// logged command may call this at any point: it reads no user key and uses no shared scratch buffer.
     ///
-    /// - Parameter isEvent: whether the message is a keyspace notification.
+    /// - Parameters:
+    ///   - isEvent: whether the message is a keyspace notification.
+    ///   - publisher: set if that is not the client of the current item.
     /// - Returns: the number of subscriptions reached in the whole cluster.
     @discardableResult
-    package func publish(_ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false) -> Int {
+    package func publish(
+        _ channel: ByteView, _ message: ByteView, isShard: Bool = false, isEvent: Bool = false,
+        by publisher: ClientReference? = nil
+    ) -> Int {
         check(!isRead, "a read-only command publishes no messages")
         if let gathering = shard?.gathering {
             gathering.hold(channel, message, isEvent: isEvent)
-            return 0
+            return isEvent || clusterVersion < .pubSubInAllShards ? 0 : receiverCount(of: channel, isShard: isShard)
         }
         if let undo = scripting.undo, undo.isRecording {
             undo.hold(channel, message, isShard: isShard, isEvent: isEvent)
-            return !isShard && relaysMessages ? 0 : receiverCount(of: channel, isShard: isShard)
+            return receiverCount(of: channel, isShard: isShard)
         }
         if !isShard && relaysMessages {
-            relay(channel, message, isEvent: isEvent)
-            return 0
+            relay(channel, message, isEvent: isEvent, by: publisher ?? item.client)
+            return isEvent ? 0 : receiverCount(of: channel, isShard: false)
         }
         let receivers = pubSub.subscriptions.count == 0 ? 0 : deliver(channel, message, isShard: isShard)
         // Any write can cause a keyspace notification, so one enters the history only if it has a subscriber, or a disconnected
@@ -45,11 +50,11 @@ extension Execution {
         return receivers
     }
 
-    /// What `deliver` will return.
+    /// What `deliver` will return, here or in shard 0.
     private func receiverCount(of channel: ByteView, isShard: Bool) -> Int {
-        var receivers: Int = pubSub.subscriptions.find(isShard ? .shard : .channel, channel).map { receiverCount($0) } ?? 0
+        var receivers: Int = receiverCount(isShard ? .shard : .channel, channel)
         if isShard { return receivers }
-        for topic in pubSub.subscriptions.patterns where topic.name.withView({ globMatch($0, channel) }) {
+        for topic in topics(.pattern).patterns where topic.name.withView({ globMatch($0, channel) }) {
             receivers += receiverCount(topic)
         }
         return receivers
@@ -88,8 +93,15 @@ extension Execution {
     }
 
     /// The number of a topic's subscribers, excluding clients of absent nodes.
-    package func receiverCount(_ topic: Topic) -> Int {
-        waiters.absent.reduce(topic.subscribers.count) { $0 - topic.count(of: $1) }
+    private func receiverCount(_ topic: Topic) -> Int {
+        if topic.kind != .shard && relaysMessages {
+            return topic.subscribers.reduce(0) { waiters.absent.contains($1.owner) ? $0 : $0 + Int($1.connection) }
+        }
+        return waiters.absent.reduce(topic.subscribers.count) { $0 - topic.count(of: $1) }
+    }
+
+    package func receiverCount(_ kind: TopicKind, _ name: ByteView) -> Int {
+        topics(kind).find(kind, name).map { receiverCount($0) } ?? 0
     }
 
     /// The error if one of these arguments is too long to subscribe to.
@@ -139,6 +151,7 @@ extension Execution {
         } else {
             indexes.namedSubscribers.setCompleteSince(kind, name, client, changes, self)
         }
+        reportSubscriberCount(kind, name, to: client)
         return true
     }
 
@@ -149,6 +162,7 @@ extension Execution {
         if !pubSub.subscriptions.remove(kind, name, client) { return false }
         let removed = removeSystemKey(.subscription, systemKeys.subscription(kind, name, client))
         check(removed, "a subscription has a system key")
+        reportSubscriberCount(kind, name, to: client)
         return true
     }
 

@@ -2,14 +2,18 @@
 struct PubSubState {
     private let seed: UInt64
     var subscriptions: SubscriptionIndex
+    /// Outside shard 0: the `SubscriberCount`s. Each is one subscriber, which has the count in place of its connection.
+    var counts: SubscriptionIndex
     var history: MessageHistory
 
     init(seed: UInt64) {
         self.seed = seed
         subscriptions = SubscriptionIndex(seed: seed)
+        counts = SubscriptionIndex(seed: seed)
         history = MessageHistory(seed: seed)
     }
 
+    mutating func clearCounts() { counts = SubscriptionIndex(seed: seed) }
     mutating func clearSubscriptions() { subscriptions = SubscriptionIndex(seed: seed) }
     mutating func clearHistory() { history = MessageHistory(seed: seed) }
 }

@@ -9,6 +9,8 @@ package final class GuestFeed {
     package fileprivate(set) var droppedThrough: LogIndex
     /// The last entry in which there was no memory for a message. Like dropped records, that is a gap.
     package fileprivate(set) var lostThrough: LogIndex = .zero
+    /// Whether the open entry has had a message for the guest, and whether one of those is lost.
+    fileprivate var hasMessage: Bool = false
     fileprivate var hasLostMessage: Bool = false
     /// The guest's commands up to this number were applied by complete entries.
     package fileprivate(set) var appliedNumber: UInt64 = 0
@@ -137,7 +139,10 @@ package final class GuestFeeds {
         let buffer: ByteBuffer = feed === replying ? deferred : feed.bytes
         let start: Int = FeedRecord.begin(kind, subject, detail, in: buffer)
         // One script can publish much, and every guest with a subscriber gets a copy.
-        if kind == .message { buffer.limitGrowth(to: account.shareBytes) }
+        if kind == .message {
+            feed.hasMessage = true
+            buffer.limitGrowth(to: account.shareBytes)
+        }
         body(buffer)
         if kind == .message && buffer.endLimit() {
             buffer.truncate(to: start)
@@ -182,7 +187,7 @@ package final class GuestFeeds {
         if inOpenEntry.isEmpty { return }
         for feed in inOpenEntry {
             feed.isInOpenEntry = false
-            if exchange(&feed.hasLostMessage, with: false) { feed.lostThrough = index }
+            if exchange(&feed.hasMessage, with: false) { endMessages(in: feed, of: index, machine) }
             if let session = machine.sessions[feed.guest], session.incarnation == feed.incarnation {
                 feed.appliedNumber = session.lastApplied
             }
@@ -201,6 +206,17 @@ package final class GuestFeeds {
         while byteCount > max(bytesMax, spare), let largest = largestFeed(withRecordsBefore: index) {
             byteCount -= largest.dropFirst()
         }
+    }
+
+    /// A guest with named subscribers must know their positions, to report them when a connection closes.
+    @inline(never)
+    private func endMessages(in feed: GuestFeed, of index: LogIndex, _ machine: StateMachine) {
+        if exchange(&feed.hasLostMessage, with: false) { feed.lostThrough = index }
+        guard machine.clusterVersion >= .pubSubInAllShards, machine.execution.indexes.namedSubscribers.progress[feed.guest] != nil
+        else { return }
+        let start: Int = FeedRecord.begin(.subscriptionEvent, 0, in: feed.bytes)
+        SubscriptionEvent(kind: .position, number: machine.changes).append(to: feed.bytes)
+        FeedRecord.end(start, in: feed.bytes)
     }
 
     private func largestFeed(withRecordsBefore index: LogIndex) -> GuestFeed? {

@@ -90,6 +90,15 @@ extension StateMachine {
         guard shard?.record.shard == .first, arguments.count == 4, arguments[1].count == 1 else { return }
         execution.publish(arguments[2], arguments[3], isEvent: arguments[1][0] == 1)
     }
+
+    /// `InternalCommand.relayQuery`.
+    func answerRelayQuery(_ numbers: [UInt64]) {
+        guard let shard, numbers.count == 1, numbers[0] < shard.record.slots.shardCount else { return }
+        let source: ShardID = ShardID(Int(numbers[0]))
+        let applied: UInt64 = lastApplied(of: source.sender)?.number ?? 0
+        execution.deliveries.notify(
+            current.client, of: SubscriptionEvent(kind: .relaysApplied, number: applied, count: source.rawValue))
+    }
 }
 
 extension Execution {
@@ -123,7 +132,7 @@ extension Execution {
     }
 
     /// A keyspace event that does not fit into the outbox is dropped, because its command has already run.
-    func relay(_ channel: ByteView, _ message: ByteView, isEvent: Bool) {
+    func relay(_ channel: ByteView, _ message: ByteView, isEvent: Bool, by publisher: ClientReference) {
         let bytes: Int = channel.count + message.count
         if isEvent && !outboxTakesEvent(ofBytes: bytes) {
             statistics.droppedEvents += 1
@@ -133,5 +142,7 @@ extension Execution {
         let command: Arguments = Arguments()
         command.replace(with: [[InternalCommand.publishRelayed.rawValue], [isEvent ? 1 : 0], channel.array, message.array])
         send(command, to: .first)
+        if isEvent || publisher.connection == 0 || clusterVersion < .pubSubInAllShards { return }
+        deliveries.notify(publisher, of: SubscriptionEvent(kind: .relayed, number: shardState.outboxes[.first].last))
     }
 }

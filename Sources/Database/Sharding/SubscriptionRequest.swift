@@ -41,7 +41,7 @@ package struct SubscriptionRequest {
     }
 }
 
-/// What a shard tells a subscriber's node, in order with the messages.
+/// What a shard tells the node of a subscriber or publisher, in order with the messages. A node ignores a kind that it doesn't know.
 ///
 ///     UInt8 kind | UInt64 number | UInt32 count | bytes
 package struct SubscriptionEvent {
@@ -55,6 +55,17 @@ package struct SubscriptionEvent {
         case refused = 3
         /// The move with the epoch `number` has ended the subscription to the channel `bytes`. The client has `count` left here.
         case moved = 4
+
+        // Since cluster version 7.
+
+        /// The client has changed its subscriptions in shard 0. `bytes` is its node's new `SubscriberCount`.
+        case counted = 5
+        /// The client has published a message, which has this `number` in the outbox for shard 0.
+        case relayed = 6
+        /// Shard 0 has applied the messages of the shard `count` up to `number`.
+        case relaysApplied = 7
+        /// The feed has had all messages up to the sequence number `number`.
+        case position = 8
     }
 
     package let kind: Kind

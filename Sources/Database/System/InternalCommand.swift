@@ -92,6 +92,11 @@ package enum InternalCommand: UInt8, Sendable {
     case changeSetting = 196
     /// A message that was published in another shard. Arguments: 1 for a keyspace event (one byte), the channel and the message.
     case publishRelayed = 197
+    /// Stores how many of the sender's clients subscribe to some channels and patterns. Arguments: a `SubscriberCount` each.
+    /// Since cluster version 7, like the next case.
+    case subscriberCounts = 224
+    /// Asks shard 0 how many messages of a shard it has applied, and changes nothing. Argument: the shard's number.
+    case relayQuery = 225
     /// Starts a client's command or transaction across shards (`TransactionRequest`).
     case transactionRequested = 198
     /// A step of such a transaction (`TransactionMessage`).
@@ -152,6 +157,7 @@ extension StateMachine {
         if internalCommand == .changeSetting { return changeSetting(reply) }
         if internalCommand == .backupReport { return applyBackupReport(reply) }
         if internalCommand == .publishRelayed { return publishRelayed() }
+        if internalCommand == .subscriberCounts { return execution.storeSubscriberCounts(arguments) }
         if internalCommand == .transactionRequested {
             return shard?.transactions.coordinator.begin(arguments, execution)?.write(to: reply) ?? ()
         }
@@ -196,6 +202,7 @@ extension StateMachine {
             budget.wholeBytesMax = numbers.count >= 4 ? Int(min(numbers[3], 16 << 20)) : nil
             budget.checkBytes = numbers.count == 5 ? Int(min(numbers[4], 16 << 20)) : nil
             shard?.moves.step(of: numbers[0], budget, execution)
+        case .relayQuery: answerRelayQuery(numbers)
         case .ruleStep where numbers.count == 2:
             RuleChanger(execution).step(of: numbers[0], visits: Int(min(numbers[1], 1 << 20)))
         case .claimDelivery where numbers.count == 2:
@@ -245,7 +252,7 @@ extension StateMachine {
             if numbers.count == 1 && clusterVersion >= .distinctCommandTimes { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
         case .extendScriptQuota, .killScript: return
-        case .resetUsers: return
+        case .resetUsers, .subscriberCounts: return
         // The node handles these itself: digests are not part of the replicated state.
         case .digestRequested, .digestComputed: return
         case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,

@@ -60,6 +60,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case changedKey = 28
     /// A connection whose commands are sent back to its node.
     case bouncedClient = 29
+    /// How many clients of a node subscribe to a channel or pattern in shard 0. Since cluster version 7.
+    case subscriberCount = 31
     /// A key that a move sends in fragments. Since cluster version 6, like the next case.
     case largeKey = 34
     /// What the target of a move keeps about such a key until the seal.

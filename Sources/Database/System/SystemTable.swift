@@ -56,6 +56,7 @@ enum SystemTables {
         SubscriberNameSystemTable.self,
         DepartureSystemTable.self,
         DeliveryProgressSystemTable.self,
+        SubscriberCountSystemTable.self,
         VolatileChannelSystemTable.self,
         AbsentNodeSystemTable.self,
         WaiterSystemTable.self,

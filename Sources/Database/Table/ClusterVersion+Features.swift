@@ -141,4 +141,10 @@ extension ClusterVersion {
     @inlinable package static var onceWindow: Self { seventh }
     /// The seal of a move says which KV.ONCE ids may name a slot from earlier placement rules.
     @inlinable package static var staleRepliesInSeal: Self { seventh }
+    /// A script may use any key with the hash tag of any declared key, also across shards.
+    @inlinable package static var severalScriptTags: Self { seventh }
+    /// A leader reports the calls of their scripts to guests with tracking clients or monitors.
+    @inlinable package static var scriptCallReports: Self { seventh }
+    /// Every shard counts the subscribers of channels and patterns, and a guest's subscribers resume by name.
+    @inlinable package static var pubSubInAllShards: Self { seventh }
 }

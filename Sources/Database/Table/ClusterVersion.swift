@@ -38,7 +38,9 @@ extension StateMachine {
             execution.configuration.raiseDefaultScriptLimit()
         }
         let hadOnceWindow: Bool = clusterVersion >= .onceWindow
+        let hadSubscriberCounts: Bool = clusterVersion >= .pubSubInAllShards
         setVersion(ClusterVersion(rawValue: number))
+        if !hadSubscriberCounts && clusterVersion >= .pubSubInAllShards { execution.reportSubscriberCountsToGuests() }
         if !hadOnceWindow && clusterVersion >= .onceWindow { OnceRetention(execution).noteEarlierLosses() }
     }
 

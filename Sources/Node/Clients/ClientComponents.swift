@@ -56,7 +56,7 @@ struct ClientComponents {
         deferred = DeferredCommands(
             context, replication.replica, clients: table, recorder: recorder, responder: responder, tracker: tracker,
             denials: denials)
-        channelEvents = SubscriptionEvents(context, table, subscribers)
+        channelEvents = SubscriptionEvents(context, replication.replica, table, subscribers, endpoints)
         deliveries = DeliveryRouter(
             context, replication, clients: table, recorder: recorder, subscribers: subscribers, blocked: blocked,
             tracker: tracker, denials: denials, authenticator: authenticator, bounced: bounced, channels: channelEvents)

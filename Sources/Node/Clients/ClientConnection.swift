@@ -46,6 +46,8 @@ final class ClientConnection {
     var runs: RunState = RunState()
     var deliveries: UnconfirmedDeliveries = UnconfirmedDeliveries()
     var subscriber: SubscriberState = SubscriberState()
+    /// Its output waits until the shards have this version of the node's counts (`SubscriberCountSender`).
+    var heldForVersion: UInt64?
     var sentinelSubscriptions: SentinelSubscriptions = SentinelSubscriptions()
     var rdbRequest: RDBDownloads.Request = []
     /// The proposal that must be applied before its PUBSUB command is answered (`ClusterPort`).

@@ -30,9 +30,14 @@ final class ReplyGate: NodeComponent {
 
     @inline(__always)
     private func output(of client: ClientConnection) -> ByteBuffer {
+        isHolding || client.heldForVersion != nil ? output(ofHeld: client) : client.output
+    }
+
+    @inline(never)
+    private func output(ofHeld client: ClientConnection) -> ByteBuffer {
         // A connection that the driver is closing gets no more replies, so its output is older than the hold.
-        if !isHolding || client.flow.isLeaving { return client.output }
-        if !client.output.isEmpty && clients.markListed(client) { heldOutput.append(client.id) }
+        if client.flow.isLeaving { return client.output }
+        if isHolding && !client.output.isEmpty && clients.markListed(client) { heldOutput.append(client.id) }
         return noOutput
     }
 

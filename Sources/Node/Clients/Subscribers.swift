@@ -26,7 +26,7 @@ struct SubscriberState {
 /// This node's pub/sub clients (docs/internals/pubsub.md). The state machine holds the subscriptions. This type writes messages
 /// to the connections, and reports the positions of named subscribers so that they can resume on any node.
 final class Subscribers: NodeComponent {
-    private static let reportInterval: Nanoseconds = .milliseconds(250)
+    static let reportInterval: Nanoseconds = .milliseconds(250)
 
     private let context: NodeContext
     private let replica: Replica
@@ -88,6 +88,7 @@ final class Subscribers: NodeComponent {
 
     /// Tells the state machine a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
+        if connection.maySubscribe { for session in otherShards(of: connection) { session.registerName(of: connection) } }
         if !connection.maySubscribe || connection.name == connection.subscriber.registeredName
             || !replica.machine.isHistoryEnabled
         {
@@ -103,10 +104,12 @@ final class Subscribers: NodeComponent {
         proposer.propose(bytes, argumentEnds: [1, 9, bytes.count])
     }
 
+    private func otherShards(of connection: ClientConnection) -> [ShardSession] { connection.routing?.hostSessions ?? [] }
+
     /// For RESET: removes the connection from the state machine. Messages that are applied before the removal are not delivered.
     func reset(_ connection: ClientConnection) {
         connection.sentinelSubscriptions = SentinelSubscriptions()
-        connection.routing?.disconnect(connection.id)
+        connection.routing?.disconnect(connection, mayResume: false)
         if !connection.hasReplicatedState { return }
         proposer.propose(.clientDisconnected, connection.id.rawValue)
         connection.hasReplicatedState = false
@@ -217,20 +220,23 @@ final class Subscribers: NodeComponent {
     ///
     /// - Parameter bytes: how much of the output the client has received, or is going to.
     func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
-        guard let receipts = connection.subscriber.receipts, !connection.flow.isAbandoned else { return }
+        if connection.flow.isAbandoned { return }
+        for session in otherShards(of: connection) { session.subscribers.noteOrderlyClose(connection, received: bytes) }
+        guard let receipts = connection.subscriber.receipts else { return }
         connection.subscriber.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
     }
 
     /// Keeps the position of a connection that has just closed, until `reportClosed` is called.
     func deferReport(of closed: ClientConnection) {
         closed.subscriber.stopReceiving(after: marks.changes(.milliseconds(50), before: context.now.instant))
+        for session in otherShards(of: closed) { session.subscribers.noteGone(closed) }
         departing = closed
     }
 
     /// Proposes to remove a closed connection from the state machine, and to store its position for resuming.
     func reportClosed(_ closed: ClientConnection) {
         if departing === closed { departing = nil }
-        closed.routing?.disconnect(closed.id)
+        closed.routing?.disconnect(closed, mayResume: true)
         if !closed.hasReplicatedState && !closed.isWatching { return }
         proposer.propose(.clientDisconnected, closed.id.rawValue, position(of: closed))
     }
@@ -240,6 +246,7 @@ final class Subscribers: NodeComponent {
         let position: UInt64 = position(of: connection)
         connection.subscriber.receivedThrough = position
         connection.subscriber.stopReceiving(after: position)
+        for session in otherShards(of: connection) { session.subscribers.noteGone(connection) }
     }
 
     private func position(of closed: ClientConnection) -> UInt64 {

@@ -23,6 +23,7 @@ final class Router {
     private let interests: RemoteInterests
     private let monitors: MonitorFeed
     private let deferred: DeferredCommands
+    private let channelEvents: SubscriptionEvents
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, destinations: Destinations,
@@ -37,6 +38,7 @@ final class Router {
         own = clients.own
         monitors = clients.monitors
         deferred = clients.deferred
+        channelEvents = clients.channelEvents
         self.destinations = destinations
         self.crossShard = crossShard
         self.clusterWide = clusterWide
@@ -69,6 +71,7 @@ final class Router {
         case .refused where route.destination.lacksClusterPort && shards.isStarting: return .noCapacity
         case .refused(let error): throw Refusal(error, isRejection: true)
         case _ where mayOvertake: return .mustWait
+        case _ where channelEvents.holds(request, along: route, of: connection): return .noCapacity
         case .shard(let shard): return try send(request, along: route, to: shards[shard], of: connection)
         case .acrossShards(let all): return try send(request, along: route, across: all, of: connection)
         case .allShards, .setting: return try clusterWide.take(request, of: connection)
@@ -100,8 +103,8 @@ final class Router {
         request.needsLog = !route.scripts.isEmpty && sources.isSupplyingOwnShard
         let position: UInt64 = connection.requests.nextPosition
         let outcome: Dispatch = try send(request, to: shard, of: connection, subscribes: route.subscribes)
-        if outcome == .taken && request.isNew && shard !== own {
-            interests.noteSent(request, by: connection, at: position, isTransaction: false)
+        if outcome == .taken && connection.tracking != nil && shard !== own {
+            interests.noteSent(request, by: connection, at: position, to: shard.shard)
         }
         return outcome
     }

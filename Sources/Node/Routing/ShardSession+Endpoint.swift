@@ -17,6 +17,7 @@ extension ShardSession: ShardEndpoint {
         routing.subscribesThrough = connection.requests.nextPosition + 1
         connection.maySubscribe = true
         routing.noteState(in: self)
+        registerName(of: connection)
     }
 
     // MARK: admission

@@ -16,6 +16,8 @@ final class ConnectionRouting {
     var subscriberRules: [UInt8] = []
     /// What `RequestQueue.answeredCount` will be once its last forwarded change of subscriptions is answered.
     var subscribesThrough: UInt64 = 0
+    /// For each shard outside shard 0 in which it has published: its last message that shard 0 may not have yet.
+    var relayed: [(relays: RelayBarrier.Relays, number: UInt64)] = []
     /// When another shard last answered a transaction with a part in this node's shard, which the node may not have applied yet.
     var transactionEndedAt: Instant?
     /// The other shards whose logs have commands of the connection.
@@ -29,6 +31,7 @@ final class ConnectionRouting {
     }
 
     var hasHosts: Bool { !hosts.isEmpty }
+    var hostSessions: [ShardSession] { hosts.map(\.session) }
 
     func noteState(in session: ShardSession) {
         if !hosts.contains(where: { $0.session === session }) { hosts.append((session, SubscriptionCounts())) }
@@ -47,8 +50,13 @@ final class ConnectionRouting {
     }
 
     /// Removes the state of a closed or reset connection from the other shards.
-    func disconnect(_ id: ConnectionID) {
-        for host in hosts { host.session.propose(.clientDisconnected, [id.rawValue]) }
+    ///
+    /// - Parameter mayResume: whether another subscriber with its name continues where it has stopped.
+    func disconnect(_ connection: ClientConnection, mayResume: Bool) {
+        for (session, _) in hosts {
+            let position: UInt64? = session.subscribers.remove(connection)
+            session.propose(.clientDisconnected, [connection.id.rawValue] + (position.flatMap { mayResume ? [$0] : nil } ?? []))
+        }
         hosts.removeAll()
         channels = nil
     }

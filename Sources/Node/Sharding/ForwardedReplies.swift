@@ -92,18 +92,22 @@ final class ForwardedReplies {
         case .claimed:
             guard clients[record.subject]?.waits(in: session.shard) == true else { return }
             blocked.claimAnswered(record.subject, isGranted: record.detail == 1)
-        case .message:
-            let message: ByteView = record.bytes.dropFirst(Int(record.subject) * 8)
-            for position in 0..<Int(record.subject) {
-                // After RESET, a connection has no subscriptions here although the shard may not know that yet.
-                guard let connection = clients.recipient(record.bytes.integer(at: position * 8, as: UInt64.self)),
-                    connection.routing?.isSubscribed(in: session) == true
-                else { continue }
-                subscribers.pushUnmuted(message, to: connection)
-            }
+        case .message: push(record, of: session)
         case .subscriptions:
             clients[record.subject]?.routing?.setSubscriptions(SubscriptionCounts(packed: record.detail), in: session)
         case .selected: clients[record.subject]?.database = Int(record.detail)
+        }
+    }
+
+    private func push(_ record: FeedRecord, of session: ShardSession) {
+        let message: ByteView = record.bytes.dropFirst(Int(record.subject) * 8)
+        for position in 0..<Int(record.subject) {
+            let number: UInt64 = record.bytes.integer(at: position * 8, as: UInt64.self)
+            let connection: ClientConnection? = clients.recipient(number)
+            // After RESET, a connection has no subscriptions here although the shard may not know that yet.
+            if let connection, connection.routing?.isSubscribed(in: session) != true { continue }
+            if let connection { subscribers.pushUnmuted(message, to: connection) }
+            session.subscribers.noteMessage(bytes: message.count, for: number, connection)
         }
     }
 
@@ -261,6 +265,7 @@ final class ForwardedReplies {
         for connection in clients.all where connection.routing?.isSubscribed(in: session) == true {
             clients.closeForUnknownOutcome(connection)
         }
+        session.subscribers.noteGap(clients)
     }
 
     private func closeWaitingClients(of session: ShardSession, because reason: String) {
@@ -276,6 +281,7 @@ final class ForwardedReplies {
             }
             closed += 1
         }
+        channels.noteSubscribersClosed(in: session.shard)
         if closed > 0 {
             context.log(.warning, "closed \(closed) blocked clients and subscribers of shard \(session.shard): \(reason)")
         }

@@ -64,7 +64,7 @@ final class Forwarder: NodeComponent {
     }
 
     private func noteProgress(of session: ShardSession, wasFull: Bool) {
-        timersDue = min(timersDue, session.confirmationDue)
+        timersDue = min(timersDue, session.confirmationDue, session.subscribers.reportDue)
         if session.holdsCommands && !session.expectsTooMuch {
             session.holdsCommands = false
             clients.capacityIsFree()
@@ -93,7 +93,8 @@ final class Forwarder: NodeComponent {
         timersDue = .never
         for session in shards.sessions {
             if session.confirmationDue <= context.now.instant { session.confirmFeed(isBacklogged: clients.isBacklogged) }
-            timersDue = min(timersDue, session.confirmationDue)
+            if session.subscribers.reportDue <= context.now.instant { session.reportSubscriberProgress(clients) }
+            timersDue = min(timersDue, session.confirmationDue, session.subscribers.reportDue)
             guard let since = session.unavailableSince, session.handledOutage != since else { continue }
             if session.isRefusingCommands {
                 session.handledOutage = since
@@ -118,7 +119,10 @@ final class Forwarder: NodeComponent {
     private func endIncarnation() {
         hasEndedIncarnation = true
         if clients.all.contains(where: { $0.routing?.hasHosts == true }) {
-            for session in shards.sessions { session.propose(.incarnationEnds, []) }
+            for session in shards.sessions {
+                session.reportSubscriberProgress(clients)
+                session.propose(.incarnationEnds, [])
+            }
         }
     }
 

@@ -19,6 +19,9 @@ final class ShardComponents {
     let sources: ScriptSources
     let watches: ShardWatches
     let guestInterests: GuestInterests
+    private let scriptCalls: ScriptCallReporter
+    private let subscriberCounts: SubscriberCountSender
+    private let relays: RelayBarrier
     let remoteInterests: RemoteInterests
     let waits: CrossShardWaits
     let killSender: ScriptKillSender
@@ -51,7 +54,10 @@ final class ShardComponents {
         channels = SubscriptionRequests(context, replication, clients)
         sources = ScriptSources(context, replication.replica, clients.own)
         watches = ShardWatches(context, clients.table, clients.responder, clients.endpoints, rounds)
-        guestInterests = GuestInterests(context, replication.replica, replication.shardLinks, clients.tracker)
+        guestInterests = GuestInterests(context, replication.replica, replication.shardLinks, clients.tracker, clients.monitors)
+        scriptCalls = ScriptCallReporter(context, replication.replica, clients.monitors, guestInterests)
+        subscriberCounts = clients.channelEvents.counts
+        relays = clients.channelEvents.relays
         remoteInterests = RemoteInterests(context, replication, clients)
         waits = CrossShardWaits(context, replication, clients, remoteInterests)
         readRounds = ReadRounds(context, clients)
@@ -101,11 +107,14 @@ final class ShardComponents {
         visitor.visit(links)
         visitor.visit(readRounds)
         visitor.visit(guestReads)
+        visitor.visit(scriptCalls)
         visitor.visit(host)
         visitor.visit(guestInterests)
         visitor.visit(waits)
         visitor.visit(resender)
         visitor.visit(channels)
+        visitor.visit(subscriberCounts)
+        visitor.visit(relays)
         visitor.visit(mover)
         visitor.visit(remoteInterests)
         visitor.visit(forwarder)

@@ -45,6 +45,7 @@ final class ShardSession {
     let context: NodeContext
     let replica: Replica
     let space: DiskSpace
+    let subscribers: GuestSubscribers
     private let links: ShardLinks
     private let buffer: BatchBuffer
     private(set) var queue: ProposalQueue
@@ -91,6 +92,7 @@ final class ShardSession {
         self.links = links
         self.space = space
         self.shard = shard
+        subscribers = GuestSubscribers(context)
         buffer = BatchBuffer(pool: context.payloads, limits: context.options.limits)
         queue = ProposalQueue(owner: context.id, incarnation: context.incarnation, buffer: buffer)
         unavailableSince = context.now.instant

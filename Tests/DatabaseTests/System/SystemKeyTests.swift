@@ -129,6 +129,8 @@ import Testing
         ]
         // It exists only until a node has confirmed its replies.
         absent.append(.unconfirmedReplies)
+        // It needs cluster version 7. `SubscriberCountTests` corrupts it.
+        absent.append(.subscriberCount)
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

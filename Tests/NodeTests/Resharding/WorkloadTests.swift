@@ -43,6 +43,7 @@ import Testing
         expectEqual(groups(after: #"EVAL "return redis.call('INCR', KEYS[1])" 1 n"#), [])
         expectEqual(groups(after: #"EVAL "return redis.call('DEL', KEYS[1], KEYS[2])" 2 a b"#), ["script eval a b"])
         expectEqual(groups(after: #"EVAL "return redis.call('GET', KEYS[1] .. ':x')" 1 a"#), ["undeclared get a a:x"])
+        expectEqual(groups(after: #"EVAL "return redis.call('TTL', '{b}x')" 2 a b"#).last, "undeclared ttl b {b}x")
         expectEqual(
             groups(after: #"EVAL "redis.call('GET', 'a') redis.call('DEL', 'b')" 0"#), ["keyless get a", "keyless del a b"])
         expectEqual(groups(after: #"EVAL "return redis.call('KEYS', 'a:?*')" 1 a"#), ["pattern keys a a:*"])

@@ -138,7 +138,7 @@ import Testing
         let sum: SubscriptionCounts = routing.subscriptions + counts
         expectEqual([sum.channels, sum.patterns, sum.shards], [2, 4, 3])
         routing.channels = ShardChannels(client.id)
-        for _ in 0..<2 { routing.disconnect(client.id) }
+        for _ in 0..<2 { routing.disconnect(client, mayResume: true) }
         expectEqual(bench.proposed(), [.clientDisconnected])
         #expect(routing.channels == nil)
     }

@@ -81,11 +81,10 @@ import Testing
 
     @Test func transactionPublishesOnceFromAnyShard() {
         first.expect("SUBSCRIBE n => [subscribe n :1]\n2> SSUBSCRIBE a => [ssubscribe a :1]")
-        // Only shard 0 knows the number of subscribers.
         second.expect(
             """
             MULTI\r\nPUBLISH n 1\r\nEXEC => …[:1]
-            MULTI\r\nPUBLISH n 2\r\nGET c\r\nEXEC => …[:0 nil]
+            MULTI\r\nPUBLISH n 2\r\nGET c\r\nEXEC => …[:1 nil]
             MULTI\r\nPUBLISH n 3\r\nCLIENT ID\r\nEXEC => …[:1 :…]
             MULTI\r\nDEL a b\r\nPUBLISH n 4\r\nSPUBLISH a 5\r\nEXEC => …[:0 :1 :1]
             MULTI\r\nDEL a c\r\nPUBSUB NUMSUB n\r\nEXEC => …[:0 [n :1]]

@@ -149,5 +149,7 @@ extension StateMachine {
     }
 
     /// Whether any client of a node has a subscription.
-    package func hasSubscribers(_ node: NodeID) -> Bool { execution.pubSub.subscriptions.hasAny(of: node) }
+    package func hasSubscribers(_ node: NodeID) -> Bool {
+        execution.pubSub.subscriptions.hasAny(of: node) || execution.pubSub.counts.hasAny(of: node)
+    }
 }

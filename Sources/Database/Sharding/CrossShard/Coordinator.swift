@@ -274,7 +274,7 @@ final class Coordinator {
             guard let prepared = PreparedCommit(stored) else {
                 return abort(transaction, ValueTransfers.unreadable(execution), execution)
             }
-            PreparedCommit.publish(prepared.messages, execution)
+            PreparedCommit.publish(prepared.messages, by: transaction.item.client, execution)
             return commit(transaction, elements, replies: prepared.replies, changes: prepared.changes, execution)
         }
         let senders: [ShardID] = votes.filter { $0.records.contains(where: \.isStaged) }.map(\.shard)
@@ -284,15 +284,47 @@ final class Coordinator {
             execution, home: shard, keys: transaction.gatheredKeys, votes: votes, limit: limit,
             ownLimit: request.options.map { TransactionLimit(execution, announced: request.limit, bytesMax: $0.bytesMax) }, mail)
         gathering.largeValuesName = transaction.allowsFragments ? transaction.name : nil
+        gathering.include(transaction.fetchedKeys(execution), standIns: transaction.standIns)
+        let random: RandomGenerator? = replaceRandomGenerator(for: transaction, execution)
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
             [self, elements, unowned execution] outcome in
+            if let random { execution.random = random }
             switch outcome {
+            case .needsKeys(let keys): fetch(keys, andAgainFrom: senders, for: transaction, execution)
             case .executed(let replies, let changes): commit(transaction, elements, replies: replies, changes: changes, execution)
             case .prepared(let prepared, let receivers): send(prepared, to: receivers, for: transaction, execution)
             case .refused(let error): abort(transaction, error, execution)
             case .lostWatch: abortForWatch(transaction, execution)
             }
         }
+    }
+
+    /// A script that makes up a key's name must find the same name in each round. Returns the entry's generator, if it is replaced.
+    private func replaceRandomGenerator(for transaction: OpenTransaction, _ execution: Execution) -> RandomGenerator? {
+        guard execution.clusterVersion >= .severalScriptTags, transaction.plan.steps.contains(where: \.command.runsScript) else {
+            return nil
+        }
+        let seed: UInt64 = OpenTransaction.key(transaction.id, UInt8(shard.rawValue)).withView { hash($0, seed: execution.seed) }
+        return exchange(&execution.random, with: RandomGenerator(seed: seed))
+    }
+
+    /// Asks the shards of these keys to vote again. All locks stay, so the next run of the scripts sees the same data.
+    ///
+    /// - Parameter senders: the shards that have sent large values. The last run has used those up.
+    private func fetch(_ keys: [[UInt8]], andAgainFrom senders: [ShardID], for transaction: OpenTransaction, _ execution: Execution) {
+        if transaction.fetched.rounds == FetchedKeys.roundsMax {
+            let reason: String = "a script across shards must find its undeclared keys in \(FetchedKeys.roundsMax) rounds"
+            return abort(transaction, ErrorText.needsOneShard(reason), execution)
+        }
+        transaction.fetched.addRound(keys)
+        transaction.hasFetched = false
+        store.setPayload(OpenTransaction.fetchedField, of: transaction, to: transaction.fetched.encoded, execution)
+        let owners: Set<ShardID> = Set(transaction.fetchedKeys(execution).suffix(keys.count).map(\.owner))
+        for (position, target) in transaction.plan.shards.enumerated() where owners.contains(target) || senders.contains(target) {
+            store.setPayload(UInt8(target.rawValue), of: transaction, to: [], execution)
+            ask(position, of: transaction, .lock, execution)
+        }
+        store.saveProgress(of: transaction, execution)
     }
 
     /// Whether the origin or this shard holds too many other replies. The origin then retries the transaction.

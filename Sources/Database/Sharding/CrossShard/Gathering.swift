@@ -36,6 +36,8 @@ final class Gathering {
         case prepared(PreparedCommit, receivers: Set<ShardID>)
         case refused(String)
         case lostWatch
+        /// A script has used undeclared keys of other shards. Everything is undone, and must run again with their values.
+        case needsKeys([[UInt8]])
     }
 
     private struct Slot: Hashable {
@@ -45,7 +47,14 @@ final class Gathering {
 
     private unowned let execution: Execution
     private let home: ShardID
-    private let keys: [(name: [UInt8], owner: ShardID)]
+    private var keys: [(name: [UInt8], owner: ShardID)]
+    /// For scripts: the names in `keys`, the shard of each of their tags, and the keys whose values are not here.
+    private lazy var names: Set<[UInt8]> = Set(keys.map(\.name))
+    private lazy var owners: [[UInt8]: ShardID] = Dictionary(
+        keys.map { key in (key.name.withView { execution.rules.tag(of: $0).array }, key.owner) }, uniquingKeysWith: min)
+    private var standIns: Set<[UInt8]> = []
+    private var missing: [[UInt8]] = []
+    private var undeclaredBytes: Int = 0
     private let votes: [Vote]
     private let mail: TransactionMail
     private let limit: TransactionLimit
@@ -119,6 +128,50 @@ final class Gathering {
         return ErrorText.temporaryMemory(needed: savedStringBytes, available: savedBytesMax, on: execution.budget.node)
     }
 
+    // MARK: undeclared keys
+
+    /// Call before `run`, with what earlier rounds have fetched.
+    func include(_ fetched: [(name: [UInt8], owner: ShardID)], standIns: Set<[UInt8]>) {
+        self.standIns = standIns
+        for key in fetched where names.insert(key.name).inserted {
+            keys.append(key)
+            undeclaredBytes += key.name.count
+        }
+    }
+
+    /// Call before a script uses a key. If its value is in another shard, the script continues as if the key did not exist, so that
+    /// one run finds as many such keys as possible. Returns false if the script can't have the key.
+    func provide(_ key: ByteView, isOwned: @autoclosure () -> Bool) -> Bool {
+        let name: [UInt8] = key.array
+        if standIns.remove(name) != nil { missing.append(name) }
+        if names.contains(name) { return true }
+        guard memoryError == nil, let owner = owners[execution.rules.tag(of: key).array], owner != home || isOwned() else {
+            return false
+        }
+        undeclaredBytes += name.count
+        if keys.count >= CrossShardParameters.keysMax {
+            return refuse(ErrorText.needsOneShard("a script across shards may use \(CrossShardParameters.keysMax) keys"))
+        }
+        if undeclaredBytes > limit.bytes { return refuse(limit.refusal(ofLarge: "arguments")) }
+        keys.append((name, owner))
+        if owner != home { missing.append(name) }
+        for database in 0..<Execution.databases {
+            let (slot, keyspace): (Slot, Keyspace) = (Slot(database: database, key: name), execution.keyspaces[database])
+            if owner == home { save(slot, key, keyspace, at: execution.now) } else { displace(slot, key, keyspace) }
+        }
+        if savedStringBytes > savedBytesMax { return refuse(savingRefusal) }
+        names.insert(name)
+        return true
+    }
+
+    private func refuse(_ error: String) -> Bool {
+        memoryError = error
+        missing = []
+        return false
+    }
+
+    // MARK: running
+
     /// - Parameter share: the gathered commands.
     func run(_ share: Share, at time: WallTime, _ completion: @escaping (Outcome) -> Void) {
         if let error = share.memoryRefusal(execution) {
@@ -133,11 +186,13 @@ final class Gathering {
         before = (execution.changes, execution.budget.charged)
         execution.shard?.gathering = self
         execution.changeTracker.set(.gathering, isActive: execution.clusterVersion >= .gatheredKeyChanges)
+        let reportedCalls: Int = execution.shardState.scriptCalls.count
         ShareRun(share, replyBytesMax: (ownLimit ?? limit).bytes, execution).start(at: time) { [self] replies in
             execution.changeTracker.set(.gathering, isActive: false)
             let outcome: Outcome = collect(replies, at: time)
             execution.shard?.gathering = nil
-            finish(outcome)
+            if case .needsKeys = outcome { execution.shardState.scriptCalls.truncate(to: reportedCalls) }
+            finish(outcome, for: share.client)
             completion(outcome)
         }
     }
@@ -155,26 +210,29 @@ final class Gathering {
 
     /// Returns false if too much would have to be copied.
     private func saveOwnKeys(at time: WallTime) -> Bool {
-        let bytesMax: Int = savedBytesMax
-        forEachSlot(of: home) { slot, key, keyspace in
-            guard let entry = keyspace.find(key) else { return }
-            // Even a read removes an expired key.
-            if entry.isString && ownLimit != nil && entry.expiryTime ?? .max > time.milliseconds {
-                return unsaved[slot.key, default: []].append(slot.database)
-            }
-            if entry.isString { savedStringBytes += entry.stringCount }
-            if savedStringBytes <= bytesMax { saved[slot] = DetachedValue(entry) }
+        forEachSlot(of: home) { save($0, $1, $2, at: time) }
+        return savedStringBytes <= savedBytesMax
+    }
+
+    private func save(_ slot: Slot, _ key: ByteView, _ keyspace: Keyspace, at time: WallTime) {
+        guard let entry = keyspace.find(key) else { return }
+        // Even a read removes an expired key.
+        if entry.isString && ownLimit != nil && entry.expiryTime ?? .max > time.milliseconds {
+            return unsaved[slot.key, default: []].append(slot.database)
         }
-        return savedStringBytes <= bytesMax
+        if entry.isString { savedStringBytes += entry.stringCount }
+        if savedStringBytes <= savedBytesMax { saved[slot] = DetachedValue(entry) }
+    }
+
+    private func displace(_ slot: Slot, _ key: ByteView, _ keyspace: Keyspace) {
+        guard keyspace.moving != nil, let entry = keyspace.find(key) else { return }
+        displaced.append((slot, DetachedValue(entry)))
+        execution.replace(key, in: keyspace, with: nil)
     }
 
     private func install() {
         for vote in votes {
-            forEachSlot(of: vote.shard) { slot, key, keyspace in
-                guard keyspace.moving != nil, let entry = keyspace.find(key) else { return }
-                displaced.append((slot, DetachedValue(entry)))
-                execution.replace(key, in: keyspace, with: nil)
-            }
+            forEachSlot(of: vote.shard, displace)
             let names: Set<[UInt8]> = Set(keys.lazy.filter { $0.owner == vote.shard }.map(\.name))
             for record in vote.records where names.contains(record.key) && record.value != nil {
                 shippedBytes[Slot(database: record.database, key: record.key)] = record.byteCount
@@ -195,6 +253,7 @@ final class Gathering {
     // MARK: afterwards
 
     private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
+        if !missing.isEmpty { return .needsKeys(missing) }
         if let memoryError { return .refused(memoryError) }
         guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }
         var changes: [ShardID: [UInt8]] = [:]
@@ -304,7 +363,7 @@ final class Gathering {
         return fits ? (values, values.count - removals - replaced) : nil
     }
 
-    private func finish(_ outcome: Outcome) {
+    private func finish(_ outcome: Outcome, for client: ClientReference) {
         for vote in votes {
             forEachSlot(of: vote.shard) { _, key, keyspace in
                 if keyspace.find(key) != nil { execution.replace(key, in: keyspace, with: nil) }
@@ -313,7 +372,7 @@ final class Gathering {
         for (slot, value) in displaced { slot.key.withView { execution.replaceHidden($0, in: slot.database, with: value) } }
         guard case .executed = outcome else { return undo() }
         for case .collection(let value) in saved.values.map(\.content) { execution.lazyFreeQueue.enqueueForFreeing(value) }
-        PreparedCommit.publish(messages, execution)
+        PreparedCommit.publish(messages, by: client, execution)
     }
 
     private func undo() {

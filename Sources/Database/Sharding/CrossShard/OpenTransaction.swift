@@ -11,6 +11,7 @@ import Structures
 ///     253      the replies of the gathered commands
 ///     252      `ElementWork.sources`
 ///     251      a `PreparedCommit`
+///     250      `FetchedKeys`, until the commit
 ///     a shard  its vote or, after the commit, its replies
 final class OpenTransaction {
     /// How far one shard is. Raw values are part of the state file format.
@@ -34,6 +35,7 @@ final class OpenTransaction {
     static let gatheredField: UInt8 = 253
     static let elementField: UInt8 = 252
     static let preparedField: UInt8 = 251
+    static let fetchedField: UInt8 = 250
 
     let id: UInt64
     let item: StateMachine.Item
@@ -59,6 +61,7 @@ final class OpenTransaction {
     var steps: [Step]
     /// The size of the stored votes or replies.
     var payloadBytes: Int = 0
+    var fetched: FetchedKeys = FetchedKeys()
 
     static func encode(_ item: StateMachine.Item, _ arguments: Arguments, once: Digest) -> [UInt8] {
         ByteBuffer.bytes { buffer in
@@ -140,6 +143,19 @@ final class OpenTransaction {
         plan.gatheredKeys.map { (request.arguments[$0.index].array, $0.owner) }
     }
 
+    /// The fetched keys, each with its shard.
+    func fetchedKeys(_ execution: Execution) -> [(name: [UInt8], owner: ShardID)] {
+        fetched.names.map { name in (name, name.withView { request.slots.owner(of: $0, execution.rules) }) }
+    }
+
+    /// The gathered keys of which the home has only a placeholder.
+    var standIns: Set<[UInt8]> {
+        Set(
+            plan.gatheredKeys.lazy.filter { $0.owner != self.plan.home && self.plan.overwrittenKeys.contains($0.index) }
+                .map { self.request.arguments[$0.index].array }
+        ).subtracting(fetched.names)
+    }
+
     var gatheredShare: Share {
         var share: Share = emptyShare
         share.calls = plan.steps.filter(\.isGathered).map { step in
@@ -186,7 +202,7 @@ final class OpenTransaction {
         share.isRun = isRun || isGroup
         if allowsFragments {
             // The home holds the votes of all shards at once.
-            var senders: Set<ShardID> = []
+            var senders: Set<ShardID> = Set(fetchedKeys(execution).map(\.owner))
             for (index, owner) in plan.gatheredKeys where owner != plan.home && !plan.overwrittenKeys.contains(index) {
                 senders.insert(owner)
             }
@@ -197,6 +213,11 @@ final class OpenTransaction {
             if share.bytesMax != nil {
                 share.needs.append(KeyNeed(kind: plan.overwrittenKeys.contains(index) ? .standIn : .value))
             }
+        }
+        // The value of a fetched key follows its placeholder, if it has one, and so replaces that.
+        for (name, owner) in fetchedKeys(execution) where owner == shard {
+            share.gatheredKeys.append(name)
+            if share.bytesMax != nil { share.needs.append(KeyNeed(kind: .value)) }
         }
         if shard != plan.home { share.scripts = scripts(for: shard, execution) ?? [] }
         for step in plan.steps {
@@ -272,6 +293,9 @@ struct TransactionSystemTable: SystemTable {
         case OpenTransaction.progressField:
             progress[id] = value.array
             return value.count >= 8 && state.isTime(value.integer(at: 0, as: Int64.self))
+        case OpenTransaction.fetchedField:
+            payloads.append((id, key[8]))
+            return FetchedKeys(value) != nil
         default:
             payloads.append((id, key[8]))
             return !value.isEmpty
@@ -283,6 +307,7 @@ struct TransactionSystemTable: SystemTable {
             && progress.allSatisfy { id, value in value.withView { transactions[id]?.restore(progress: $0) == true } }
             && payloads.allSatisfy { id, field in
                 guard let plan = transactions[id]?.plan else { return false }
+                if field == OpenTransaction.fetchedField { return !plan.gatheredKeys.isEmpty }
                 if field == OpenTransaction.elementField { return !plan.elementShards.isEmpty }
                 if field == OpenTransaction.preparedField { return transactions[id]?.allowsFragments == true }
                 return field == OpenTransaction.gatheredField || plan.shards.contains(ShardID(Int(field)))

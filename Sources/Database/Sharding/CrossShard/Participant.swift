@@ -80,7 +80,12 @@ final class Participant {
         let name: Name = Name(home: home, id: message.id)
         switch message.kind {
         case .lock, .tryLock:
-            if records[name] == nil { add(message.payload, as: name, mayWait: message.kind == .lock, execution) }
+            guard let record = records[name] else {
+                return add(message.payload, as: name, mayWait: message.kind == .lock, execution)
+            }
+            if record.isLocked && execution.clusterVersion >= .severalScriptTags {
+                voteAgain(on: message.payload, record, name, execution)
+            }
         case .commit: if let record = records[name], record.isLocked { commit(record, name, message.payload, execution) }
         case .fetch, .store: if records[name]?.isLocked == true { transfer(message, name, execution) }
         default: remove(name, execution)
@@ -113,6 +118,15 @@ final class Participant {
         if !mayWait { return vote(.busy, name, execution) }
         execution.statistics.lockWaits += 1
         store(record, name, execution)
+    }
+
+    /// The share has more gathered keys now (`FetchedKeys`). Its locks cover them, and the stored share need not name them.
+    private func voteAgain(on encoded: [UInt8], _ record: Record, _ name: Name, _ execution: Execution) {
+        guard let share = encoded.withView(Share.init) else {
+            return refuse(name, "ERR shard \(shard) can't read the transaction", execution)
+        }
+        guard let refusal = refusal(of: share, execution) else { return lock(record, share, name, execution) }
+        vote(refusal, name, execution)
     }
 
     /// Lets a waiting share take its locks, if it can.
@@ -175,7 +189,7 @@ final class Participant {
         // The slots must not leave before the command has run.
         if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped", execution) }
         (locked.isLocked, locked.time) = (true, execution.now.microseconds)
-        store(locked, name, execution)
+        if !record.isLocked { store(locked, name, execution) }
         for key in large { transfers.outgoing.add(key, for: name.home, of: name, execution) }
         vote(.locked, name, payload: withExtendedLifetime(payload) { payload.view.array }, execution)
     }

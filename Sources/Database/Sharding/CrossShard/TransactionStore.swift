@@ -89,6 +89,7 @@ final class TransactionStore {
     private func payloadFields(of transaction: OpenTransaction) -> [UInt8] {
         transaction.plan.shards.map { UInt8($0.rawValue) } + [
             OpenTransaction.gatheredField, OpenTransaction.elementField, OpenTransaction.preparedField,
+            OpenTransaction.fetchedField,
         ]
     }
 
@@ -134,6 +135,8 @@ final class TransactionStore {
             transaction.payloadBytes = payloadFields(of: transaction).reduce(0) {
                 $0 + (payload($1, of: transaction, execution)?.count ?? 0)
             }
+            transaction.fetched =
+                payload(OpenTransaction.fetchedField, of: transaction, execution).flatMap(FetchedKeys.init) ?? FetchedKeys()
             byteCount += transaction.payloadBytes
             index(transaction, execution)
             setTimer(of: transaction)

@@ -34,12 +34,19 @@ package struct KeyScope {
     // MARK: scripts
 
     package func verdict(onCall command: Command, _ arguments: Arguments) -> Verdict {
+        let verdict: Verdict = decide(onCall: command, arguments)
+        if case .allowed = verdict, shard.scriptCalls.isWanted { shard.scriptCalls.note(command, arguments, execution) }
+        return verdict
+    }
+
+    private func decide(onCall command: Command, _ arguments: Arguments) -> Verdict {
         switch command.placement {
         case .anyShard: return .allowed
         case .publish:
             shard.declaredKeys.hasPublished = true
             return .allowed
-        case .channels where isWide && shard.record.shard == .first: return .allowed
+        case .channels where isWide && shard.record.shard == .first || execution.clusterVersion >= .pubSubInAllShards:
+            return .allowed
         case .firstKey, .keys, .allShards, .slot, .wrapped: if hasAllKeys { return .allowed }
         default: break
         }
@@ -62,10 +69,14 @@ package struct KeyScope {
         {
             return verdict
         }
-        let foreign: Int? = indexes.first {
-            !shard.declaredKeys.contains(arguments[$0], execution) || shard.gathering == nil && !owns(arguments[$0])
-        }
+        let foreign: Int? = indexes.first { !shard.declaredKeys.contains(arguments[$0], execution) || !provide(arguments[$0]) }
         return foreign.map { refusal(ofUndeclared: arguments[$0]) } ?? .allowed
+    }
+
+    /// Whether the script can have a key of one of its tags.
+    private func provide(_ key: ByteView) -> Bool {
+        guard let gathering = shard.gathering else { return owns(key) }
+        return execution.clusterVersion < .severalScriptTags || gathering.provide(key, isOwned: owns(key))
     }
 
     /// Until this shard has voted for a change of the rules, a write to a held key only makes that change fail.
@@ -77,7 +88,13 @@ package struct KeyScope {
         let prefix: ByteView = KeyScope.literalPrefix(ofPatternIn: command, arguments)
         if let tag = tag(ofPrefix: prefix) {
             if shard.declaredKeys.isOpen, let verdict = take(tag, from: prefix, isHeld: false) { return verdict }
-            if shard.declaredKeys.contains(tag: hash(tag, seed: execution.seed)) { return .allowed }
+            if shard.declaredKeys.contains(tag: hash(tag, seed: execution.seed), execution) {
+                // Only the keys that it names travel.
+                if shard.gathering == nil || shard.owns(KeySlot.of(tag: tag)) { return .allowed }
+                return .refused(
+                    "ERR across shards a script's pattern may only match keys of the shard that runs it; ",
+                    advice: advice(toJoin: prefix, isPrefix: true, with: scriptKeys))
+            }
         }
         if prefix.isEmpty { return .refused(KeyScope.otherShardsError) }
         return .refused(
@@ -105,6 +122,13 @@ package struct KeyScope {
 
     private func refusal(ofUndeclared key: ByteView) -> Verdict {
         let advice: String? = isWide ? ", or " + advice(toJoin: key, isPrefix: false, with: scriptKeys) : nil
+        if execution.clusterVersion >= .severalScriptTags {
+            return .refused(
+                """
+                ERR in a sharded cluster a script may only use the keys that it declares, and other keys with their hash tags; \
+                pass every key in KEYS
+                """, advice: advice)
+        }
         if shard.gathering != nil {
             return .refused(
                 "ERR across shards a script may only use the keys that it declares; pass every key in KEYS", advice: advice)

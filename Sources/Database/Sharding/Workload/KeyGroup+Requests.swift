@@ -75,7 +75,11 @@ extension KeyGroup {
         var others: KeyGroup = self
         others.setKeys(used.filter { !names.contains(hash($0, seed: execution.seed)) }, execution.rules)
         if kind == .undeclared && others.keys.isEmpty { return nil }
-        setKeys(Array(own.prefix(KeyGroup.inspectedMax)), execution.rules)
+        // A key that has the tag of a declared key depends only on that one.
+        let tags: Set<UInt64> = Set(others.keys.map { $0.withView { LockSet.tag(of: $0, execution) } })
+        let related: [ByteView] =
+            kind == .undeclared && tags.count == 1 ? own.filter { tags.contains(LockSet.tag(of: $0, execution)) } : []
+        setKeys(Array((related.isEmpty ? own : related).prefix(KeyGroup.inspectedMax)), execution.rules)
         keys += others.keys
         stems.absorb(others.stems)
     }

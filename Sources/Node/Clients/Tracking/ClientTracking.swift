@@ -39,6 +39,8 @@ final class ClientTracking {
     /// `KeyTracker.prefixChanges` when it last got a prefix; 0 if it has none.
     var prefixesAddedIn: UInt64 = 0
     var remoteReads: ReadsInFlight = ReadsInFlight()
+    /// Its tracked scripts in other shards have positions before this one.
+    var scriptsBefore: UInt64 = 0
     /// It is in `KeyTracker.remoteReaders`.
     var isRemoteReader: Bool = false
 

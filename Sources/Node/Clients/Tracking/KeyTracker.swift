@@ -299,7 +299,7 @@ final class KeyTracker: NodeComponent {
         invalidateAllAfterReplies(of: connection, tracking)
     }
 
-    private func invalidateAllAfterReplies(of connection: ClientConnection, _ tracking: ClientTracking) {
+    func invalidateAllAfterReplies(of connection: ClientConnection, _ tracking: ClientTracking) {
         tracking.remoteReads.noteChangeOfAllKeys(unanswered: connection.requests.answeredCount..<connection.requests.nextPosition)
         if !exchange(&tracking.isRemoteReader, with: true) { remoteReaders.append(connection.id) }
     }

@@ -7,13 +7,20 @@ final class SubscriptionEvents {
     private let context: NodeContext
     private let clients: ClientTable
     private let subscribers: Subscribers
+    private let shards: ShardEndpoints
+    let counts: SubscriberCountSender
+    let relays: RelayBarrier
     /// The connections for which `SubscriptionRequests` has work.
     var busy: [ShardChannels] = []
 
-    init(_ context: NodeContext, _ clients: ClientTable, _ subscribers: Subscribers) {
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ subscribers: Subscribers, _ shards: ShardEndpoints)
+    {
         self.context = context
         self.clients = clients
         self.subscribers = subscribers
+        self.shards = shards
+        counts = SubscriberCountSender(context, replica, clients, shards)
+        relays = RelayBarrier(context, replica, clients, shards)
     }
 
     /// Returns a connection's channels, and lists them as busy.
@@ -25,8 +32,32 @@ final class SubscriptionEvents {
     }
 
     func take(_ encoded: ByteView, for number: UInt64, from shard: ShardID) {
-        guard let event = SubscriptionEvent(encoded), let connection = clients.open(number) else { return }
-        if event.kind == .moved { return takeMove(event, for: connection, from: shard) }
+        guard let event = SubscriptionEvent(encoded) else { return }
+        let connection: ClientConnection? = clients.open(number)
+        switch event.kind {
+        case .counted: if let count = event.bytes.withView(SubscriberCount.init) { counts.take(count, by: number) }
+        case .relayed: if let connection { relays.noteRelayed(event.number, in: shard, by: connection) }
+        case .relaysApplied:
+            if event.count < ShardID.countMax { relays.noteApplied(through: event.number, of: ShardID(event.count)) }
+        case .position: shards.session(of: shard)?.subscribers.advance(to: event.number)
+        case .moved: if let connection { takeMove(event, for: connection, from: shard) }
+        case .done, .notOwner, .refused: if let connection { takeAnswer(event, for: connection, from: shard) }
+        }
+    }
+
+    /// Whether a request must wait for other shards. `ClientTable.capacityIsFree` follows a change.
+    @inline(never)
+    func holds(_ request: Request, along route: Route, of connection: ClientConnection) -> Bool {
+        if !request.isNew { return false }
+        // A client that kept changing its subscriptions would never get its output.
+        if connection.heldForVersion != nil && (route.subscribes || request.command.changesSubscriptions) { return true }
+        return relays.holds(request, to: route.destination, of: connection)
+    }
+
+    /// Call when all subscribers in another shard have been closed, because its feed is interrupted.
+    func noteSubscribersClosed(in shard: ShardID) { if shard == .first { counts.removeAll() } }
+
+    private func takeAnswer(_ event: SubscriptionEvent, for connection: ClientConnection, from shard: ShardID) {
         // RESET forgets the request in flight.
         guard let channels = connection.routing?.channels, let sent = channels.sent, sent.shard == shard,
             sent.number == event.number

@@ -138,6 +138,7 @@ final class SubscriptionRequests: NodeComponent {
         let endpoint: any ShardEndpoint = shards[shard]
         // This node knows the shard channels in other shards, so they are not checked by the user's rules as a whole.
         if endpoint === shards.own { endpoint.noteSubscriber(connection) } else { endpoint.noteState(of: connection) }
+        shards.session(of: shard)?.registerName(of: connection)
         endpoint.propose(words: request.words)
         channels.sent = ShardChannels.Sent(request: request, endpoint: endpoint, number: endpoint.lastNumber)
     }

@@ -13,6 +13,7 @@ final class GuestInterests: NodeComponent {
         var prefixVersion: UInt64 = 0
         /// What its next frame says.
         let changes: ByteBuffer = ByteBuffer(capacity: 64)
+        let reports: ByteBuffer = ByteBuffer(capacity: 16)
         var hasAllChanged: Bool = false
         var isListed: Bool = false
 
@@ -27,6 +28,7 @@ final class GuestInterests: NodeComponent {
     private let replica: Replica
     private let links: ShardLinks
     private let tracker: KeyTracker
+    private let monitors: MonitorFeed
     /// By node id.
     private var guests: NumberMap<Guest> = NumberMap()
     private var guestsWithPrefixes: [Guest] = []
@@ -35,11 +37,12 @@ final class GuestInterests: NodeComponent {
     private var keys: TrackingTable = TrackingTable(seed: 0)
     private var followed: (links: UInt64, generation: UInt64) = (0, 0)
 
-    init(_ context: NodeContext, _ replica: Replica, _ links: ShardLinks, _ tracker: KeyTracker) {
+    init(_ context: NodeContext, _ replica: Replica, _ links: ShardLinks, _ tracker: KeyTracker, _ monitors: MonitorFeed) {
         self.context = context
         self.replica = replica
         self.links = links
         self.tracker = tracker
+        self.monitors = monitors
     }
 
     // MARK: frames from guests
@@ -52,6 +55,7 @@ final class GuestInterests: NodeComponent {
         if let known = guests[number], !known.isAttached || notice.flags.contains(.reset) { remove(known) }
         if notice.flags.contains(.reset) { return true }
         let guest: Guest = guests[number] ?? add(Guest(node, attachment))
+        replica.machine.shard?.scriptCalls.set(notice.flags.wants, for: node.id)
         if notice.flags.contains(.prefixes) { return takePrefixes(notice, of: guest) }
         defer { enforceLimits() }
         return notice.forEachName { key in if let displaced = keys.add(key, number) { report(displaced) } }
@@ -82,6 +86,7 @@ final class GuestInterests: NodeComponent {
     /// Its keys stay in the table until they change or are evicted.
     private func remove(_ guest: Guest) {
         _ = guests.removeValue(forKey: UInt64(guest.node.id.rawValue))
+        replica.machine.shard?.scriptCalls.set([], for: guest.node.id)
         guestsWithPrefixes.removeAll { $0 === guest }
         unsent.removeAll { $0 === guest }
         if !guests.isEmpty { return }
@@ -98,11 +103,53 @@ final class GuestInterests: NodeComponent {
         }
     }
 
+    // MARK: the calls of scripts
+
+    /// Turns the keys that guests' scripts have read into interests, and sends the guests their reports. That must precede both the
+    /// scripts' replies and the next change. A change that a script makes before it reads the key causes an extra invalidation.
+    func reportScriptCalls() {
+        guard let shard = replica.machine.shard, shard.scriptCalls.count > 0 else { return }
+        var reported: [Guest] = []
+        for (client, call) in shard.takeScriptCalls() {
+            if client.owner == context.id, case .line(let line, let database) = call {
+                line.withView { monitors.showScriptCall($0, database: database) }
+            }
+            guard let guest = guests[UInt64(client.owner.rawValue)], guest.isAttached,
+                client.incarnation == guest.node.peer.incarnation
+            else { continue }
+            if guest.reports.isEmpty { reported.append(guest) }
+            add(call, of: client.connection, to: guest)
+        }
+        for guest in reported where !guest.reports.isEmpty {
+            let notice: KeyNotice = KeyNotice(attachID: guest.attachID, flags: .scriptReports, names: guest.reports.view)
+            links.transport.send(.keyChanges, on: guest.link, notice.encode)
+            guest.reports.removeAll()
+        }
+        enforceLimits()
+    }
+
+    /// What doesn't fit is dropped, and the guest then invalidates all keys.
+    private func add(_ call: ScriptCalls.Call, of connection: UInt64, to guest: Guest) {
+        let room: Int = KeyNotice.namesBytesMax - guest.reports.count - max(0, guest.link.output.count - KeyNotice.namesBytesMax)
+        switch call {
+        case .read(let key) where key.count <= min(room, KeyNotice.keyBytesMax):
+            key.withView { key in
+                if let displaced = keys.add(key, UInt64(guest.node.id.rawValue)) { report(displaced) }
+                ScriptReport(connection: connection, database: nil, bytes: key).append(to: guest.reports)
+            }
+        case .line(let line, let database):
+            if line.count > room { return }
+            line.withView { ScriptReport(connection: connection, database: database, bytes: $0).append(to: guest.reports) }
+        case .read, .overflow: reportAllKeys(to: guest)
+        }
+    }
+
     // MARK: changes
 
     /// Call when a key of this shard has changed; nil for all keys.
     func noteChange(of key: ByteView?) {
         if guests.isEmpty { return }
+        reportScriptCalls()
         guard let key else {
             keys.removeAll()
             return guests.values.forEach(reportAllKeys)

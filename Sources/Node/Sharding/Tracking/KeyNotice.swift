@@ -1,4 +1,5 @@
 import Base
+import Database
 
 /// The payload of a `keyInterests` frame from a guest, or of a `keyChanges` frame from a leader.
 ///
@@ -11,6 +12,12 @@ struct KeyNotice {
         static let prefixes: Flags = Flags(rawValue: 1)
         /// From a guest: it needs no more changes. From a leader: any key may have changed.
         static let reset: Flags = Flags(rawValue: 2)
+        /// From a leader, since cluster version 7: `ScriptReport`s take the place of the names.
+        static let scriptReports: Flags = Flags(rawValue: 4)
+
+        /// From a guest, since cluster version 7: what it wants to know about the calls of its scripts from now on.
+        var wants: ScriptCalls.Wants { ScriptCalls.Wants(rawValue: rawValue >> 4) }
+        func adding(_ wants: ScriptCalls.Wants) -> Flags { Flags(rawValue: rawValue | wants.rawValue << 4) }
     }
 
     /// Longer keys are not followed, and longer prefixes are cut.
@@ -54,5 +61,33 @@ extension KeyNotice {
             let version = reader.integer(UInt64.self)
         else { return nil }
         self.init(attachID: id, flags: Flags(rawValue: flags), prefixVersion: version, names: payload.dropFirst(reader.offset))
+    }
+}
+
+/// A call of a guest's script, as the leader reports it.
+///
+///     UInt64 connection | UInt8 the database of a MONITOR line, or 255 for a key that was read | UInt32 length, bytes
+struct ScriptReport {
+    private static let readCode: UInt8 = 255
+
+    let connection: UInt64
+    /// Nil if the bytes are a key.
+    let database: Int?
+    let bytes: ByteView
+
+    func append(to output: ByteBuffer) {
+        output.append(integer: connection)
+        output.append(byte: database.map { UInt8($0) } ?? ScriptReport.readCode)
+        KeyNotice.append(bytes, to: output)
+    }
+}
+
+extension ScriptReport {
+    init?(_ reader: inout ByteReader) {
+        guard let connection = reader.integer(UInt64.self), let code = reader.integer(UInt8.self),
+            code == ScriptReport.readCode || code < Execution.databases, let length = reader.integer(UInt32.self),
+            let bytes = reader.bytes(Int(length))
+        else { return nil }
+        self.init(connection: connection, database: code == ScriptReport.readCode ? nil : Int(code), bytes: bytes)
     }
 }

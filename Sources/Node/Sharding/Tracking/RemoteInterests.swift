@@ -19,6 +19,9 @@ final class RemoteInterests: NodeComponent {
         var confirmedVersion: UInt64 = 0
         /// Changes under the prefixes may be missed until the attached leader confirms them.
         var missesBroadcasts: Bool = false
+        /// Whether a tracking client has sent it a script, and what the attached leader has been asked to report about scripts.
+        var tracksScripts: Bool = false
+        var sentWants: ScriptCalls.Wants = []
 
         init(_ session: ShardSession) { self.session = session }
     }
@@ -32,6 +35,7 @@ final class RemoteInterests: NodeComponent {
     private let tracker: KeyTracker
     private let links: ShardLinks
     private let endpoints: ShardEndpoints
+    private let monitors: MonitorFeed
     /// Gets each reported key; nil if any key may have changed.
     var didChange: (ByteView?) -> Void = { _ in }
     /// By shard.
@@ -45,6 +49,8 @@ final class RemoteInterests: NodeComponent {
     /// All attached leaders have confirmed this version.
     private var confirmedVersion: UInt64 = 0
     private var mapChanges: UInt64
+    /// Whether any leader may report the calls of scripts, or must be asked to.
+    private var asksForCalls: Bool = false
     /// The attachments were compared at this `ShardLinks.changes`; nil if they must be compared again.
     private var followedLinks: UInt64?
 
@@ -55,6 +61,7 @@ final class RemoteInterests: NodeComponent {
         tracker = clients.tracker
         links = replication.shardLinks
         endpoints = clients.endpoints
+        monitors = clients.monitors
         mapChanges = context.topology.changes
     }
 
@@ -64,6 +71,35 @@ final class RemoteInterests: NodeComponent {
     func awaitChange(of key: ByteView) {
         lastAddedAt = context.now.instant
         if key.count <= KeyNotice.keyBytesMax && add(key) == nil { tracker.observers.insert(.waits) }
+    }
+
+    /// Call when a tracking client's request has been sent to one other shard.
+    ///
+    /// - Parameter position: its position if it is new.
+    func noteSent(_ request: Request, by connection: ClientConnection, at position: UInt64, to shard: ShardID) {
+        if request.isNew { noteSent(request, by: connection, at: position, isTransaction: false) }
+        // The position of a bounced request is not known, so OPTIN and OPTOUT can't spare it.
+        guard let tracking = connection.tracking, !tracking.options.contains(.broadcasts),
+            !request.isNew || tracking.notesKeys(at: position), hasScript(request), let session = endpoints.session(of: shard)
+        else { return }
+        let last: UInt64 = connection.requests.nextPosition - 1
+        tracking.scriptsBefore = last + 1
+        // This makes it a read in flight, whose reply a lost attachment invalidates.
+        tracker.noteRemoteRead(of: .empty, by: connection, at: last, tracks: false, isStale: false)
+        let interests: Interests = self.interests(in: session)
+        interests.tracksScripts = true
+        interests.backsCaches = true
+        asksForCalls = true
+        lastAddedAt = context.now.instant
+    }
+
+    private func hasScript(_ request: Request) -> Bool {
+        let (all, inner): (Arguments, Arguments) = (request.arguments, Arguments())
+        return (request.isBlock ? TransactionItem.Reader(all)?.ranges ?? [] : [0..<all.count]).contains { range in
+            inner.take(all.views, from: range.lowerBound, count: range.count)
+            let command: Command? = replica.table.command(for: inner.views)?.takeUnretainedValue()
+            return (command?.kind == .once ? replica.table.wrappedCommand(inner, into: Arguments()) : command)?.runsScript == true
+        }
     }
 
     /// Call when a request has been sent to other shards.
@@ -88,6 +124,8 @@ final class RemoteInterests: NodeComponent {
         guard let tracking = connection.tracking else { return }
         let mayRead: Bool = KeyTracker.isRead(command) || command.runsScript
         let isTracked: Bool = mayRead && tracking.notesKeys(at: position)
+        // Any of the transaction's shards may run it, on copies of keys that it does not own.
+        if isTracked && isTransaction && command.runsScript { return tracker.invalidateAllAfterReplies(of: connection, tracking) }
         // A NOLOOP client may cache what it writes.
         guard isTracked || mayRead && tracking.options.contains(.broadcasts) || tracking.options.contains(.noLoop) else { return }
         for (index, flags) in command.keys(in: arguments) ?? [] where !flags.contains(.notKey) {
@@ -126,6 +164,7 @@ final class RemoteInterests: NodeComponent {
             attachment.link === link,
             attachment.id == notice.attachID, interests.attachID == notice.attachID
         else { return true }
+        if notice.flags.contains(.scriptReports) { return takeReports(notice.names, interests) }
         if notice.flags.contains(.reset) { noteLoss(of: interests) }
         if notice.prefixVersion > interests.confirmedVersion {
             interests.confirmedVersion = notice.prefixVersion
@@ -136,6 +175,24 @@ final class RemoteInterests: NodeComponent {
             tracker.keyChanged(key, by: 0)
             didChange(key)
         }
+    }
+
+    /// They precede the replies of their scripts, and the leader reports the next change of each key that they name.
+    private func takeReports(_ bytes: ByteView, _ interests: Interests) -> Bool {
+        var reader: ByteReader = ByteReader(bytes)
+        while reader.remaining > 0 {
+            guard let report = ScriptReport(&reader) else { return false }
+            if let database = report.database {
+                monitors.showScriptCall(report.bytes, database: database)
+            } else if let connection = clients[report.connection], !connection.isIdle,
+                connection.requests.answeredCount < connection.tracking?.scriptsBefore ?? 0
+            {
+                let last: UInt64 = connection.requests.nextPosition - 1
+                tracker.noteRemoteRead(of: report.bytes, by: connection, at: last, tracks: true, isStale: false)
+                interests.backsCaches = true
+            }
+        }
+        return true
     }
 
     private func noteLoss(of interests: Interests) {
@@ -165,15 +222,36 @@ final class RemoteInterests: NodeComponent {
         if prefixVersion != tracker.prefixChanges { collectPrefixes() }
         follow()
         if exchange(&hasUnsentPrefixes, with: false) { sendPrefixes() }
+        if asksForCalls || monitors.isActive { sendWants() }
         for interests in exchange(&unsent, with: []) { sendKeys(interests) }
         guard let added = lastAddedAt, context.now.instant - added > RemoteInterests.linger else { return }
         tracker.observers.remove(.waits)
-        if tracker.clientCount > 0 { return }
+        if tracker.clientCount > 0 || monitors.isActive { return }
         lastAddedAt = nil
         for interests in shards.values where interests.hasAny {
             send(.reset, .empty, interests)
             (interests.hasAny, interests.backsCaches) = (false, false)
+            interests.tracksScripts = false
+            interests.sentWants = []
         }
+    }
+
+    private func sendWants() {
+        asksForCalls = false
+        for session in endpoints.sessions where session.clusterVersion >= .scriptCallReports {
+            let interests: Interests = self.interests(in: session)
+            if wants(interests) != interests.sentWants {
+                send([], .empty, interests)
+                lastAddedAt = context.now.instant
+            }
+            if interests.tracksScripts || !interests.sentWants.isEmpty { asksForCalls = true }
+        }
+    }
+
+    private func wants(_ interests: Interests) -> ScriptCalls.Wants {
+        if interests.session.clusterVersion < .scriptCallReports { return [] }
+        let reads: ScriptCalls.Wants = interests.tracksScripts ? .reads : []
+        return monitors.isActive ? reads.union(.lines) : reads
     }
 
     var activeDeadline: Instant { hasUnsentPrefixes || !unsent.isEmpty ? context.now.instant : .never }
@@ -219,6 +297,8 @@ final class RemoteInterests: NodeComponent {
         interests.attachID = interests.session.attachment?.id
         (interests.hasAny, interests.sentVersion, interests.confirmedVersion) = (false, 0, 0)
         interests.missesBroadcasts = !prefixes.isEmpty
+        interests.sentWants = []
+        if interests.tracksScripts { asksForCalls = true }
         noteLoss(of: interests)
     }
 
@@ -242,7 +322,9 @@ final class RemoteInterests: NodeComponent {
     /// Without an attachment it sends nothing. The next attachment then invalidates the caches.
     private func send(_ flags: KeyNotice.Flags, _ names: ByteView, _ interests: Interests) {
         guard let attachment = interests.session.attachment else { return }
-        let notice: KeyNotice = KeyNotice(attachID: attachment.id, flags: flags, prefixVersion: prefixVersion, names: names)
+        interests.sentWants = wants(interests)
+        let notice: KeyNotice = KeyNotice(
+            attachID: attachment.id, flags: flags.adding(interests.sentWants), prefixVersion: prefixVersion, names: names)
         links.transport.send(.keyInterests, on: attachment.link, notice.encode)
         interests.hasAny = true
     }

@@ -385,7 +385,7 @@ import Testing
         #expect(cluster.settle() == [":0|*2|:1|:1"] && cluster.isIdle)
     }
 
-    @Test func scriptAcrossShardsUsesOnlyItsDeclaredKeys() {
+    @Test func scriptAcrossShardsUsesOnlyItsDeclaredKeysBeforeVersion7() {
         let cluster = ThreeShards()
         #expect(cluster.call("eval return(redis.call('incr','{a}x')) 2 b a").contains("may only use the keys that it declares"))
         expectEqual(cluster.call("eval redis.call('select',1)return(redis.call('incr',KEYS[2])) 2 b a"), ":0|:1")

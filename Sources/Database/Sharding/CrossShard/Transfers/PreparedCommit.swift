@@ -21,9 +21,9 @@ struct PreparedCommit {
         }
     }
 
-    static func publish(_ messages: [Message], _ execution: Execution) {
+    static func publish(_ messages: [Message], by client: ClientReference, _ execution: Execution) {
         for (channel, text, isEvent) in messages {
-            channel.withView { channel in text.withView { _ = execution.publish(channel, $0, isEvent: isEvent) } }
+            channel.withView { channel in text.withView { _ = execution.publish(channel, $0, isEvent: isEvent, by: client) } }
         }
         execution.endCommand()
     }
