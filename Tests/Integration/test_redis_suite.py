@@ -25,8 +25,6 @@ CLIENTS_SHARD = 1
 HANGING_TESTS = ["Connecting as a replica", "CLIENT LIST"]
 # With shards, these would hang too, or stop midway and leave state that fails the tests after them. The same page says why.
 SHARDED_SKIPPED_TESTS = [
-    "MONITOR can log commands issued by the scripting engine",
-    "MONITOR can log commands issued by functions",
     "MONITOR correctly handles multi-exec cases",
     "Blocking XREADGROUP for stream key that has clients blocked on list",
     "Script - disallow write on OOM",
@@ -35,7 +33,22 @@ SHARDED_SKIPPED_TESTS = [
     "just EXEC and script timeout",
     "Consistent eval error reporting",
 ]
-SHARDED_SKIPPED_UNIT = "unit/tracking"
+TRACKING_UNIT = "unit/tracking"
+# The tracking tests share their connections, so one extra invalidation would fail all later tests. This discards what a test has left unread.
+SEPARATE_TRACKING_TESTS = """
+proc separate_test {args} {
+    after 50
+    foreach client [list [srv client] {*}[uplevel 1 {list $rd $rd_sg $rd_redirection}]] {
+        catch {
+            set channel [$client channel]
+            fconfigure $channel -blocking 0
+            read $channel
+            fconfigure $channel -blocking 1
+        }
+    }
+    uplevel 1 [list test {*}$args]
+}
+"""
 # With all keys pinned to this tag, the unmodified suite must pass at least this many tests.
 PINNED_TAG, PINNED_PASSES_MIN = "main", 1950
 # The suite skips most of these units on an external server, because each block wants a new server with its own configuration.
@@ -73,18 +86,43 @@ def expected_failures(name):
 @pytest.fixture
 def suite(tmp_path):
     """A copy of the suite, with the tools that it runs."""
-    source = Path(os.environ.get("REDIS_SOURCES") or pytest.fail("set REDIS_SOURCES to the sources of Redis 7.2")).resolve()
-    assert 'REDIS_VERSION "7.2.' in (source / "src/version.h").read_text(), f"{source} is not Redis 7.2"
+    source = Path(
+        os.environ.get("REDIS_SOURCES")
+        or pytest.fail("set REDIS_SOURCES to the sources of Redis 7.2")
+    ).resolve()
+    assert 'REDIS_VERSION "7.2.' in (source / "src/version.h").read_text(), (
+        f"{source} is not Redis 7.2"
+    )
     require("tclsh", "install tcl")
     shutil.copytree(source / "tests", tmp_path / "tests")
     shutil.copy(source / "runtest", tmp_path)
     (tmp_path / "src").mkdir()
     for name in ("redis-cli", "redis-benchmark"):
-        tool = shutil.which(name, path=source / "src") or require(name, f"run make in {source}")
-        version = tuple(map(int, re.search(r"(\d+)\.(\d+)", run(tool, "--version").stdout).groups()))
-        assert version >= (7, 2), f"the suite needs {name} 7.2 or newer; run make in {source}"
+        tool = shutil.which(name, path=source / "src") or require(
+            name, f"run make in {source}"
+        )
+        version = tuple(
+            map(int, re.search(r"(\d+)\.(\d+)", run(tool, "--version").stdout).groups())
+        )
+        assert version >= (7, 2), (
+            f"the suite needs {name} 7.2 or newer; run make in {source}"
+        )
         (tmp_path / "src" / name).symlink_to(tool)
     return tmp_path
+
+
+def adapt_tracking_tests(suite):
+    path = suite / "tests" / f"{TRACKING_UNIT}.tcl"
+    shared, separator, rest = path.read_text().rpartition("\nstart_server")
+    shared, count = re.subn(r"(?m)^( +)test ", r"\1separate_test ", shared)
+    assert count and "r FLUSHALL\n" in shared, f"{path} has changed"
+    # A follower may apply the flush after its reply, when the next test has turned tracking on.
+    path.write_text(
+        SEPARATE_TRACKING_TESTS
+        + shared.replace("r FLUSHALL\n", "r FLUSHALL; after 50\n")
+        + separator
+        + rest
+    )
 
 
 def adapt_for_own_servers(suite):
@@ -96,7 +134,11 @@ def adapt_for_own_servers(suite):
     for unit in ("acl", "acl-v2", "auth"):
         replace(f"unit/{unit}.tcl", "external:skip", "")
     # Only the blocks about eviction. Those about replicas and `maxmemory-clients` stay skipped.
-    replace("unit/maxmemory.tcl", '\nstart_server {tags {"maxmemory external:skip"}}', '\nstart_server {tags {"maxmemory"}}')
+    replace(
+        "unit/maxmemory.tcl",
+        '\nstart_server {tags {"maxmemory external:skip"}}',
+        '\nstart_server {tags {"maxmemory"}}',
+    )
     replace("test_helper.tcl", "\n# parse arguments\n", NEW_CLUSTER_PER_BLOCK)
 
 
@@ -105,11 +147,18 @@ def start_cluster(new_cluster):
     """Starts a cluster, and returns the follower that the suite connects to."""
 
     def start(*options, shards=1, password=None, shard=0):
-        cluster = new_cluster(shards=shards, options=["--listen-mode", "standalone", *options], segment_bytes=None)
+        cluster = new_cluster(
+            shards=shards,
+            options=["--listen-mode", "standalone", *options],
+            segment_bytes=None,
+        )
         cluster.password = password
         follower = cluster.start().followers(shard)[0]
         # The tests end their endless scripts themselves.
-        until("the limit is raised", lambda: follower.ask("CONFIG", "SET", "script-max-instructions", 10**12))
+        until(
+            "the limit is raised",
+            lambda: follower.ask("CONFIG", "SET", "script-max-instructions", 10**12),
+        )
         return follower
 
     return start
@@ -118,14 +167,37 @@ def start_cluster(new_cluster):
 @contextlib.contextmanager
 def running(suite, node, *options, units=(), **environment):
     """The suite's process, which writes to suite.log."""
-    words = ["./runtest", "--host", node.ip, "--port", node.port, "--durable", "--tags", "-slow", "--timeout", 600, *options]
+    words = [
+        "./runtest",
+        "--host",
+        node.ip,
+        "--port",
+        node.port,
+        "--durable",
+        "--tags",
+        "-slow",
+        "--timeout",
+        600,
+        *options,
+    ]
     words += [word for test in HANGING_TESTS for word in ("--skiptest", test)]
-    words += [word for unit in os.environ.get("REDIS_UNITS", "").split() or units for word in ("--single", unit)]
+    words += [
+        word
+        for unit in os.environ.get("REDIS_UNITS", "").split() or units
+        for word in ("--single", unit)
+    ]
     environment = os.environ | {"TERM": "dumb"} | environment
     # The suite itself listens on one of the 32 ports below --baseport.
     with (
         Ports(32) as ports,
-        Process(*words, "--baseport", ports.first + 32, log=suite / "suite.log", cwd=suite, env=environment) as process,
+        Process(
+            *words,
+            "--baseport",
+            ports.first + 32,
+            log=suite / "suite.log",
+            cwd=suite,
+            env=environment,
+        ) as process,
     ):
         yield process
 
@@ -134,7 +206,12 @@ class Unit:
     """The outcomes of one unit's tests. Several tests may have the same name."""
 
     def __init__(self, name):
-        self.name, self.passed, self.failures, self.skipped = name, collections.Counter(), [], 0
+        self.name, self.passed, self.failures, self.skipped = (
+            name,
+            collections.Counter(),
+            [],
+            0,
+        )
         self.message = None
 
     def take(self, line):
@@ -152,11 +229,25 @@ class Unit:
         else:
             test, separator, _ = rest.rpartition(" in tests/")
             self.message = [] if separator else [rest]
-            self.failures.append((test or ("(outside of a test)" if kind == "err" else "(the suite broke off)"), self.message))
+            self.failures.append(
+                (
+                    test
+                    or (
+                        "(outside of a test)"
+                        if kind == "err"
+                        else "(the suite broke off)"
+                    ),
+                    self.message,
+                )
+            )
 
     def result(self, reasons):
         failures = [
-            {"test": test, "message": " | ".join(message)[:400], "reason": reasons.get((self.name, test))}
+            {
+                "test": test,
+                "message": " | ".join(message)[:400],
+                "reason": reasons.get((self.name, test)),
+            }
             for test, message in self.failures
         ]
         failed = {test for test, _ in self.failures}
@@ -167,7 +258,11 @@ class Unit:
             "skipped": self.skipped,
             "expected": [failure for failure in failures if failure["reason"]],
             "unexpected": [failure for failure in failures if not failure["reason"]],
-            "now passing": [test for test in self.passed if (self.name, test) in reasons and test not in failed],
+            "now passing": [
+                test
+                for test in self.passed
+                if (self.name, test) in reasons and test not in failed
+            ],
         }
 
 
@@ -186,15 +281,27 @@ def units_in(lines):
             unit.take(line)
     unit = unit or Unit("(none)")
     if not has_ended:
-        unit.failures.append(("(the suite broke off)", ["it did not print its summary"]))
+        unit.failures.append(
+            ("(the suite broke off)", ["it did not print its summary"])
+        )
     yield unit
 
 
 def unexpected_failures(suite, reasons):
     """Prints the counts of each unit, and writes every failure to results.json."""
-    results = [unit.result(reasons) for unit in units_in((suite / "suite.log").read_text(errors="replace").splitlines())]
-    total = {key: sum(result[key] for result in results) for key in ("passed", "failed", "skipped")}
-    (suite / "results.json").write_text(json.dumps({"units": results, "total": total}, indent=1))
+    results = [
+        unit.result(reasons)
+        for unit in units_in(
+            (suite / "suite.log").read_text(errors="replace").splitlines()
+        )
+    ]
+    total = {
+        key: sum(result[key] for result in results)
+        for key in ("passed", "failed", "skipped")
+    }
+    (suite / "results.json").write_text(
+        json.dumps({"units": results, "total": total}, indent=1)
+    )
     print("\n" + ROW.format("unit", *total))
     for result in results:
         if result["passed"] or result["failed"]:
@@ -203,7 +310,11 @@ def unexpected_failures(suite, reasons):
             print(f"    listed, but passes: {test}")
     print(ROW.format("all", *total.values()))
     assert total["passed"] or total["failed"], "the suite ran no test"
-    return [f"{result['unit']}: {one['test']}: {one['message']}" for result in results for one in result["unexpected"]]
+    return [
+        f"{result['unit']}: {one['test']}: {one['message']}"
+        for result in results
+        for one in result["unexpected"]
+    ]
 
 
 def test_through_a_follower(suite, start_cluster):
@@ -214,43 +325,89 @@ def test_through_a_follower(suite, start_cluster):
 
 def test_on_three_shards(suite, start_cluster):
     skipped = [word for test in SHARDED_SKIPPED_TESTS for word in ("--skiptest", test)]
-    with running(suite, start_cluster(shards=3, shard=CLIENTS_SHARD), "--skipunit", SHARDED_SKIPPED_UNIT, *skipped) as process:
+    with running(
+        suite,
+        start_cluster(shards=3, shard=CLIENTS_SHARD),
+        "--skipunit",
+        TRACKING_UNIT,
+        *skipped,
+    ) as process:
         process.wait()
-    reasons = expected_failures("redis-suite.expected") | expected_failures("redis-suite-sharded.expected")
+    reasons = expected_failures("redis-suite.expected") | expected_failures(
+        "redis-suite-sharded.expected"
+    )
+    assert unexpected_failures(suite, reasons) == []
+
+
+def test_tracking_on_three_shards(suite, start_cluster):
+    adapt_tracking_tests(suite)
+    with running(
+        suite, start_cluster(shards=3, shard=CLIENTS_SHARD), units=[TRACKING_UNIT]
+    ) as process:
+        process.wait()
+    reasons = expected_failures("redis-suite.expected") | expected_failures(
+        "redis-suite-sharded.expected"
+    )
     assert unexpected_failures(suite, reasons) == []
 
 
 def test_with_all_keys_pinned(suite, start_cluster):
+    adapt_tracking_tests(suite)
     node = start_cluster(shards=3, shard=shard_of(PINNED_TAG))
     node.cluster.kvctl("shard", "pin", PINNED_TAG, "*")
-    until("all nodes have the rule", lambda: all([["*", PINNED_TAG]] in one.ask("KV.SHARD", "RULES") for one in node.cluster))
+    until(
+        "all nodes have the rule",
+        lambda: all(
+            [["*", PINNED_TAG]] in one.ask("KV.SHARD", "RULES") for one in node.cluster
+        ),
+    )
     with running(suite, node) as process:
         process.wait()
-    reasons = expected_failures("redis-suite.expected") | expected_failures("redis-suite-pinned.expected")
+    reasons = expected_failures("redis-suite.expected") | expected_failures(
+        "redis-suite-pinned.expected"
+    )
     failures = unexpected_failures(suite, reasons)
     passed = json.loads((suite / "results.json").read_text())["total"]["passed"]
-    # Which of these fail varies: a follower may apply a FLUSHALL after its reply, and then sends an extra invalidation.
-    assert [failure for failure in failures if not failure.startswith("unit/tracking:")] == []
+    assert failures == []
     assert passed >= PINNED_PASSES_MIN or os.environ.get("REDIS_UNITS")
 
 
 def test_with_own_servers(suite, start_cluster, cleanup):
     def start_for_block(configuration):
         wanted = dict(zip(configuration[::2], configuration[1::2]))
-        options = ["--aclfile", suite / wanted["dir"] / wanted["aclfile"]] if "aclfile" in wanted else []
-        for name, option, prefix in (("user", "--aclfile", "user "), ("requirepass", "--requirepass-file", "")):
+        options = (
+            ["--aclfile", suite / wanted["dir"] / wanted["aclfile"]]
+            if "aclfile" in wanted
+            else []
+        )
+        for name, option, prefix in (
+            ("user", "--aclfile", "user "),
+            ("requirepass", "--requirepass-file", ""),
+        ):
             if name in wanted:
                 options = [option, suite / name]
                 (suite / name).write_text(prefix + wanted[name])
         node = start_cluster(*options, password=wanted.get("requirepass"))
         if "acl-pubsub-default" in wanted:
-            node.ask("CONFIG", "SET", "acl-pubsub-default", wanted["acl-pubsub-default"])
+            node.ask(
+                "CONFIG", "SET", "acl-pubsub-default", wanted["acl-pubsub-default"]
+            )
         return node
 
     adapt_for_own_servers(suite)
-    node, listener = start_cluster(), cleanup.enter_context(socket.create_server(("127.0.0.1", 0)))
+    node, listener = (
+        start_cluster(),
+        cleanup.enter_context(socket.create_server(("127.0.0.1", 0))),
+    )
     port = str(listener.getsockname()[1])
-    with running(suite, node, "--tags", "-needs:repl -masterauth", units=OWN_SERVER_UNITS, SUITE_CLUSTERS=port) as process:
+    with running(
+        suite,
+        node,
+        "--tags",
+        "-needs:repl -masterauth",
+        units=OWN_SERVER_UNITS,
+        SUITE_CLUSTERS=port,
+    ) as process:
         while process.poll() is None:
             if select.select([listener], [], [], 1)[0]:
                 with listener.accept()[0] as connection, connection.makefile() as lines:
