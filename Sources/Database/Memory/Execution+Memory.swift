@@ -246,9 +246,10 @@ extension Execution {
         return true
     }
 
-    /// Stops the rest of a transaction too, which might delete what this command should have copied.
+    /// Stops the rest of a transaction too, which might delete what this command should have copied. The commands of a run
+    /// are independent.
     private func refuseGrowth(_ error: String) -> Bool {
-        indexes.replyAllowances.transaction?.stop = ErrorText.transactionStoppedByRefusal
+        if !origin.isRun { indexes.replyAllowances.transaction?.stop = ErrorText.transactionStoppedByRefusal }
         return refuse(error, reply)
     }
 

@@ -115,6 +115,10 @@ extension ClusterVersion {
     // MARK: Version 7
 
     @inlinable package static var logPositionTransactionIDs: Self { seventh }
+    /// Reads share their locks.
+    @inlinable package static var sharedLocks: Self { seventh }
+    /// A run in strict order may have both reads and writes.
+    @inlinable package static var mixedRuns: Self { seventh }
     /// The edits of a moving string count the same changes whether or not a replica has to reallocate it.
     @inlinable package static var stableKeyVersions: Self { seventh }
     /// XINFO STREAM, DUMP, SCAN, the charges of scripts and the order of blocked clients don't depend on a replica's history.

@@ -71,6 +71,10 @@ import Testing
         ) { SlotMap($0) != nil }
         let two = wire.byte(0, 2)
         expect(valid: [two.u64(0, 1)], invalid: [two.u64(1, 1), two.u64(2, 1), two.u64(1)], reads { LockSet(&$0) })
+        let shared = wire.byte(2, 0, 2)
+        expect(
+            valid: [shared.u64(0, 1, 7)], invalid: [shared.u64(1, 1, 7), shared.u64(0, 1), wire.byte(2, 0, 0).u64(7)],
+            reads { LockSet(&$0) })
     }
 
     @Test func shardRecordIsValidated() {

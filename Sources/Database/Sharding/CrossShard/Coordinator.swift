@@ -274,7 +274,7 @@ final class Coordinator {
             guard let prepared = PreparedCommit(stored) else {
                 return abort(transaction, ValueTransfers.unreadable(execution), execution)
             }
-            PreparedCommit.publish(prepared.messages, by: transaction.item.client, execution)
+            PreparedCommit.publish(prepared.messages, by: transaction.client, execution)
             return commit(transaction, elements, replies: prepared.replies, changes: prepared.changes, execution)
         }
         let senders: [ShardID] = votes.filter { $0.records.contains(where: \.isStaged) }.map(\.shard)

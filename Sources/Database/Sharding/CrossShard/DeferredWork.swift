@@ -40,7 +40,7 @@ final class DeferredWork {
         }
         var wanted: LockSet = LockSet()
         wanted.add(command.takeUnretainedValue(), arguments, execution)
-        return locks.isHeld(wanted)
+        return locks.excludes(wanted, at: execution.now)
     }
 
     private func noteSkipped(_ line: KeyWaitList, _ execution: Execution) {

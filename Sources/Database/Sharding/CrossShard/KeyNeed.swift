@@ -48,6 +48,12 @@ struct KeyNeed {
     var database: Int = 0
     var argument: [UInt8] = []
 
+    /// A value that no command of the transaction changes. Earlier releases ignore its argument.
+    static var readValue: KeyNeed { KeyNeed(kind: .value, argument: [1]) }
+
+    /// Only XREAD asks for `stream`.
+    var isOnlyRead: Bool { kind == .stream || kind == .value && !argument.isEmpty }
+
     var wantsFinding: Bool { kind != .value && kind != .standIn }
 
     func append(to buffer: ByteBuffer) {

@@ -1,18 +1,24 @@
 import Base
 
-/// The exclusive locks of one shard, and the queues for them. It is an index: shares and parked commands store what they hold or want.
+/// The locks of one shard, and the queues for them. It is an index: shares and parked commands store what they hold or want.
 ///
-/// A *share* of a transaction takes all its locks at once, and never passes an earlier waiter for the same tag, so no waiter starves.
-/// A *parked command* takes none, and runs as soon as its tags are free. Waiters are named by ascending sequence numbers.
+/// A *share* of a transaction takes all its locks at once, and never passes an earlier waiter for the same tag unless both only read it. So
+/// no waiter starves. A *parked command* takes no locks, and runs as soon as no holder excludes it. Waiters are named by ascending sequence
+/// numbers.
 final class LockTable {
+    /// The tags that are held exclusively.
     private var held: NumberMap<Bool> = NumberMap()
+    /// For each shared tag, the `LockSet.sharedUntil` of its holders in ascending order.
+    private var shared: [UInt64: [Int64]] = [:]
     private(set) var isWholeShardHeld: Bool = false
     private(set) var holderCount: Int = 0
     /// How many of the held tags are KV.ONCE ids. A lock on the whole shard doesn't wait for those, because their
     /// transactions may be waiting for it.
     private(set) var idCount: Int = 0
     private var waiters: [UInt64: LockSet] = [:]
+    /// By tag, the waiters that write it and those that only read it.
     private var queues: [UInt64: OrderedSet<UInt64>] = [:]
+    private var readQueues: [UInt64: OrderedSet<UInt64>] = [:]
     private var wholeShardQueue: OrderedSet<UInt64> = OrderedSet()
     /// Waiters that may be able to continue. Empty between entries.
     private var candidates: OrderedSet<UInt64> = OrderedSet()
@@ -20,16 +26,31 @@ final class LockTable {
 
     /// Whether any key is locked.
     var hasHolders: Bool { holderCount > 0 }
-    var tagCount: Int { held.count - idCount }
+    var tagCount: Int { held.count - idCount + shared.count }
     var hasCandidates: Bool { !candidates.isEmpty }
 
-    func isHeld(_ tag: UInt64) -> Bool { isWholeShardHeld || held.position(of: tag) != nil }
+    /// Whether the keys of a tag must not change.
+    func isHeld(_ tag: UInt64) -> Bool { isHeldExclusively(tag) || !shared.isEmpty && shared[tag] != nil }
 
-    func isHeld(_ locks: LockSet) -> Bool { locks.isWholeShard && hasHolders || locks.tags.contains(where: isHeld) }
+    private func isHeldExclusively(_ tag: UInt64) -> Bool { isWholeShardHeld || held.position(of: tag) != nil }
+
+    /// Whether the keys of a tag must not be read at a log time.
+    func excludesReads(of tag: UInt64, at time: WallTime) -> Bool {
+        isHeldExclusively(tag) || !shared.isEmpty && shared[tag]?.first ?? .max <= time.milliseconds
+    }
+
+    /// Whether a holder excludes one of the locks at a log time.
+    func excludes(_ locks: LockSet, at time: WallTime) -> Bool {
+        locks.isWholeShard && hasHolders || locks.tags.contains(where: isHeld)
+            || locks.readTags.contains { excludesReads(of: $0, at: time) }
+    }
 
     /// Whether a share with this sequence number can't take the locks now.
-    func mustWait(for locks: LockSet, sequence: UInt64) -> Bool {
-        isHeld(locks) || wholeShardQueue.first ?? .max < sequence || locks.tags.contains { queues[$0]?.first ?? .max < sequence }
+    func mustWait(for locks: LockSet, sequence: UInt64, at time: WallTime) -> Bool {
+        func precedes(_ queue: OrderedSet<UInt64>?) -> Bool { queue?.first ?? .max < sequence }
+        if excludes(locks, at: time) || precedes(wholeShardQueue) { return true }
+        return locks.tags.contains { precedes(queues[$0]) || precedes(readQueues[$0]) }
+            || locks.readTags.contains { precedes(queues[$0]) }
     }
 
     // MARK: holding
@@ -38,6 +59,10 @@ final class LockTable {
         holderCount += 1
         if locks.isWholeShard { isWholeShardHeld = true }
         for tag in locks.tags { held[tag] = true }
+        for tag in locks.readTags {
+            let position: Int = shared[tag].map { times in times.firstIndex { $0 >= locks.sharedUntil } ?? times.count } ?? 0
+            shared[tag, default: []].insert(locks.sharedUntil, at: position)
+        }
     }
 
     func release(_ locks: LockSet) {
@@ -45,6 +70,7 @@ final class LockTable {
         holderCount -= 1
         hasUnlocked = true
         for tag in locks.tags { free(tag) }
+        for tag in locks.readTags { leave(tag, sharedUntil: locks.sharedUntil) }
         if locks.isWholeShard {
             isWholeShardHeld = false
             wakeAll()
@@ -68,6 +94,18 @@ final class LockTable {
     private func free(_ tag: UInt64) {
         held[tag] = nil
         if let first = queues[tag]?.first { wake(first) }
+        if let first = readQueues[tag]?.first { wake(first) }
+    }
+
+    private func leave(_ tag: UInt64, sharedUntil time: Int64) {
+        guard let position = shared[tag]?.firstIndex(of: time) else { unreachable("only held locks are released") }
+        shared[tag]?.remove(at: position)
+        guard let earliest = shared[tag]?.first else {
+            shared[tag] = nil
+            return free(tag)
+        }
+        // Reads may have waited because a key of this holder has expired.
+        if earliest > time, let first = readQueues[tag]?.first { wake(first) }
     }
 
     // MARK: waiting
@@ -78,6 +116,7 @@ final class LockTable {
         waiters[sequence] = locks
         if locks.isWholeShard { wholeShardQueue.insert(sequence) }
         for tag in locks.tags { queues[tag, default: OrderedSet()].insert(sequence) }
+        for tag in locks.readTags { readQueues[tag, default: OrderedSet()].insert(sequence) }
     }
 
     /// Does nothing if the sequence number is not queued.
@@ -88,6 +127,10 @@ final class LockTable {
         for tag in locks.tags {
             queues[tag]?.remove(sequence)
             if queues[tag]?.isEmpty == true { queues[tag] = nil }
+        }
+        for tag in locks.readTags {
+            readQueues[tag]?.remove(sequence)
+            if readQueues[tag]?.isEmpty == true { readQueues[tag] = nil }
         }
         wakeSuccessors(of: sequence, for: locks)
     }
@@ -104,8 +147,9 @@ final class LockTable {
     }
 
     private func wakeSuccessors(of sequence: UInt64, for locks: LockSet) {
-        for tag in locks.tags where !isHeld(tag) {
-            if let next = queues[tag]?.first(skipping: { $0 <= sequence }) { wake(next) }
+        for tag in locks.tags + locks.readTags where !isHeldExclusively(tag) {
+            if !isHeld(tag), let next = queues[tag]?.first(skipping: { $0 <= sequence }) { wake(next) }
+            if let next = readQueues[tag]?.first(skipping: { $0 <= sequence }) { wake(next) }
         }
     }
 

@@ -133,11 +133,9 @@ final class OpenTransaction {
 
     // MARK: shares
 
-    private var emptyShare: Share {
-        Share(
-            client: ClientReference(owner: item.owner, incarnation: item.incarnation, connection: request.connection),
-            user: item.user, tracksAccess: item.tracksAccess, limit: request.limit)
-    }
+    var client: ClientReference { ClientReference(owner: item.owner, incarnation: item.incarnation, connection: request.connection) }
+
+    private var emptyShare: Share { Share(client: client, user: item.user, tracksAccess: item.tracksAccess, limit: request.limit) }
 
     var gatheredKeys: [(name: [UInt8], owner: ShardID)] {
         plan.gatheredKeys.map { (request.arguments[$0.index].array, $0.owner) }
@@ -173,6 +171,14 @@ final class OpenTransaction {
         }
     }()
     private lazy var replyingShardCount: Int = plan.shards.count { shard in replyingSteps.contains { $0.hasCommand(in: shard) } }
+
+    private lazy var gathersOnlyReads: Bool = {
+        let arguments: Arguments = Arguments()
+        return plan.steps.filter(\.isGathered).allSatisfy { step in
+            arguments.take(request.arguments.views, from: step.range.lowerBound, count: step.range.count)
+            return step.command.readsOnlyNamedKeys(arguments)
+        }
+    }()
 
     func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.hasCommand(in: shard) } }
 
@@ -211,7 +217,8 @@ final class OpenTransaction {
         for (index, owner) in plan.gatheredKeys where owner == shard {
             share.gatheredKeys.append(request.arguments[index].array)
             if share.bytesMax != nil {
-                share.needs.append(KeyNeed(kind: plan.overwrittenKeys.contains(index) ? .standIn : .value))
+                let need: KeyNeed = KeyNeed(kind: plan.overwrittenKeys.contains(index) ? .standIn : .value)
+                share.needs.append(gathersOnlyReads && execution.clusterVersion >= .sharedLocks ? .readValue : need)
             }
         }
         // The value of a fetched key follows its placeholder, if it has one, and so replaces that.

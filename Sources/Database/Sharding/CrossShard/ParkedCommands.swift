@@ -90,8 +90,11 @@ final class ParkedCommands {
     private func blockingLocks(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, _ execution: Execution)
         -> LockSet?
     {
+        let sharesReads: Bool = execution.clusterVersion >= .sharedLocks
+        let isRead: Bool = sharesReads && command?.scope(of: arguments) == .read
         if let command, command.placement == .firstKey {
             let tag: UInt64 = LockSet.tag(of: arguments[1], execution)
+            if isRead { return locks.excludesReads(of: tag, at: execution.now) ? LockSet(readTags: [tag]) : nil }
             return locks.isHeld(tag) ? LockSet(tags: [tag]) : nil
         }
         // A retry waits only for its id. In the queues of its keys it would hold up the first attempt, which has that id.
@@ -101,12 +104,12 @@ final class ParkedCommands {
         }
         if !locks.hasHolders { return nil }
         var wanted: LockSet = LockSet()
-        if let command { wanted.add(command, arguments, execution) }
+        if let command { wanted.add(command, arguments, isShared: isRead, execution) }
         if item.kind == .transaction {
-            wanted.add(transaction: arguments, execution)
+            wanted.add(transaction: arguments, sharesReads: sharesReads, execution)
             wanted.add(watchesOf: item.client, execution)
         }
-        if !locks.isHeld(wanted) { return nil }
+        if !locks.excludes(wanted, at: execution.now) { return nil }
         wanted.normalize()
         return wanted
     }

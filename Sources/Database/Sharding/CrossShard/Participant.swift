@@ -15,7 +15,7 @@ final class Participant {
         /// When it took its locks or, until then, when it began to wait.
         var time: Int64
         var isLocked: Bool
-        let locks: LockSet
+        var locks: LockSet
         /// Decoded, it could take many times as much memory.
         let encodedShare: [UInt8]
         var replies: (bytes: Int, isExact: Bool)?
@@ -45,6 +45,8 @@ final class Participant {
     private var reservedBytes: Int = 0
     /// What is reserved for the replies of a share's scripts, which can't be measured.
     private static let scriptReplyBytes: Int = 256 << 10
+    /// The replies of a run are produced at once, however slowly its client reads.
+    private static let runReplyBytesMax: Int = 1 << 20
 
     init(shard: ShardID, _ locks: LockTable, _ mail: TransactionMail, _ deferred: DeferredWork, _ transfers: ValueTransfers) {
         self.transfers = transfers
@@ -112,9 +114,10 @@ final class Participant {
         }
         if let refusal = refusal(of: share, execution) { return vote(refusal, name, execution) }
         let record: Record = Record(
-            sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false, locks: share.locks(execution),
+            sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false,
+            locks: wantedLocks(of: share, execution),
             encodedShare: encoded)
-        if !locks.mustWait(for: record.locks, sequence: record.sequence) { return lock(record, share, name, execution) }
+        if !mustWait(record, execution) { return lock(record, share, name, execution) }
         if !mayWait { return vote(.busy, name, execution) }
         execution.statistics.lockWaits += 1
         store(record, name, execution)
@@ -129,14 +132,26 @@ final class Participant {
         vote(refusal, name, execution)
     }
 
+    private func wantedLocks(of share: Share, _ execution: Execution) -> LockSet {
+        // Deferred work is in no queue, so overlapping reads could keep it waiting for ever.
+        let mayShare: Bool = execution.clusterVersion >= .sharedLocks && !share.watches && deferred.isEmpty(execution)
+        return mayShare ? share.locksWithSharedReads(execution) : share.locks(execution)
+    }
+
+    private func mustWait(_ record: Record, _ execution: Execution) -> Bool {
+        locks.mustWait(for: record.locks, sequence: record.sequence, at: execution.now)
+    }
+
     /// Lets a waiting share take its locks, if it can.
     func resume(_ sequence: UInt64, _ execution: Execution) {
-        guard let name = waiting[sequence], let record = records[name], !locks.mustWait(for: record.locks, sequence: sequence)
-        else {
-            return
+        guard let name = waiting[sequence], var record = records[name], !mustWait(record, execution) else { return }
+        let share: Share = record.share
+        // A gathered key may have been given a TTL meanwhile.
+        if !record.locks.readTags.isEmpty && !share.gatheredKeys.isEmpty {
+            record.locks = wantedLocks(of: share, execution)
+            if mustWait(record, execution) { return store(record, name, execution) }
         }
         execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
-        let share: Share = record.share
         if let refusal = refusal(of: share, execution) {
             vote(refusal, name, execution)
         } else {
@@ -150,7 +165,7 @@ final class Participant {
     @inline(never)
     func wakeUnblockedShares(_ execution: Execution) {
         if execution.clusterVersion < .restoredShareWakeUp { return }
-        for record in records.values where !record.isLocked && !locks.mustWait(for: record.locks, sequence: record.sequence) {
+        for record in records.values where !record.isLocked && !mustWait(record, execution) {
             locks.wake(record.sequence)
         }
     }
@@ -189,6 +204,7 @@ final class Participant {
         // The slots must not leave before the command has run.
         if record.locks.isWholeShard { execution.shard?.moves.source.abort("a database was flushed or swapped", execution) }
         (locked.isLocked, locked.time) = (true, execution.now.microseconds)
+        if !locked.locks.readTags.isEmpty { locked.locks.sharedUntil = share.nextExpiryOfReadKeys(execution) }
         if !record.isLocked { store(locked, name, execution) }
         for key in large { transfers.outgoing.add(key, for: name.home, of: name, execution) }
         vote(.locked, name, payload: withExtendedLifetime(payload) { payload.view.array }, execution)
@@ -198,6 +214,9 @@ final class Participant {
     private func reserveReplies(of share: Share, for home: ShardID, in record: inout Record, _ execution: Execution) -> String? {
         guard execution.admitsWholeReplies, let limit = share.replyBytesMax else { return nil }
         let forecast: ReplyForecast = share.forecast(limit: limit, execution)
+        if share.isRun && forecast.bytes > Participant.runReplyBytesMax {
+            return ErrorText.repliesWouldNotFit(limit: Participant.runReplyBytesMax)
+        }
         if forecast.error != nil || forecast.bytes > limit {
             execution.statistics.memoryRefusals += 1
             return forecast.error ?? ErrorText.repliesWouldNotFit(limit: limit)

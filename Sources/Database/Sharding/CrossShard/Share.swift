@@ -146,14 +146,16 @@ struct Share {
         return !needs.hasHeldKey && needs.slots.allSatisfy(shard.serves)
     }
 
-    /// Whether a client is blocked on a key of the commands. It would be served only after the last of them.
+    /// Whether a client is blocked on a key of the writes. It would be served only after the last of them.
     func hasBlockedClient(_ execution: Execution) -> Bool {
         if execution.waiters.isEmpty { return false }
         let arguments: Arguments = Arguments()
         return calls.contains { call in
             call.read(into: arguments)
-            let keys: [Int] =
-                execution.table.command(for: arguments.views)?.takeUnretainedValue().routingKeys(in: arguments) ?? []
+            guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue(),
+                command.scope(of: arguments) != .read
+            else { return false }
+            let keys: [Int] = command.routingKeys(in: arguments)
             return withExtendedLifetime(call) {
                 keys.contains { execution.waiters.hasWaiters(on: arguments[$0], in: call.database) }
             }

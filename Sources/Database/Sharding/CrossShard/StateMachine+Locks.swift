@@ -107,16 +107,16 @@ extension StateMachine {
     // MARK: reads
 
     /// Whether a read must go through the log, because a transaction may have changed its keys in other shards already, or
-    /// because its slots have moved.
+    /// because its slots have moved. The locks of other reads don't count.
     ///
     /// - Parameter command: nil for a `TransactionItem`.
     package func isLocked(_ command: Command?, _ arguments: Arguments) -> Bool {
         if let shard, shard.mayBounce, !isOwned(command, arguments, shard) { return true }
         guard let locks = execution.heldLocks else { return false }
-        if command?.placement == .firstKey { return locks.isHeld(LockSet.tag(of: arguments[1], execution)) }
+        if command?.placement == .firstKey { return locks.excludesReads(of: LockSet.tag(of: arguments[1], execution), at: time) }
         var wanted: LockSet = LockSet()
         if let command { wanted.add(command, arguments, execution) } else { wanted.add(transaction: arguments, execution) }
-        return locks.isHeld(wanted)
+        return locks.excludes(LockSet(isWholeShard: wanted.isWholeShard, readTags: wanted.tags), at: time)
     }
 
     private func isOwned(_ command: Command?, _ arguments: Arguments, _ shard: ShardState) -> Bool {

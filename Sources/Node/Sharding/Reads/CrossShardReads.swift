@@ -8,7 +8,7 @@ final class CrossShardReads {
     /// Runs a waiting request as a transaction.
     typealias Fallback = (Command, StoredRequest, ClientConnection) -> Void
 
-    /// Keys that keep changing need locks.
+    /// Keys that keep changing need shared locks.
     static let roundsMax: Int = 3
     private static let sparesMax: Int = 128
 

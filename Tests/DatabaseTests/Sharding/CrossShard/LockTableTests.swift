@@ -14,6 +14,55 @@ import Testing
 
     private func woken() -> [UInt64] { Array(AnyIterator(table.takeCandidate)) }
 
+    private func mustWait(_ locks: LockSet, _ sequence: UInt64, at milliseconds: Int64 = 0) -> Bool {
+        table.mustWait(for: locks, sequence: sequence, at: WallTime(microseconds: milliseconds * 1000))
+    }
+
+    @Test func readerPassesOnlyOtherReaders() {
+        let read = LockSet(readTags: [1])
+        table.acquire(two)
+        table.acquire(read)
+        table.enqueue(1, for: LockSet(readTags: [1, 2]))
+        table.enqueue(3, for: one)
+        expectEqual([mustWait(read, 2), mustWait(one, 3), mustWait(read, 4)], [false, true, true])
+        table.release(read)
+        #expect(mustWait(one, 3))
+    }
+
+    @Test(arguments: 0..<UInt64(20)) func noWaiterIsLeftAsleep(seed: UInt64) {
+        var random = RandomGenerator(seed: seed)
+        var (holders, waiting): ([LockSet], [UInt64: LockSet]) = ([], [:])
+        for sequence: UInt64 in 1...200 {
+            let now = Int64(sequence)
+            func tryToLock(_ number: UInt64) {
+                guard var locks = waiting[number], !mustWait(locks, number, at: now) else { return }
+                if random.chance(1, in: 2) { locks.sharedUntil = now + Int64(random.index(below: 6)) }
+                #expect(holders.allSatisfy { Set($0.tags).isDisjoint(with: locks.tags + locks.readTags) })
+                #expect(holders.allSatisfy { Set($0.readTags).isDisjoint(with: locks.tags) })
+                table.acquire(locks)
+                table.dequeue(number)
+                holders.append(locks)
+                waiting[number] = nil
+            }
+            if random.chance(1, in: 2) {
+                var locks = LockSet(readTags: [UInt64(random.index(below: 3)), UInt64(random.index(below: 4))])
+                if random.chance(1, in: 3) { locks.tags = [UInt64(random.index(below: 4))] }
+                locks.normalize()
+                waiting[sequence] = locks
+                table.enqueue(sequence, for: locks)
+                tryToLock(sequence)
+            } else if random.chance(1, in: 5), !waiting.isEmpty {
+                let number = waiting.keys.sorted()[random.index(below: waiting.count)]
+                waiting[number] = nil
+                table.dequeue(number)
+            } else if !holders.isEmpty {
+                table.release(holders.remove(at: random.index(below: holders.count)))
+            }
+            while let number = table.takeCandidate() { tryToLock(number) }
+            #expect(waiting.allSatisfy { mustWait($0.value, $0.key, at: now) })
+        }
+    }
+
     @Test func unlockWakesWaitersOnlyWhileTheirTagIsFree() {
         table.acquire(one)
         for sequence: UInt64 in 1...4 { table.enqueue(sequence, for: one) }
@@ -38,7 +87,7 @@ import Testing
         #expect(woken().isEmpty)
         table.release(two)
         expectEqual(woken(), [5])
-        expectEqual([table.mustWait(for: whole, sequence: 5), table.mustWait(for: one, sequence: 6)], [false, true])
+        expectEqual([mustWait(whole, 5), mustWait(one, 6)], [false, true])
         table.dequeue(5)
         expectEqual(woken(), [6])
         table.acquire(whole)

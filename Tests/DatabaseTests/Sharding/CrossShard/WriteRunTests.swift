@@ -51,6 +51,24 @@ import Testing
         expectEqual(cluster.settle(), [":0|*3|+OK|+OK|+OK"])
     }
 
+    @Test func runWithLargeRepliesIsRefusedWithoutAnOutOfMemoryCount() {
+        let cluster: ThreeShards = .withOptions()
+        cluster.run("setrange a 600000 x")
+        for shard in cluster.shards { shard.execution.budget.workBytes = 1 << 30 }
+        startRun(["incr b", "get a", "get a"], in: cluster)
+        expectLines(cluster.settle(), "-EXECABORT…")
+        expectEqual(cluster.run("exists b"), ":0")
+        expectEqual(cluster[2].execution.statistics.memoryRefusals, 0)
+    }
+
+    @Test func commandThatExceedsTheMemoryLimitDoesNotStopItsRun() {
+        let cluster: ThreeShards = .withOptions()
+        for shard in cluster.shards { shard.execution.budget.workBytes = 1 << 30 }
+        cluster[2].execution.budget.nodeCeiling = cluster[2].execution.budget.charged + 1 << 20
+        startRun(["incr b", "setrange a 100000000 x", "exists a"], in: cluster)
+        expectLines(cluster.settle(), ":0|*3|:1|-OOM…|:0")
+    }
+
     @Test func groupHasAHomeWithoutKeysAndAShortTimeout() {
         let cluster: ThreeShards = .withOptions(reloads: true)
         cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited, home: .first, isGroup: true)
