@@ -4,7 +4,7 @@ Both clusters run side by side and take turns, and the client uses the ordinary 
 rounds' ratios. With --before, the other side is three shards of an earlier build instead.
 
 --hot-keys draws the keys from a Zipf distribution with exponent 0.99. Each load has 50 clients, and 10 more write to the same keys
-while they read. Its goal is a ratio of 0.8 to the earlier build.
+while they read. In the loads with 5 % writes, the 50 clients send those themselves. With --before, the goal is a ratio of 0.8.
 
 Needs a release build (BIN names another directory), redis-benchmark and redis-py. Writes below TMPDIR or /var/tmp.
 """
@@ -31,6 +31,7 @@ KEYS: int = 100_000
 VALUE: str = "x" * 64
 OK: bytes = b"+OK\r\n"
 BULK: bytes = b"$64\r\n%s\r\n" % VALUE.encode()
+TEN_BULKS: bytes = b"*10\r\n" + BULK * 10
 HOT_SECONDS: float = 1
 HOT_GOAL: float = 0.8
 ZIPF_WEIGHTS: list[float] = list(
@@ -94,17 +95,15 @@ def pipeline(
 class HotClient:
     """Sends prepared pipelines, one at a time. All keys exist, so the replies are known."""
 
-    def __init__(self, node: Node, requests: list[bytes], expected: bytes) -> None:
-        self.socket, self.requests, self.expected = (
-            node.connect(30).socket,
-            requests,
-            expected,
-        )
-        self.received, self.answered = b"", 0
+    def __init__(self, node: Node, requests: list[tuple[bytes, bytes]]) -> None:
+        """Each request comes with its replies."""
+        self.socket, self.requests = node.connect(30).socket, requests
+        self.expected, self.received, self.answered = b"", b"", 0
 
     def send(self) -> None:
         self.received = b""
-        self.socket.sendall(random.choice(self.requests))
+        request, self.expected = random.choice(self.requests)
+        self.socket.sendall(request)
 
     def receive(self) -> bool:
         """Returns whether the replies are complete."""
@@ -116,7 +115,9 @@ class HotClient:
         return self.received == self.expected
 
 
-def hot_requests(command: str, keys: int, depth: int) -> list[bytes]:
+def hot_requests(
+    command: str, reply: bytes, keys: int, depth: int
+) -> list[tuple[bytes, bytes]]:
     values = [VALUE] if command.endswith("SET") else []
 
     def one() -> bytes:
@@ -126,19 +127,30 @@ def hot_requests(command: str, keys: int, depth: int) -> list[bytes]:
         )
 
     return [
-        b"".join(one() for _ in range(depth)) for _ in range(max(100, 4000 // depth))
+        (b"".join(one() for _ in range(depth)), reply * depth)
+        for _ in range(max(100, 4000 // depth))
     ]
 
 
 def hot(
-    command: str, reply: bytes, keys: int = 1, depth: int = 1
+    command: str,
+    reply: bytes,
+    keys: int = 1,
+    depth: int = 1,
+    mixed_with: tuple[str, int] | None = None,
 ) -> Callable[[Node], float]:
+    """mixed_with is a write and its number of keys, for 5 % of the requests."""
+
     def measure(node: Node) -> float:
-        requests, writes = hot_requests(command, keys, depth), hot_requests("SET", 1, 1)
-        measured = [HotClient(node, requests, reply * depth) for _ in range(50)]
+        requests = hot_requests(command, reply, keys, depth)
+        write, written_keys = mixed_with or ("SET", 1)
+        writes = hot_requests(write, OK, written_keys, 1)
+        if mixed_with:
+            requests += writes[: len(requests) // 19]
+        measured = [HotClient(node, requests) for _ in range(50)]
         writers = [
-            HotClient(node, writes, OK)
-            for _ in range(10 if command.endswith("GET") else 0)
+            HotClient(node, writes)
+            for _ in range(10 if command.endswith("GET") and not mixed_with else 0)
         ]
         begun = time.perf_counter()
         with selectors.DefaultSelector() as selector:
@@ -182,7 +194,13 @@ HOT_LOADS: dict[str, Load] = {
     "GET, pipeline 16": Load(hot("GET", BULK, depth=16)),
     "SET, pipeline 16": Load(hot("SET", OK, depth=16)),
     "SET, pipeline 128": Load(hot("SET", OK, depth=128)),
-    "MGET of 10 keys": Load(hot("MGET", b"*10\r\n" + BULK * 10, keys=10)),
+    "MGET of 10 keys": Load(hot("MGET", TEN_BULKS, keys=10)),
+    "MGET of 10 keys, 5 % SET": Load(
+        hot("MGET", TEN_BULKS, keys=10, mixed_with=("SET", 1)), 0.35
+    ),
+    "MGET of 10 keys, 5 % MSET": Load(
+        hot("MGET", TEN_BULKS, keys=10, mixed_with=("MSET", 10))
+    ),
     "MSET of 10 keys": Load(hot("MSET", OK, keys=10)),
 }
 
