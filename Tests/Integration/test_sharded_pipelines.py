@@ -1,6 +1,9 @@
 """A plain client's pipelines on three shards take few log entries."""
 
+import concurrent.futures
+import random
 import statistics
+import threading
 
 import pytest
 from harness import shard_of, until
@@ -65,6 +68,67 @@ def test_reads_and_read_only_transactions_take_no_entries(shards):
         assert total(shards, "cross_shard_commits") == commits
 
 
+def test_readers_of_one_key_stop_taking_locks_after_the_last_write(shards):
+    nodes, stop = list(shards), threading.Event()
+
+    def read(number):
+        with nodes[number % 3].connect() as connection:
+            while not stop.is_set():
+                connection.ask("MGET", KEYS[0], *KEYS[8 * number + 16 :][:8])
+
+    def write_until_reads_lock():
+        nodes[0].ask("MSET", *(word for key in KEYS[:16] for word in (key, 1)))
+        return total(shards, "cross_shard_read_fallbacks") >= 20
+
+    def reads_take_no_entries():
+        before, reads = (
+            total(shards, "entries_proposed"),
+            total(shards, "cross_shard_reads"),
+        )
+        until(
+            "200 more reads", lambda: total(shards, "cross_shard_reads") > reads + 200
+        )
+        return total(shards, "entries_proposed") == before
+
+    with concurrent.futures.ThreadPoolExecutor(20) as pool:
+        readers = [pool.submit(read, number) for number in range(20)]
+        try:
+            until("reads have met the locks of a write", write_until_reads_lock)
+            until("reads take no log entries", reads_take_no_entries)
+        finally:
+            stop.set()
+    for reader in readers:
+        reader.result()
+
+
+def test_a_mixed_pipeline_takes_few_entries_in_strict_order(shards):
+    draw = random.Random(1)
+    commands = [
+        ("SET", key, key) if draw.random() < 0.2 else ("GET", key)
+        for key in draw.choices(KEYS, k=200)
+    ]
+    expected = ["OK" if name == "SET" else key for name, key, *_ in commands]
+    with shards.leader().connect() as connection:
+        connection.ask("MSET", *(word for key in KEYS for word in (key, key)))
+        assert entries(shards, connection, commands, expected) <= 10
+
+
+def test_the_check_recommends_per_slot_order_for_mixed_pipelines(new_cluster):
+    cluster = new_cluster(nodes=1).up()
+
+    def is_recommended():
+        return "per-slot" in cluster.kvctl("shard", "check", "--observe", 0).stdout
+
+    with cluster.leader().connect() as connection:
+        connection.ask_all([("SET", key, 1) for key in KEYS])
+        connection.ask_all([("GET", key) for key in KEYS])
+        assert not is_recommended()
+        connection.ask_all([(name, key) for key in KEYS for name in ("INCR", "GET")])
+        assert is_recommended()
+        connection.ask("CONFIG", "SET", "pipeline-order", "per-slot")
+        assert not is_recommended()
+
+
 def test_per_slot_order_takes_one_entry_in_each_shard(shards):
     commands = [
         command for key in KEYS[:16] for command in (("SET", key, 1), ("INCR", key))
@@ -80,4 +144,6 @@ def test_a_client_that_writes_and_closes_has_all_its_writes_executed(shards):
     for _ in range(20):
         with node.connect() as connection:
             connection.send(*(("INCR", key) for key in KEYS[:10]), ("QUIT",))
-    until("all writes are executed", lambda: node.ask("MGET", *KEYS[:10]) == ["20"] * 10)
+    until(
+        "all writes are executed", lambda: node.ask("MGET", *KEYS[:10]) == ["20"] * 10
+    )

@@ -42,11 +42,11 @@ final class ListApplication: Application {
         if client.index != perSlotClient && client.random.chance(1, in: 6) { return sendContestedRun(from: client, to: buffer) }
         let isPerSlot: Bool = client.index == perSlotClient
         if isPerSlot { client.send("KV.PIPELINE PER-SLOT", .any, to: buffer) }
-        // Only reads or only appends make a run in strict order. Per-slot order says nothing about commands on several lists.
+        // Only plain reads and appends make a run in strict order. Per-slot order says nothing about commands on several lists.
         let kinds: [Int] =
             isPerSlot
             ? client.random.choice(of: [[3], [0, 0, 0, 3, 3, 3, 3, 9, 9, 15]])
-            : client.random.choice(of: [[3], [0, 10], Array(0..<16), Array(0..<16), Array(0..<16)])
+            : client.random.choice(of: [[3], [0, 10], [0, 3, 3, 10], Array(0..<16), Array(0..<16), Array(0..<16)])
         for _ in 0...client.random.index(below: kinds.count < 16 ? 10 : min(options.pipelineMax + 1, 6)) {
             let list: Int = client.random.index(below: keys.count)
             switch client.random.choice(of: kinds) {

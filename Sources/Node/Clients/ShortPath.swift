@@ -66,6 +66,7 @@ final class ShortPath {
             if connection.requests.hasOnly(.read) { return read(command, arguments, from: connection, in: &run) }
             // A read follows its connection's unanswered writes through the log.
             markCoverage("readBehindWrites")
+            replica.noteMixedPipeline(reads: 1)
         }
         return write(command, arguments, from: connection)
     }

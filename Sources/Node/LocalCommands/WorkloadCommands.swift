@@ -36,6 +36,7 @@ struct WorkloadCommands: LocalCommandFamily {
             ("node", Int(node.id.rawValue)), ("seconds", node.uptimeSeconds - workload.start.seconds),
             // CONFIG RESETSTAT may have cleared the count.
             ("commands", commands >= workload.start.commands ? commands - workload.start.commands : commands),
+            ("mixed-reads", workload.mixedReadCount),
             ("transactions", workload.transactionCount), ("scripts", workload.scriptCount), ("dropped", workload.droppedCount),
             ("log-readers", lastCommands.count { context.traits.local($0) == .snapshotLog }),
             ("exports", clients.count { $0.tracking?.options.contains(.groups) == true }),

@@ -136,6 +136,9 @@ final class Replica: NodeComponent {
         execution.workload.note(command, arguments, at: context.now.wall, execution)
     }
 
+    @inline(never)
+    func noteMixedPipeline(reads: Int) { machine.execution.workload.mixedReadCount &+= reads }
+
     func noteKeys(ofTransaction arguments: Arguments) {
         machine.execution.workload.note(transaction: arguments, at: context.now.wall, machine.execution)
     }

@@ -105,7 +105,10 @@ final class OwnShard: ShardEndpoint {
         // subscribers on another connection.
         let followsWrites: Bool =
             !connection.requests.hasOnly(.read) || command.flags.contains(.pubsub) && proposer.queue.bytes > 0
-        if followsWrites { markCoverage("readBehindWrites") }
+        if followsWrites {
+            markCoverage("readBehindWrites")
+            replica.noteMixedPipeline(reads: min(1, connection.requests.count(.logged)))
+        }
         return !followsWrites
     }
 

@@ -160,7 +160,7 @@ final class CrossShardCommands {
         }
     }
 
-    /// Sends the writes of a run as one transaction that waits for no lock. Its shards have cluster version 6.
+    /// Sends a run with writes as one transaction that waits for no lock. Its shards have cluster version 6.
     func tryTransaction(
         _ run: CommandRun, for connection: ClientConnection, then completion: @escaping (TransactionOutcome) -> Void
     ) {

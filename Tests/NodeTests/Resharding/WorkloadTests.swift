@@ -72,6 +72,17 @@ import Testing
         expectEqual(all.first?.group.kind, .undeclared)
     }
 
+    @Test func readsThatFollowAnUnansweredWriteAreCounted() {
+        console.expect(
+            """
+            SET a 1 => +OK
+            GET a\r\nGET a => 1 1
+            KV.SHARD WORKLOAD => [… mixed-reads :0 …]
+            SET a 2\r\nGET a\r\nGET a => +OK 2 2
+            KV.SHARD WORKLOAD => [… mixed-reads :2 …]
+            """)
+    }
+
     @Test func theNodeReportsItsWorkloadAndPrefixes() {
         console.expect(
             """

@@ -176,6 +176,18 @@ extension ShardedClient {
         expectEqual(client.statistics.crossShardReadFallbacks, 1)
     }
 
+    @Test func readThatHoldsLocksDelaysNoOtherRead() {
+        lockKeyAndPauseItsHome()
+        let (first, second): (ShardedClient, ShardedClient) = (ShardedClient(cluster, on: 1), ShardedClient(cluster, on: 1))
+        expectEqual(first("MGET c a"), "")
+        expectEqual(state(1).shard!.transactions.lockCount, 1)
+        let before: UInt64 = entryCount
+        expectEqual(second("MGET c d", "GET c"), "*2 $-1 $-1 $-1")
+        expectEqual([second.statistics.crossShardReadFallbacks, entryCount], [1, before])
+        cluster.paused = []
+        expectEqual(first(), "*2 $-1 1")
+    }
+
     @Test func readOnlyTransactionsInOneOtherShardWriteToNoLog() {
         fill()
         let (client, before): (ShardedClient, UInt64) = (ShardedClient(cluster), entryCount)
@@ -276,6 +288,65 @@ extension ShardedClient {
         expectEqual(admitted(after: 0), 4)
     }
 
+    // MARK: reads and writes together
+
+    /// Every fifth command increments a counter, and the others read one. The counters begin at 0, and outlast the pipeline.
+    private func mixed(_ count: Int, on keys: [String], _ values: inout [String: Int]) -> (commands: [String], replies: String) {
+        var (commands, replies): ([String], [String]) = ([], [])
+        for number in 0..<count {
+            let key: String = keys[number % keys.count]
+            if number % 5 == 0 { values[key, default: 0] += 1 }
+            commands.append(number % 5 == 0 ? "INCR \(key)" : "GET \(key)")
+            replies.append(values[key].map { number % 5 == 0 ? ":\($0)" : "\($0)" } ?? "$-1")
+        }
+        return (commands, replies.joined(separator: " "))
+    }
+
+    @Test(arguments: 0..<3) func fiveMixedPipelinesTakeAtMost50Entries(origin: Int) {
+        let (client, before): (ShardedClient, UInt64) = (ShardedClient(cluster, on: origin), entryCount)
+        var values: [String: Int] = [:]
+        for _ in 0..<5 {
+            let (commands, replies): ([String], String) = mixed(200, on: ["b", "c", "a", "f", "g", "d"], &values)
+            expectEqual(client(commands.joined(separator: "\r\n")), replies)
+        }
+        #expect(entryCount - before <= 50)
+        expectEqual([client.statistics.pipelineRuns, client.statistics.pipelineRunFallbacks], [5, 0])
+    }
+
+    @Test func mixedRunRepliesInTheConnectionsProtocol() {
+        let client: ShardedClient = ShardedClient(cluster)
+        client("HELLO 3", "SELECT 2", "HSET a x 1")
+        let commands: [String] = (0..<20).flatMap { _ in ["ZADD b 1 x", "HGETALL a", "GET c", "ZSCORE b x", "GET a"] }
+        expectLines([client.pipeline(commands)], ":1 %1 x 1 _ ,1 -WRONGTYPE… :0 %1 x 1 _ ,1 -WRONGTYPE…")
+        expectEqual(client.statistics.pipelineRuns, 1)
+    }
+
+    @Test func fewWritesAmongManyReadsTakeNoLocks() {
+        let client: ShardedClient = ShardedClient(cluster)
+        let reads: [String] = (0..<50).flatMap { _ in ["EXISTS b", "EXISTS a"] }
+        let replies: String = client.pipeline(reads + ["MSET b 1 f 1", "SET a 1"] + reads)
+        expectEqual(replies.split(separator: " +OK +OK ").map { Set($0.split(separator: " ")) }, [[":0"], [":1"]])
+        expectEqual([client.statistics.pipelineRuns, state(0).execution.statistics.transactionsCommitted], [2, 0])
+    }
+
+    @Test func mixedRunThatMeetsALockKeepsItsOrderAndItsReadRuns() {
+        lockKeyAndPauseItsHome()
+        let client: ShardedClient = ShardedClient(cluster, on: 1)
+        var values: [String: Int] = [:]
+        let (commands, replies): ([String], String) = mixed(100, on: ["c", "d"], &values)
+        expectEqual(joined(client.pipeline(commands + ["GET a", "INCR c"]), client.wait()), replies)
+        #expect(client.statistics.pipelineRuns > 20)
+        cluster.paused = []
+        expectEqual(client(), "1 :11")
+    }
+
+    @Test func mixedRunMayReadAKeyThatAClientIsBlockedOn() {
+        let (worker, client): (ShardedClient, ShardedClient) = (ShardedClient(cluster), ShardedClient(cluster))
+        expectEqual(worker("BLPOP a 0"), "")
+        expectLines([client.pipeline((0..<20).flatMap { _ in ["INCR b", "LLEN a"] })], ":1 :0 …:20 :0")
+        expectEqual([client.statistics.pipelineRuns, client.statistics.pipelineRunFallbacks], [1, 0])
+    }
+
     // MARK: per-slot order
 
     @Test func connectionOverridesTheClustersOrder() {
@@ -356,6 +427,15 @@ extension ShardedClient {
         expectEqual(leader.info()["lease_read_batches"], "0")
         expectEqual(relaxed("GET a"), "$-1")
         expectEqual(leader.info()["lease_read_batches"], "1")
+    }
+
+    @Test func shardOfVersion6GetsNoMixedRun() throws {
+        let old: Release = Release(name: "old", semantics: Array(Release.current.semantics.prefix(6)))
+        let cluster: MiniCluster = try .serving(shards: 2) { if $0.id.shard.rawValue == 1 { $0.release = old } }
+        cluster.skip(milliseconds: 1_500)
+        let client: ShardedClient = ShardedClient(cluster)
+        expectLines([client.pipeline((0..<20).flatMap { _ in ["INCR b", "LLEN a"] }) + client.wait()], ":1 :0 …:20 :0")
+        expectEqual(client.statistics.pipelineRuns, 0)
     }
 
     @Test func shardOfAnEarlierReleaseGetsNoRunsAndNoOrder() throws {

@@ -42,6 +42,7 @@ struct ShardCheck {
         if isShown && monotonicNow() < deadline { Console.output("watching the clients for \(seconds) s…\n") }
         while monotonicNow() < deadline { poll(nil, 0, 50) }
         askNodes(service, needsAll: seconds > 0)
+        try checkPipelineOrder(service)
         assess(under: rules)
     }
 
@@ -117,6 +118,18 @@ struct ShardCheck {
                 "scripts use more combinations of prefixes than the \(Workload.groupsMax) that a node remembers; check again after "
                     + "applying the rules")
         }
+    }
+
+    /// Only the operator knows whether an application relies on the order of a pipeline, so this is a note and is never applied.
+    private mutating func checkPipelineOrder(_ service: ShardService) throws(Failure) {
+        let name: String = "pipeline-order"
+        guard report.hasMixedPipelines,
+            try service.send(service.firstShard, ["CONFIG", "GET", name])?.value(named: name)?.text == "strict"
+        else { return }
+        fixedNotes.append(
+            "clients mix reads and writes in their pipelines, as those do that share one connection among requests. That is slower "
+                + "on several shards. If they don't rely on the order of pipelined commands on different keys, run "
+                + "'CONFIG SET \(name) per-slot'")
     }
 
     private mutating func addUnchecked(_ text: String, isFinding: Bool) {

@@ -23,6 +23,10 @@ package struct WorkloadReport {
     private(set) var transactions: Int = 0
     private(set) var scripts: Int = 0
     private(set) var dropped: Int = 0
+    private var mixedReads: Int = 0
+
+    /// Whether at least 100 commands, and one in a hundred, were reads in a pipeline with writes.
+    var hasMixedPipelines: Bool { mixedReads >= max(100, commands / 100) }
 
     package init() {}
 
@@ -41,6 +45,8 @@ package struct WorkloadReport {
         transactions += try number("transactions")
         scripts += try number("scripts")
         dropped += try number("dropped")
+        // An earlier release doesn't count them.
+        mixedReads += reply.number(named: "mixed-reads") ?? 0
         for element in groups {
             guard let parts = element.elements, parts.count >= 8, let kind = parts[0].text.flatMap(KeyGroup.Kind.init),
                 case .integer(let calls) = parts[2], case .integer(let idle) = parts[3]

@@ -28,6 +28,8 @@ package final class Workload {
     private var inspections: Int = 0
     /// The scripts that this node's clients have run outside of transactions.
     package private(set) var scriptCount: Int = 0
+    /// About how many reads this node's clients have pipelined together with writes.
+    package var mixedReadCount: Int = 0
     /// How often a group of a script or pattern was dropped for lack of space.
     package private(set) var droppedCount: Int = 0
     /// The last script or SORT that was refused for its keys, and the command of `kvctl` that its error has suggested.

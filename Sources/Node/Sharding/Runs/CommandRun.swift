@@ -51,6 +51,12 @@ final class CommandRun {
     }
 
     var count: Int { entries.count }
+    /// Whether it has both reads and writes.
+    var isMixed: Bool { !isRead && entries.contains(where: \.isRead) }
+    /// How often a command could neither be sent together with the one before, nor join its read run.
+    var waitCount: Int {
+        zip(entries, entries.dropFirst()).count { $0.isRead != $1.isRead || !$0.isRead && $0.shard.rawValue != $1.shard.rawValue }
+    }
     var inputBytes: Int { entries.reduce(0) { $0 + $1.inputBytes } }
 
     /// Empties it for another request.

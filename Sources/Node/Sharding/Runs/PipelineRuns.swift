@@ -51,7 +51,7 @@ final class PipelineRuns {
             collector.allowsRun(of: connection), let run = collector.collect(from: input, of: connection, order)
         else { return false }
         if order == .strict && !run.isRead && !backoff.admitRun(at: context.now.instant) {
-            connection.runs.resumesAt = connection.bytesIn - UInt64(input.count - run.inputBytes)
+            connection.runs.giveUp(run, at: connection.bytesIn - UInt64(input.count))
             return false
         }
         // The parser may have seen the beginning of the first command.
@@ -92,7 +92,7 @@ final class PipelineRuns {
 
     private func isRefused(_ run: CommandRun) -> Bool { shards.refusal(by: run.shards, isWrite: false) != nil }
 
-    // MARK: writes in strict order
+    // MARK: runs with writes in strict order
 
     private func transact(_ run: CommandRun, for connection: ClientConnection) {
         crossShard.tryTransaction(run, for: connection) { [unowned self, id = connection.id] outcome in
@@ -183,11 +183,11 @@ final class PipelineRuns {
         withExtendedLifetime(run) { connection.input.consume(inputBytes) }
     }
 
-    /// Ends a run after these commands. The next read, or all of its writes, are sent one by one.
+    /// Ends a run after these commands. The next read, or all of its writes, are sent without it.
     private func fallBack(after answered: Range<Int>, of run: CommandRun, for connection: ClientConnection) {
         finish(answered, of: run, for: connection)
-        let skippedBytes: Int = run.isRead ? 1 : run.inputBytes
-        connection.runs.resumesAt = connection.bytesIn - UInt64(connection.input.count) + UInt64(skippedBytes)
+        let position: UInt64 = connection.bytesIn - UInt64(connection.input.count)
+        if run.isRead { connection.runs.resumesAt = position + 1 } else { connection.runs.giveUp(run, at: position) }
         context.statistics.pipelineRunFallbacks += 1
     }
 }

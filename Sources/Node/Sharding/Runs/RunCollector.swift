@@ -10,6 +10,16 @@ struct RunState {
     var isExpected: Bool = false
     /// The commands that begin before this position in the input stream are sent one by one.
     var resumesAt: UInt64 = 0
+    /// In strict order, a run that begins before this position has only reads or only writes.
+    var mixesFrom: UInt64 = 0
+
+    /// Call when a run with writes is not sent as a transaction. The reads of a mixed one may still form runs of their own.
+    ///
+    /// - Parameter start: its position in the input stream.
+    mutating func giveUp(_ run: CommandRun, at start: UInt64) {
+        let end: UInt64 = start + UInt64(run.inputBytes)
+        if run.isMixed { mixesFrom = end } else { resumesAt = end }
+    }
 }
 
 /// Finds the run at the front of a connection's input. It ends before any command that would not simply be sent to its shard, so
@@ -49,13 +59,41 @@ final class RunCollector {
     ///
     /// - Parameter input: all of the connection's input that has not been dispatched.
     func collect(from input: ByteView, of connection: ClientConnection, _ order: PipelineOrder) -> CommandRun? {
+        let start: UInt64 = connection.bytesIn - UInt64(input.count)
+        let mayMix: Bool = order == .perSlot || start >= connection.runs.mixesFrom
+        var run: CommandRun = search(input, of: connection, Search(order: order, mayMix: mayMix))
+        if order == .strict && run.isMixed {
+            replica.noteMixedPipeline(reads: run.entries.count(where: \.isRead))
+            if suitsTransaction(mixed: run) { return run }
+            connection.runs.giveUp(run, at: start)
+            run = search(input, of: connection, Search(order: order, mayMix: false))
+        }
+        let changesMin: Int =
+            order == .perSlot ? 1 : run.isRead ? RunCollector.readChangesMin : context.options.limits.writeRunChangesMin
+        if run.shardChanges >= changesMin { return run }
+        connection.runs.isExpected = false
+        connection.runs.resumesAt = start + UInt64(run.inputBytes)
+        return nil
+    }
+
+    /// A few writes among many reads are better sent alone, because read runs take no locks. A shard that is only read must
+    /// take the writes to its log too.
+    private func suitsTransaction(mixed run: CommandRun) -> Bool {
+        min(run.shardChanges, run.waitCount) >= context.options.limits.writeRunChangesMin && replica.clusterVersion >= .mixedRuns
+            && run.shards.allSatisfy { shard in
+                isReady(shard, forWrites: true) && shards.session(of: shard).map { $0.clusterVersion >= .mixedRuns } != false
+            }
+    }
+
+    /// The longest run at the front of the input.
+    private func search(_ input: ByteView, of connection: ClientConnection, _ initial: Search) -> CommandRun {
         let limits: NodeLimits = context.options.limits
         let bytesMax: Int = min(CommandRun.bytesMax, limits.commandBytesMax, context.account.shareBytes / 4)
         let run: CommandRun = CommandRun(connection.item(.command), context)
         var parser: RequestParser = RequestParser(limits: connection.parser.limits)
         var rest: ByteView = input.slice(0, min(input.count, bytesMax))
-        var state: Search = Search(order: order)
-        if order == .perSlot { connection.shardRouting.window.beginRound() }
+        var state: Search = initial
+        if state.order == .perSlot { connection.shardRouting.window.beginRound() }
         while run.count < min(CommandRun.commandsMax, limits.clientProposalsMax),
             case .command(let consumed) = parser.next(in: rest, arguments: arguments),
             let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
@@ -63,15 +101,13 @@ final class RunCollector {
         {
             rest = rest.dropFirst(consumed)
         }
-        let changesMin: Int = order == .perSlot ? 1 : run.isRead ? RunCollector.readChangesMin : limits.writeRunChangesMin
-        if run.shardChanges >= changesMin { return run }
-        connection.runs.isExpected = false
-        connection.runs.resumesAt = connection.bytesIn - UInt64(input.count - run.inputBytes)
-        return nil
+        return run
     }
 
     private struct Search {
         let order: PipelineOrder
+        /// Whether the run may have both reads and writes.
+        let mayMix: Bool
         /// How many commands reply with stored data.
         var dataReplies: Int = 0
         /// The shards that are known to take reads, and writes.
@@ -89,7 +125,7 @@ final class RunCollector {
         let isRead: Bool = !command.runsScript && command.scope(of: arguments) == .read
         let returnsData: Bool = command.repliesWithStoredData(arguments)
         if search.order == .strict {
-            if run.count > 0 && isRead != run.isRead || !isRead && returnsData { return false }
+            if !search.mayMix && run.count > 0 && isRead != run.isRead || !isRead && returnsData { return false }
         } else if !isRead || !run.isRead {
             // A shard can't stop in the middle of its log, so the number of replies must bound their size.
             if !connection.shardRouting.window.admits(search.dataReplies) { return false }
