@@ -22,6 +22,9 @@ enum AccessFlags {
         help:
             "Replace all users with those in --aclfile, once a quorum of the nodes (of shard 0) runs with this option and the same "
             + "users. It works once; to use it again, first start the nodes without it.")
+    static let resetUser: Option<String> = Option<String>(
+        "reset-user", placeholder: "name",
+        help: "Like --reset-users, but replace or add only this user, with its line in --aclfile. All other users stay.")
     static let protectedMode = Option<Answer>(
         "protected-mode", placeholder: "yes|no",
         help:
@@ -33,17 +36,25 @@ enum AccessFlags {
         access.protectedMode = values[ifGiven: protectedMode].map { $0 == .yes }
         access.protectsNewCluster = true
         access.secret = (0..<4).flatMap { _ in withUnsafeBytes(of: SystemClock.entropy()) { Array($0) } }
+        let resetName: String? = values[ifGiven: resetUser]
+        if resetName != nil && values[resetUsers] {
+            return Options.Problem(message: "use --reset-user or --reset-users, not both")
+        }
         do {
             // The password file may stay in the configuration during a reset.
-            switch (values[resetUsers] ? nil : values[ifGiven: passwordFile], values[ifGiven: usersFile]) {
+            switch (values[resetUsers] || resetName != nil ? nil : values[ifGiven: passwordFile], values[ifGiven: usersFile]) {
             case (nil, nil): break
             case (let path?, nil): access.begin(withPassword: try password(in: path, warnings: &warnings), commands: .standard)
             case (nil, let path?):
                 let text: [UInt8] = try UsersFile.readUsers(path)
-                if let warning = try access.begin(withFile: text, path: path, commands: .standard) { warnings.append(warning) }
+                let warning: String? = try access.begin(withFile: text, path: path, commands: .standard)
+                if let warning, resetName == nil { warnings.append(warning) }
             default:
                 return Options.Problem(
                     message: "use --requirepass-file or --aclfile, not both: the ACL file sets the password of 'default'")
+            }
+            if let resetName {
+                return access.requestReset(of: resetName, commands: .standard).map { Options.Problem(message: $0) }
             }
             return values[resetUsers] ? access.requestReset().map { Options.Problem(message: $0) } : nil
         } catch {

@@ -238,7 +238,8 @@ extension Options {
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
             directIO, hugePages, clientsMax, memoryLimit,
-            AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.resetUsers, AccessFlags.protectedMode,
+            AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.resetUsers, AccessFlags.resetUser,
+            AccessFlags.protectedMode,
         ] + ListenerFlags.all + SecurityFlags.all + ParameterFlags.all,
         action: { Options.checked($0) })
 

@@ -44,6 +44,21 @@ def test_reset_users_works_once_for_each_time_that_it_is_added(new_cluster, shar
     until("the option works again", lambda: accepts(cluster, "second"))
 
 
+def test_reset_user_keeps_the_other_users(new_cluster):
+    cluster = new_cluster(shards=2, nodes=1).up()
+    cluster[1].ask("SET", "k", "kept")
+    cluster[1].ask("ACL", "SETUSER", "app", "on", ">word", "~*", "+@all")
+    cluster[1].ask("CONFIG", "SET", "requirepass", "lost")
+    users = cluster.directory / "rescue-users"
+    users.write_text("user default on >new ~* &* +@all\n")
+    cluster.down()
+    cluster.options = ["--segment-bytes", "4mb", "--aclfile", users, "--reset-user", "default"]
+    cluster.up()
+    until("the new password works", lambda: accepts(cluster, "new"))
+    for node in cluster:
+        assert kvctl("--server", node.endpoint, "--user", "app", "--password", "word", "get", "k").output.strip() == "kept"
+
+
 def test_reset_users_works_after_a_restore(new_cluster, tmp_path):
     cluster = new_cluster(nodes=1).up()
     cluster[1].ask("SET", "k", "kept")

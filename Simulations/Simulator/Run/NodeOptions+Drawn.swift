@@ -36,6 +36,7 @@ extension NodeOptions {
         "access.filePath": "MachineFactory sets it in half of the runs with composed clients",
         "access.firstUsers": "it is set with access.filePath, and has only the user default",
         "access.resetsUsers": "it is an operator's repair for one start, which replaces the users that the clients rely on",
+        "access.resetName": "it is set with access.resetsUsers",
         "limits.clientsMax": "the inspector lowers it to the number of connections",
         "limits.clientInputBytesMax": "the clients' pipelines have no size limit, so no close could be predicted",
     ]

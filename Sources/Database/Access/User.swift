@@ -106,6 +106,9 @@ package final class User: Sendable {
     /// False for `nopass`.
     package var needsPassword: Bool { rules.needsPassword }
 
+    /// Whether a client can log in as this user at all.
+    package var allowsLogin: Bool { rules.isEnabled && !(rules.needsPassword && rules.passwords.isEmpty) }
+
     /// Whether a client can log in as this user without a password.
     package var isOpen: Bool { rules.isEnabled && !rules.needsPassword }
 

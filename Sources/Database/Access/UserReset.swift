@@ -1,6 +1,6 @@
 import Base
 
-/// What the cluster remembers about a node that was started with `--reset-users` (docs/internals/access.md).
+/// What the cluster remembers about a node that was started with `--reset-users` or `--reset-user` (docs/internals/access.md).
 package enum UserResetMark: Equatable, Sendable {
     /// The node's incarnation asks for a reset. The digest covers the users and the voters, on which a quorum must agree.
     case requested(Incarnation, digest: [UInt8])
@@ -27,12 +27,14 @@ package enum UserResetMark: Equatable, Sendable {
         }
     }
 
-    /// The `InternalCommand.resetUsers` that asks for these users.
-    package static func request(_ users: Users, voters: [NodeID]) -> [[UInt8]] {
+    /// The `InternalCommand.resetUsers` that asks for these users, or only for the one with this name.
+    package static func request(_ users: Users, only name: [UInt8]?, voters: [NodeID]) -> [[UInt8]] {
         let ids: [UInt8] = ByteBuffer.bytes { list in
             for voter in voters.ordered() { list.append(integer: voter.rawValue) }
         }
-        return [[InternalCommand.resetUsers.rawValue], ids, users.text]
+        let head: [[UInt8]] = [[InternalCommand.resetUsers.rawValue], ids]
+        guard let name else { return head + [users.text] }
+        return head + [users[name: name]?.line ?? [], name]
     }
 }
 
@@ -77,15 +79,18 @@ extension StateMachine {
         // A node that lags learns only now that it has a mark to remove.
         execution.deliveries.accessChanged()
         if arguments.count == 1 { return execution.setUserResetMark(nil, of: sender) }
-        guard arguments.count == 3, arguments[1].count % 4 == 0, execution.userResetMark(of: sender) != .used,
+        let name: [UInt8]? = arguments.count == 4 && clusterVersion >= .singleUserReset ? arguments[3].array : nil
+        guard arguments.count == 3 || name != nil, arguments[1].count % 4 == 0, execution.userResetMark(of: sender) != .used,
             let loaded = try? Users(text: arguments[2], path: "users", table: table, version: clusterVersion)
         else { return }
+        let single: User? = name.flatMap { loaded[name: $0] }
+        if name != nil && single.map(isWithinLimits) != true { return }
         let voters: [NodeID] = (0..<arguments[1].count / 4).map { NodeID(arguments[1].integer(at: 4 * $0, as: UInt32.self)) }
         guard voters.contains(sender) else { return }
         let marks: [UserResetMark?] = voters.map { execution.userResetMark(of: $0) }
         // The last nodes of a rolling restart come too late. Their requests must not count towards another reset.
         if marks.count(where: { $0 == .used }) > voters.count / 2 { return execution.setUserResetMark(.used, of: sender) }
-        let digest: [UInt8] = (arguments[1].array + arguments[2].array).withView { Rules.hash($0) }
+        let digest: [UInt8] = (arguments[1].array + arguments[2].array + (name ?? [])).withView { Rules.hash($0) }
         execution.setUserResetMark(.requested(current.incarnation, digest: digest), of: sender)
         let agreeing: [NodeID] = voters.filter { voter in
             if case .requested(_, let other)? = execution.userResetMark(of: voter) { other == digest } else { false }
@@ -93,14 +98,32 @@ extension StateMachine {
         guard agreeing.count > voters.count / 2 else { return }
         for voter in voters where execution.userResetMark(of: voter) != nil { execution.setUserResetMark(.used, of: voter) }
         execution.deliveries.audit(by: current.client) { line in
-            line.append(text: "all users replaced by --reset-users of nodes \(agreeing.map { "\($0)" }.joined(separator: ", "));")
-            line.append(text: " the last request was made")
+            line.append(text: name == nil ? "all users" : "user")
+            name?.withView { line.append(shown: $0) }
+            line.append(text: " replaced by \(name == nil ? "--reset-users" : "--reset-user")")
+            line.append(text: " of nodes \(agreeing.map { "\($0)" }.joined(separator: ", ")); the last request was made")
         }
+        if let single { return replace(single) }
         if shard != nil {
             // The other shards get an ordinary ACL LOAD, which they understand at any cluster version.
             innerArguments.replace(with: [[InternalCommand.usersLoaded.rawValue], arguments[2].array])
             execution.relaySetting(command: innerArguments)
         }
         replaceUsers(with: loaded)
+    }
+
+    /// The checks of the ACL SETUSER that `replace` sends, which must not fail in another shard.
+    private func isWithinLimits(_ user: User) -> Bool {
+        (try? Rules.checkSize([Array("reset".utf8)] + user.rules.words)) != nil && (try? users.checkSizeLimits(for: user)) != nil
+    }
+
+    /// An existing user keeps its id, so no client is disconnected unless it has lost permissions.
+    private func replace(_ user: User) {
+        if shard != nil {
+            let command: [[UInt8]] = [Array("ACL".utf8), Array("SETUSER".utf8), user.name, Array("reset".utf8)]
+            innerArguments.replace(with: command + user.rules.words)
+            execution.relaySetting(command: innerArguments)
+        }
+        execution.keep(execution.user(user.name, with: user.rules))
     }
 }

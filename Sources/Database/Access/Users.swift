@@ -67,9 +67,7 @@ package struct Users: Sendable {
     package var isFileEmpty: Bool { !fileDefinesDefault && count == 1 }
 
     /// Whether any user can log in.
-    package var allowLogin: Bool {
-        byName.values.contains { $0.rules.isEnabled && !($0.rules.needsPassword && $0.rules.passwords.isEmpty) }
-    }
+    package var allowLogin: Bool { byName.values.contains(where: \.allowsLogin) }
 
     /// Parses an ACL file.
     ///

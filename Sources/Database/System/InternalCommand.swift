@@ -58,7 +58,8 @@ package enum InternalCommand: UInt8, Sendable {
     /// ACL LOAD: replaces all users. A client waits for its reply, as for `changeSetting`.
     case usersLoaded = 113
     /// The sender was started with `--reset-users`. Arguments: the voters' ids (UInt32 each) and its users. Without arguments, it
-    /// was started without the option (`UserResetMark`). Since version 6.
+    /// was started without the option (`UserResetMark`). Since version 6. Since version 7, a third argument names the only user to
+    /// reset (`--reset-user`).
     case resetUsers = 114
     /// Sets the memory budget. Arguments: the leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`.
     /// Since version 4, like the next case.

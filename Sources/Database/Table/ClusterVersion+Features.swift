@@ -130,6 +130,7 @@ extension ClusterVersion {
     /// A new placement rule applies to a key's hash tag, and a change of the rules moves keys.
     @inlinable package static var movingRuleChanges: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
+    @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var remoteCopyReports: Self { seventh }
     @inlinable package static var addressLookups: Self { seventh }

@@ -15,8 +15,10 @@ package struct AccessOptions: Sendable {
     private(set) var filePath: String?
     /// The initial users of a cluster that has never had any set. This node also uses them until it has the cluster's users.
     private(set) var firstUsers: Users?
-    /// Whether the node asks the cluster to replace all its users with `firstUsers`.
+    /// Whether the node asks the cluster to replace its users with `firstUsers`.
     private(set) var resetsUsers: Bool = false
+    /// The only user that it asks to replace; nil for all.
+    private(set) var resetName: [UInt8]?
 
     /// The size limit of an ACL file, including comments.
     package static let fileBytesMax = 2 * Users.bytesMax
@@ -50,6 +52,23 @@ package struct AccessOptions: Sendable {
             return "--reset-users would lock everyone out: \(path) has no user that is 'on' with a password"
         }
         resetsUsers = true
+        return nil
+    }
+
+    /// `--reset-user`, for the file that `begin` has read. Returns why that file is unsuitable; otherwise nil.
+    package mutating func requestReset(of name: String, commands: CommandTable) -> String? {
+        guard let path = filePath else { return "--reset-user needs --aclfile, with a line for that user" }
+        guard let users = firstUsers, let user = users[name: Array(name.utf8)], user.id != 0 || users.fileDefinesDefault else {
+            return "--reset-user: \(path) has no line for the user '\(name)'"
+        }
+        guard user.allowsLogin else { return "--reset-user: the user '\(name)' in \(path) must be 'on' and have a password" }
+        // The node uses the file's users until it has the cluster's, so a missing line must not leave 'default' open.
+        if !users.fileDefinesDefault {
+            let text: [UInt8] = users.all.filter { $0.id != 0 }.flatMap { $0.line + [0x0A] } + Array("user default off".utf8)
+            do { try begin(withUsers: text, path: path, commands: commands) } catch { return "\(error)" }
+        }
+        resetsUsers = true
+        resetName = user.name
         return nil
     }
 

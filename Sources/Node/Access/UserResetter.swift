@@ -2,7 +2,7 @@ import Base
 import Consensus
 import Database
 
-/// This node's part in `--reset-users`: it asks for the reset, or clears its mark once it runs without the option.
+/// This node's part in `--reset-users` and `--reset-user`: it asks for the reset, or clears its mark once it runs without the option.
 struct UserResetter {
     /// How long logins wait for the reset: at most after the start, and once there is a leader.
     private static let waitMax: Nanoseconds = .milliseconds(10_000)
@@ -10,6 +10,8 @@ struct UserResetter {
 
     /// The users to ask for; nil without the option, and once it has had its effect.
     private var wanted: Users?
+    /// The only one of them to ask for; nil for all.
+    private let name: [UInt8]?
     private let hasOption: Bool
     /// Whether `step` has anything to do.
     private(set) var isActive: Bool
@@ -22,10 +24,14 @@ struct UserResetter {
 
     init(_ options: AccessOptions) {
         wanted = options.resetsUsers ? options.firstUsers : nil
+        name = options.resetName
         hasOption = wanted != nil
         isActive = hasOption
         isAwaited = hasOption
     }
+
+    private var option: String { name == nil ? "--reset-users" : "--reset-user" }
+    private var version: ClusterVersion { name == nil ? .userReset : .singleUserReset }
 
     /// Call when the users or the marks may have changed.
     mutating func stateChanged() { isActive = true }
@@ -42,10 +48,10 @@ struct UserResetter {
         let isCurrent: Bool = replica.leader != nil && replica.machine.appliedTerm == replica.raft.term
         let isInFirstShard: Bool = !context.topology.isSharded || context.id.shard == .first
         let voters: [NodeID] = replica.raft.configuration.voters
-        if isCurrent, isInFirstShard, replica.clusterVersion >= .userReset, !replica.raft.isResyncing, request?.voters != voters,
+        if isCurrent, isInFirstShard, replica.clusterVersion >= version, !replica.raft.isResyncing, request?.voters != voters,
             voters.contains(context.id), replica.machine.shard?.isRejoining != true
         {
-            proposer.propose(words: UserResetMark.request(users, voters: voters))
+            proposer.propose(words: UserResetMark.request(users, only: name, voters: voters))
             request = (voters, proposer.lastNumber)
         }
         guard isAwaited else { return }
@@ -54,16 +60,17 @@ struct UserResetter {
         isAwaited = false
         if !isInFirstShard {
             wanted = nil
-            context.log(.warning, "--reset-users counts only on the nodes of shard 0; remove it from this node")
-        } else if replica.clusterVersion < .userReset {
+            context.log(.warning, "\(option) counts only on the nodes of shard 0; remove it from this node")
+        } else if replica.clusterVersion < version {
             context.log(
                 .warning,
-                "--reset-users needs cluster version 6, and the cluster has \(replica.clusterVersion.rawValue). Start every member "
-                    + "with this release; if one is gone for good, use 'kvctl recover' and reset the users of the new cluster")
+                "\(option) needs cluster version \(version.rawValue), and the cluster has \(replica.clusterVersion.rawValue). Start "
+                    + "every member with this release; if one is gone for good, use 'kvctl recover' and reset the users of the new "
+                    + "cluster")
         } else {
             context.log(
                 .warning,
-                "--reset-users has had no effect yet: \(voters.count / 2 + 1) of the \(voters.count) voters must run with it and with "
+                "\(option) has had no effect yet: \(voters.count / 2 + 1) of the \(voters.count) voters must run with it and with "
                     + "the same users in their ACL files. A node that took part in an earlier reset must first be started without it"
             )
         }
@@ -74,7 +81,7 @@ struct UserResetter {
         isAwaited = false
         context.log(
             .warning,
-            "--reset-users has been used, and has no further effect until a quorum has been started without it; remove it and "
+            "\(option) has been used, and has no further effect until a quorum has been started without it; remove it and "
                 + "restart this node")
     }
 }

@@ -4,19 +4,25 @@ import Testing
 @testable import Node
 @testable import TestSupport
 
-/// `kvd --reset-users`.
+/// `kvd --reset-users` and `--reset-user`.
 @Suite struct UserResetTests {
     /// The password in the ACL file of each node that starts with the option.
     private final class Flags {
         var passwords: [NodeID: String] = [:]
+        /// The user for `--reset-user`; nil for `--reset-users`.
+        var name: String?
         var hasOldNode: Bool = false
 
         func configure(_ options: inout NodeOptions) {
             if hasOldNode && options.id == NodeID(3) { options.release.semantics.removeSubrange(5...) }
             guard let password = passwords[options.id] else { return }
-            let text: [UInt8] = Array("user default on >\(password) ~* &* +@all".utf8)
+            let text: [UInt8] = Array("user \(name ?? "default") on >\(password) ~* &* +@all".utf8)
             try? options.access.begin(withUsers: text, path: "users", commands: .standard)
-            _ = options.access.requestReset()
+            if let name {
+                _ = options.access.requestReset(of: name, commands: .standard)
+            } else {
+                _ = options.access.requestReset()
+            }
         }
     }
 
@@ -62,6 +68,52 @@ import Testing
         try restart(cluster, 2, with: "new")
         expectEqual(["lost", "new"].map { accepts(cluster, $0, on: 1) }, [false, true])
         expectEqual(logs(cluster, "audit: all users replaced by --reset-users of nodes 1, 3"), [1, 1, 1])
+    }
+
+    @Test(arguments: [(1, "default"), (2, "default"), (2, "rescue")])
+    func resettingOneUserKeepsTheOthersAndTheirConnections(shards: Int, name: String) throws {
+        let cluster = try lockedOut(shards: shards)
+        let last = cluster.machines.count - 1
+        expectEqual(ShardedClient(cluster)("AUTH lost", "ACL SETUSER app on >word ~* +get"), "+OK +OK")
+        let app = ShardedClient(cluster, on: last)
+        expectEqual(app("AUTH app word", "GET b"), "+OK kept")
+        flags.name = name
+        try restart(cluster, 0, with: "new")
+        #expect(!accepts(cluster, "\(name) new"))
+        try restart(cluster, 1, with: "new")
+        expectEqual(app("GET b"), "kept")
+        for index in [0, last] {
+            let logins = ["\(name) new", "app word", "default lost"]
+            expectEqual(logins.map { accepts(cluster, $0, on: index) }, [true, true, name != "default"])
+        }
+        let users = cluster.machines.map { $0.node?.machine.users.all.map { "\($0.id) \($0.line)" } }
+        #expect(users.allSatisfy { $0 == users[0] })
+        expectEqual(logs(cluster, "audit: user \"\(name)\" replaced by --reset-user of nodes 1, 2").prefix(3), [1, 1, 1])
+    }
+
+    @Test func requestsForOneUserAndForAllDoNotAddUp() throws {
+        let cluster = try lockedOut()
+        try restart(cluster, 0, with: "new")
+        flags.name = "default"
+        try restart(cluster, 1, with: "new")
+        expectEqual(["lost", "new"].map { accepts(cluster, $0) }, [true, false])
+    }
+
+    @Test(
+        arguments: [
+            ("user app on >a", "app", nil), ("user app on >a", "default", "has no line"),
+            ("user app on >a", "other", "has no line"),
+            ("user app off >a", "app", "must be 'on'"), ("user app on", "app", "must be 'on'"),
+        ] as [(String, String, String?)])
+    func theFileMustLetTheOneUserLogIn(file: String, name: String, problem: String?) throws {
+        var access = AccessOptions()
+        try access.begin(withUsers: Array(file.utf8), path: "users", commands: .standard)
+        let found = access.requestReset(of: name, commands: .standard)
+        if let problem {
+            #expect(found?.contains(problem) == true && !access.resetsUsers)
+        } else {
+            #expect(found == nil && access.firstUsers?.standard.allowsLogin == false)
+        }
     }
 
     @Test func theFileOfOneNodeGivesNoAccessToItsSnapshots() throws {
