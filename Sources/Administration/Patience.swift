@@ -40,7 +40,7 @@ extension NodeStatus {
     var isLoading: Bool { state == .unreachable && fields.isEmpty && loadingProgress != nil }
 
     /// The state in tables. JSON has only the values of `State`.
-    var stateText: String { isLoading ? "loading" : state.rawValue }
+    var stateText: String { isLoading ? "loading" : accessProblem ?? state.rawValue }
 
     /// Finds out whether a node that its peers can't reach is loading. Another server may have its address by now, so any other reply is ignored.
     mutating func askWhetherLoading() {

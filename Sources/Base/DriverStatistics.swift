@@ -27,6 +27,8 @@ package final class DriverStatistics {
     package var handshakeFailures: UInt64 = 0
     /// The earliest expiry time of the node's certificates.
     package var certificateExpiry: WallTime?
+    /// The same for the CAs that they depend on.
+    package var authorityExpiry: WallTime?
     /// Peers dialled, and dials that failed.
     package var dials: UInt64 = 0
     package var dialFailures: UInt64 = 0

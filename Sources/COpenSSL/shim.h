@@ -37,3 +37,12 @@ static inline X509 *coracle_chain_certificate(SSL_CTX *context, int index) {
     SSL_CTX_get0_chain_certs(context, &chain);
     return chain && index < sk_X509_num(chain) ? sk_X509_value(chain, index) : NULL;
 }
+
+static inline int coracle_trusted_count(SSL_CTX *context) {
+    return sk_X509_OBJECT_num(X509_STORE_get0_objects(SSL_CTX_get_cert_store(context)));
+}
+
+// NULL where the object is a revocation list.
+static inline X509 *coracle_trusted_certificate(SSL_CTX *context, int index) {
+    return X509_OBJECT_get0_X509(sk_X509_OBJECT_value(X509_STORE_get0_objects(SSL_CTX_get_cert_store(context)), index));
+}

@@ -44,10 +44,12 @@ package struct FindingKind: Equatable, Sendable {
 
     /// In the order in which findings are listed: the most severe first, and causes before their effects.
     package static let all: [FindingKind] = [
-        .shardLost, .noQuorum, .noNodeServing, .shardLinkDown, .outOfMemory, .diskFull, .replicasDisagree, .locksStuck,
-        .importAbandoned,
-        .certificateExpired, .backupOverdue, .nodeDown, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused, .nodeLagging,
-        .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
+        .shardLost, .noQuorum, .noWriteQuorum, .noNodeServing, .shardLinkDown, .outOfMemory, .diskFull, .replicasDisagree,
+        .locksStuck,
+        .scriptBusy, .requestsStuck, .importAbandoned,
+        .certificateExpired, .backupOverdue, .nodeDown, .diskStalled, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused,
+        .nodeLagging,
+        .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
         .remoteCopyBehind, .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
     ]
@@ -59,6 +61,9 @@ package struct FindingKind: Equatable, Sendable {
         "no-quorum", .critical, impact: "Reads and writes of its keys fail.",
         advice: "Start a quorum of its nodes, and check the network between them. "
             + "If one of several shards has lost its disks, use 'kvctl shard replace'.")
+    package static let noWriteQuorum: FindingKind = FindingKind(
+        "no-write-quorum", .critical, impact: "Writes to its keys don't finish, and their clients are disconnected after 30 s.",
+        advice: "Repair the stalled disks, and start the nodes that are down. Don't restart a node that works.")
     package static let noNodeServing: FindingKind = FindingKind(
         "no-node-serving", .critical, impact: "Commands fail on every node, although there is a leader.",
         advice: "Read the reason of each node, and its log.")
@@ -77,6 +82,12 @@ package struct FindingKind: Equatable, Sendable {
     package static let locksStuck: FindingKind = FindingKind(
         "locks-stuck", .critical, impact: "Commands on the locked keys wait, and then time out.",
         advice: "Bring back the shards that are unavailable, and check the links between shards.")
+    package static let scriptBusy: FindingKind = FindingKind(
+        "script-busy", .critical, impact: "Commands get BUSY until the script ends.",
+        advice: "Wait, or stop it with SCRIPT KILL or FUNCTION KILL.")
+    package static let requestsStuck: FindingKind = FindingKind(
+        "requests-stuck", .critical, impact: "Clients get no reply, and time out.",
+        advice: "Resolve its cause. If none is known, read the logs of these nodes and of the leader.")
     package static let importAbandoned: FindingKind = FindingKind(
         "import-abandoned", .critical, impact: "Keys don't expire, and the data no longer follows the source.",
         advice: "Run 'kvctl import --follow' again, or cancel the import with 'kvctl kv.import end'.")
@@ -89,6 +100,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let nodeDown: FindingKind = FindingKind(
         "node-down", .warning, impact: "Its clients must use another node.",
         advice: "Read its log and restart it, or replace it.")
+    package static let diskStalled: FindingKind = FindingKind(
+        "disk-stalled", .warning, impact: "The node doesn't count towards a quorum, and its clients may wait.",
+        advice: "Check its disk and the kernel log. Don't restart another node meanwhile.")
     package static let nodeNotServing: FindingKind = FindingKind(
         "node-not-serving", .warning, impact: "Its clients get errors, and must use another node.",
         advice: "Wait if it is resyncing. Otherwise read its log, and check its links.")
@@ -105,6 +119,15 @@ package struct FindingKind: Equatable, Sendable {
     package static let nodeLagging: FindingKind = FindingKind(
         "node-lagging", .warning, impact: "Reads on this node are slow.",
         advice: "Check its disk, CPU and network.")
+    package static let clientLimit: FindingKind = FindingKind(
+        "client-limit", .warning, impact: "New connections to these nodes are refused.",
+        advice: "Find leaked connections with CLIENT LIST and close them with CLIENT KILL, or raise max-clients.")
+    package static let clientsPaused: FindingKind = FindingKind(
+        "clients-paused", .warning, impact: "Writes, or all commands, of the node's clients wait.",
+        advice: "Wait, or send CLIENT UNPAUSE to that node.")
+    package static let requestsRefused: FindingKind = FindingKind(
+        "requests-refused", .warning, impact: "Clients keep getting errors, or lose their connections.",
+        advice: "Resolve its cause. If none is known, read the errors that the clients get, and INFO errorstats.")
     package static let memoryLow: FindingKind = FindingKind(
         "memory-low", .warning, impact: "Writes will be refused if the data keeps growing.",
         advice: "Delete data, raise maxmemory or add RAM.")

@@ -55,11 +55,17 @@ package struct HealthAssessment: Sendable {
             if shard.state == .available { assessLinks(to: shard, from: witnesses(of: shard.id)) }
             for node in shard.nodes { assess(node, in: shard) }
             if let report = shard.best { assessState(of: shard, report) }
+            assessAdmission(in: shard)
         }
         assessRefusals(by: trusted)
         assessImport()
         if let report = shards[0].current, !report.isPartial { assessBackups(report.backup, now: report.time) }
-        findings = FindingKind.all.flatMap { kind in findings.filter { $0.kind.name == kind.name } }
+        assessSymptoms()
+        findings = orderedFindings
+    }
+
+    private var orderedFindings: [HealthFinding] {
+        FindingKind.all.flatMap { kind in findings.filter { $0.kind.name == kind.name } }
     }
 
     private mutating func add(_ kind: FindingKind, _ shard: ShardHealth?, _ nodes: [Int], _ detail: String) {
@@ -72,6 +78,7 @@ package struct HealthAssessment: Sendable {
         if let loss = shard.loss { return add(.shardLost, shard, [], loss.isEmpty ? "\(name(shard)) has lost data" : loss) }
         if shard.state == .unavailable { return add(.noQuorum, shard, [], "\(name(shard)) has no leader") }
         if shard.nodes.isEmpty { return add(.notVisible, shard, [], "the nodes of \(name(shard)) are not known") }
+        if assessWriteQuorum(of: shard) { return }
         if shard.leader != nil && shard.nodes.allSatisfy({ $0.state == .refusing || $0.state == .down }) {
             return add(.noNodeServing, shard, [], "no node of \(name(shard)) serves commands")
         }
@@ -84,6 +91,40 @@ package struct HealthAssessment: Sendable {
         if voters.count - missing.count == voters.count / 2 + 1 {
             add(.noRedundancy, shard, missing, "\(name(shard)) has \(voters.count - missing.count) of its \(voters.count) voters")
         }
+    }
+
+    /// Heartbeats need no disk, so a shard keeps its leader although it can commit nothing. Returns whether that is the case.
+    private mutating func assessWriteQuorum(of shard: ShardHealth) -> Bool {
+        let voters: [ShardHealth.Node] = shard.nodes.filter { shard.best?.voters.contains($0.id) == true }
+        let stalled: [Int] = voters.filter { $0.report?.isDiskStalled == true }.map(\.id)
+        let able: Int = voters.count { !stalled.contains($0.id) && $0.state != .down && $0.report?.outOfService.isEmpty != false }
+        if stalled.isEmpty || able > voters.count / 2 { return false }
+        add(.noWriteQuorum, shard, [], "only \(able) of the \(voters.count) voters of \(name(shard)) can write to disk")
+        return true
+    }
+
+    /// All replicas run the same script, and a connection leak fills all nodes, so each of those is one finding.
+    private mutating func assessAdmission(in shard: ShardHealth) {
+        if let (nodes, worst) = Self.worst(\.busyScriptSeconds, from: 1, in: shard.nodes) {
+            add(
+                .scriptBusy, shard, nodes,
+                "a script has run for \(Self.duration(worst.busyScriptSeconds)) on \(Self.names(nodes))")
+        }
+        if let (nodes, worst) = Self.worst(\.reachedClientLimit, from: 1, in: shard.nodes) {
+            add(.clientLimit, shard, nodes, "maxclients (\(worst.reachedClientLimit)) is reached on \(Self.names(nodes))")
+        }
+        if let (nodes, worst) = Self.worst(\.pauseSeconds, from: 1, in: shard.nodes) {
+            let rest: String = Self.duration(worst.pauseSeconds)
+            add(.clientsPaused, shard, nodes, "CLIENT PAUSE lasts another \(rest) on \(Self.names(nodes))")
+        }
+    }
+
+    /// The nodes whose value is at least `threshold`, and the report with the highest value; nil if there are none.
+    private static func worst(_ value: (NodeReport) -> Int, from threshold: Int, in nodes: [ShardHealth.Node]) -> (
+        nodes: [Int], report: NodeReport
+    )? {
+        let affected: [ShardHealth.Node] = nodes.filter { $0.report.map(value) ?? 0 >= threshold }
+        return affected.compactMap(\.report).max { value($0) < value($1) }.map { (affected.map(\.id), $0) }
     }
 
     private mutating func assessLinks(to shard: ShardHealth, from witnesses: [NodeObservation]) {
@@ -139,6 +180,8 @@ package struct HealthAssessment: Sendable {
         case .serving: break
         case .down: note(.nodeDown, node.downSeconds.map { " has been down for \(Self.duration($0))" } ?? " is down")
         case .unknown: note(.notVisible, " can't be assessed\(reason)")
+        case .refusing where node.report?.isDiskStalled == true && node.report?.outOfService.isEmpty == true:
+            note(.diskStalled, reason)
         case .refusing:
             let hasOwnReason: Bool = node.report?.outOfService.isEmpty == false
             if shard.state != .unavailable || hasOwnReason { note(.nodeNotServing, " is not serving\(reason)") }
@@ -163,13 +206,53 @@ package struct HealthAssessment: Sendable {
         }
         if !report.memoryWarning.isEmpty && !report.refusesForMemory { note(.memoryLow, ": \(report.memoryWarning)") }
         if !report.accessWarning.isEmpty { note(.openAccess, ": \(report.accessWarning)") }
-        if report.certificateExpiry == 0 { return }
-        let remaining: Int = (report.certificateExpiry - report.time) / 1000
-        if remaining <= 0 {
-            note(.certificateExpired, " has a certificate that expired \(Self.duration(-remaining)) ago")
-        } else if remaining < Self.certificateNoticeSeconds {
-            note(.certificateExpiring, " has a certificate that expires in \(Self.duration(remaining))")
+        for (expiry, subject) in [(report.certificateExpiry, "a certificate"), (report.authorityExpiry, "a CA certificate")]
+        where expiry > 0 {
+            let remaining: Int = (expiry - report.time) / 1000
+            if remaining <= 0 {
+                note(.certificateExpired, " has \(subject) that expired \(Self.duration(-remaining)) ago")
+            } else if remaining < Self.certificateNoticeSeconds {
+                note(.certificateExpiring, " has \(subject) that expires in \(Self.duration(remaining))")
+            }
         }
+    }
+
+    // MARK: what clients experience
+
+    /// The findings that can explain a wait or a refusal: in any node that uses the shard, and only in the nodes that they name.
+    private static let shardCauses: [FindingKind] = [
+        .shardLost, .noQuorum, .noWriteQuorum, .noNodeServing, .outOfMemory, .diskFull, .locksStuck, .scriptBusy, .moveStuck,
+    ]
+    private static let nodeCauses: [FindingKind] = [
+        .shardLinkDown, .diskStalled, .nodeNotServing, .linkDown, .nodeLagging, .clientLimit,
+    ]
+
+    /// These are findings whether or not another one explains them, so that an unforeseen cause is never healthy.
+    private mutating func assessSymptoms() {
+        if let (nodes, worst) = Self.worst(\.requestWaitSeconds, from: NodeReport.stallSeconds, in: self.nodes) {
+            let shard: Int? = worst.awaitedShards.first
+            let target: String = shards.count > 1 ? shard.map { " for shard \($0)" } ?? "" : ""
+            let wait: String = "have waited up to \(Self.duration(worst.requestWaitSeconds))\(target)"
+            let cause: String = cause(on: nodes, in: shard, besides: [.outOfMemory, .clientLimit])
+            add(.requestsStuck, nil, nodes, "requests on \(Self.names(nodes)) \(wait); \(cause)")
+        }
+        if let (nodes, worst) = Self.worst(\.refusingSeconds, from: NodeReport.stallSeconds, in: self.nodes) {
+            let count: Int = self.nodes.reduce(0) { $0 + (nodes.contains($1.id) ? $1.report?.refusedRequests ?? 0 : 0) }
+            let refusals: String = "\(count) requests in \(Self.duration(worst.refusingSeconds)) (last: \(worst.lastRefusal))"
+            add(
+                .requestsRefused, nil, nodes,
+                "\(Self.names(nodes)) refused \(refusals); \(cause(on: nodes, in: nil, besides: []))")
+        }
+    }
+
+    /// - Parameter shard: the only shard that the requests need; nil if that is unknown.
+    private func cause(on nodes: [Int], in shard: Int?, besides excluded: [FindingKind]) -> String {
+        let found: HealthFinding? = orderedFindings.first { finding in
+            if excluded.contains(finding.kind) { return false }
+            if Self.shardCauses.contains(finding.kind) { return shard == nil || finding.shard == shard }
+            return Self.nodeCauses.contains(finding.kind) && finding.nodes.contains(where: nodes.contains)
+        }
+        return found.map { "the likely cause is \($0.kind.name)" } ?? "no cause is known"
     }
 
     // MARK: the whole cluster

@@ -40,6 +40,27 @@ package struct NodeReport: Equatable, Sendable {
     /// The command of `kvctl` that would help a script that it has lately refused for its keys.
     package var suggestedRule: String = ""
 
+    // What its clients experience.
+    /// The age of its oldest unanswered request, other than a deliberate wait, and the shard that it waits for, if that is known.
+    package var requestWaitSeconds: Int = 0
+    package var awaitedShards: [Int] = []
+    /// The requests and connections that it has refused without a long pause, for how long, and the reason for the last one.
+    package var refusedRequests: Int = 0
+    package var refusingSeconds: Int = 0
+    package var lastRefusal: String = ""
+    /// The age of its oldest unfinished log write.
+    package var diskWaitSeconds: Int = 0
+    /// Positions in the order of its log writes. Once `writesFinished` exceeds the `writesBegun` of an earlier report, a write that
+    /// began after that report is durable. Both are 0 if the node can't probe its disk.
+    package var writesBegun: Int = 0
+    package var writesFinished: Int = 0
+    /// `maxclients`, while it has that many clients.
+    package var reachedClientLimit: Int = 0
+    /// For how long a script has run, once clients get BUSY.
+    package var busyScriptSeconds: Int = 0
+    /// The rest of a CLIENT PAUSE.
+    package var pauseSeconds: Int = 0
+
     // Resources.
     package var refusesForMemory: Bool = false
     package var refusesForDisk: Bool = false
@@ -61,6 +82,7 @@ package struct NodeReport: Equatable, Sendable {
     package var onceHeldSeconds: Int = 0
     /// Unix time in milliseconds; 0 without a certificate.
     package var certificateExpiry: Int = 0
+    package var authorityExpiry: Int = 0
     /// How far the shard's causal time is ahead of this node's clock.
     package var causalLeadMilliseconds: Int = 0
 
@@ -114,6 +136,10 @@ package struct NodeReport: Equatable, Sendable {
 
     package init() {}
 
+    /// A wait or a run of refusals of this length is a finding. Failovers and slow fsyncs are shorter.
+    package static let stallSeconds: Int = 5
+
+    package var isDiskStalled: Bool { diskWaitSeconds >= Self.stallSeconds }
     package var isLeader: Bool { role == "leader" }
     package var members: [Int] { voters + learners }
 
@@ -132,7 +158,10 @@ package struct NodeReport: Equatable, Sendable {
         ("time", \.time), ("uptime", \.uptimeSeconds), ("term", \.term), ("leader", \.leader), ("shards", \.shardCount),
         ("key-bytes", \.keyBytes), ("maxmemory", \.maxmemory), ("memory", \.memoryBytes), ("memory-limit", \.memoryLimitBytes),
         ("disk", \.diskFreeBytes), ("certificate", \.certificateExpiry), ("causal-lead", \.causalLeadMilliseconds),
-        ("diverged-at", \.divergedIndex),
+        ("diverged-at", \.divergedIndex), ("authority", \.authorityExpiry), ("request-wait", \.requestWaitSeconds),
+        ("refusals", \.refusedRequests), ("refusing-for", \.refusingSeconds), ("disk-wait", \.diskWaitSeconds),
+        ("writes-begun", \.writesBegun), ("writes-finished", \.writesFinished), ("client-limit", \.reachedClientLimit),
+        ("busy-for", \.busyScriptSeconds), ("pause", \.pauseSeconds),
         ("keys", \.keys), ("clients", \.clients), ("commands", \.commands), ("errors", \.errors), ("writes", \.writes),
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),
@@ -143,13 +172,13 @@ package struct NodeReport: Equatable, Sendable {
     private static let lists: [Field<[Int]>] = [
         ("voters", \.voters), ("learners", \.learners), ("unlinked", \.unlinked), ("unlinked-for", \.unlinkedSeconds),
         ("lagging", \.lagging), ("unreachable", \.unreachableShards), ("refused", \.refusedShards), ("lost", \.lostShards),
-        ("refused-nodes", \.refusedNodes),
+        ("refused-nodes", \.refusedNodes), ("awaited", \.awaitedShards),
     ]
     private static let texts: [Field<String>] = [
         ("role", \.role), ("out", \.outOfService), ("loss", \.lossReason), ("memory-warning", \.memoryWarning),
         ("storage-warning", \.storageWarning), ("access-warning", \.accessWarning), ("move", \.movePhase),
         ("move-slots", \.moveSlots), ("snapshot", \.backup.snapshot), ("backup-failure", \.backup.failure),
-        ("copy-failure", \.backup.copyFailure), ("suggested-rule", \.suggestedRule),
+        ("copy-failure", \.backup.copyFailure), ("suggested-rule", \.suggestedRule), ("last-refusal", \.lastRefusal),
         ("archive-failure", \.backup.archiveFailure), ("unreachable-reason", \.unreachableReason), ("refusal", \.refusalReason),
     ]
 

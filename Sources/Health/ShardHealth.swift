@@ -30,7 +30,7 @@ package struct ShardHealth: Sendable {
     package struct Node: Sendable {
         package enum State: String, Sendable {
             case serving
-            /// It runs, but refuses commands.
+            /// It runs, but refuses commands or can't write.
             case refusing
             case down
             case unknown
@@ -98,6 +98,8 @@ package struct ShardHealth: Sendable {
         if let report = observed.report {
             if !report.outOfService.isEmpty {
                 node.reason = report.outOfService
+            } else if report.isDiskStalled {
+                node.reason = "its disk has not finished a write for \(report.diskWaitSeconds) s"
             } else if loss != nil {
                 node.reason = "the other shards refuse its shard"
             } else if !ShardHealth.hasWorkingLeader(report) {

@@ -174,6 +174,8 @@ package struct ServerInformation: Sendable {
     package var plainAddresses: [ClientAddress] = []
     /// The ordinary port refuses SENTINEL and CLUSTER.
     package var isStandaloneOnly: Bool = false
+    /// How many client connections the driver accepts above `maxclients` (`ClientReserve`).
+    package var reservedClients: Int = 0
     package var executable = ""
     /// Empty without a configuration file.
     package var configurationPath = ""

@@ -7,11 +7,13 @@ import CLinux
 package struct DescriptorBudget: Equatable, Sendable {
     /// Descriptors that only files may use: the log, state files and snapshot parts.
     package static let filesReserved: Int = 96
-    /// Descriptors for listeners, peers, their handshakes and HTTP, which clients can't take.
+    /// Descriptors for listeners, peers, their handshakes, HTTP and `reservedClients`, which other clients can't take.
     package static let otherSocketsReserved: Int = 160
 
     /// The number of client connections that the budget allows.
     package let clients: Int
+    /// The connections that operators may open above that number.
+    package let reservedClients: Int
     /// Every socket has a descriptor below this number.
     package let socketCeiling: Int32
 
@@ -20,6 +22,7 @@ package struct DescriptorBudget: Equatable, Sendable {
         let files = min(DescriptorBudget.filesReserved, limit / 3)
         let others = min(DescriptorBudget.otherSocketsReserved, limit / 3)
         clients = max(1, min(clientsWanted, limit - files - others))
+        reservedClients = others / 10
         socketCeiling = Int32(clamping: limit - files)
     }
 

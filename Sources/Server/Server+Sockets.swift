@@ -19,7 +19,8 @@ extension Server {
     package func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? {
         let unreported = secure?.handshakeCount(on: purpose) ?? 0
         if purpose.isForClients {
-            return outOfDescriptors || clients.count + unreported >= clientsMax ? "-ERR max number of clients reached\r\n" : nil
+            let isFull: Bool = clients.count + unreported >= clientsMax + options.reservedClients
+            return outOfDescriptors || isFull ? "-ERR max number of clients reached\r\n" : nil
         }
         if purpose == Purpose.web {
             return outOfDescriptors || web.count + unreported >= options.webMax

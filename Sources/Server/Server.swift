@@ -385,6 +385,8 @@ package struct ServerOptions: Sendable {
     package var node: NodeID?
     /// Maximum number of client connections.
     package var clientsMax = 10_000
+    /// Further client connections that are passed on to the node, which admits only operators.
+    package var reservedClients: Int = 0
     /// A limit on the resident size that replaces the system's limits.
     package var memoryLimitBytes: Int?
     /// Maximum number of connections on the peer port. A cluster needs one or two per peer; the rest allows for restarts.

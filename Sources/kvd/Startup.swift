@@ -218,6 +218,8 @@ struct Startup {
         let shardLinks: Int = 2 * options.node.otherShards.count
         let budget = DescriptorBudget.claim(forClients: options.server.clientsMax + shardLinks)
         socketCeiling = budget.socketCeiling
+        options.server.reservedClients = budget.reservedClients
+        options.node.server.reservedClients = budget.reservedClients
         let fitting = max(1, budget.clients - shardLinks)
         if fitting == options.server.clientsMax { return }
         logger.log(

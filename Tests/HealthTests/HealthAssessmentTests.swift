@@ -229,6 +229,41 @@ import Testing
         }
     }
 
+    @Test func stalledDisksAndTheQuorum() {
+        check("healthy") { $0.set([2], \.diskWaitSeconds, 4) }
+        check("degraded disk-stalled@2 no-redundancy@2") { $0.set([2], \.diskWaitSeconds, 5) }
+        check("critical no-write-quorum/0 disk-stalled@2 disk-stalled@3") { $0.set([2, 3], \.diskWaitSeconds, 5) }
+        check("critical no-write-quorum/0 node-down@3 disk-stalled@2") { cluster in
+            cluster.set([2], \.diskWaitSeconds, 5)
+            cluster.kill([3])
+        }
+    }
+
+    @Test func whatKeepsClientsOutIsAFinding() {
+        check("critical script-busy@1,2,3") { $0.set([1, 2, 3], \.busyScriptSeconds, 6) }
+        check("degraded client-limit@1,3") { $0.set([1, 3], \.reachedClientLimit, 50) }
+        check("degraded clients-paused@10002") { $0.set([10002], \.pauseSeconds, 1) }
+        check("degraded certificate-expiring@1") { $0.set([1], \.authorityExpiry, Self.now + 86_400_000) }
+        check("critical certificate-expired@1") { $0.set([1], \.authorityExpiry, Self.now - 1) }
+    }
+
+    @Test func aSymptomIsAFindingWithOrWithoutACause() {
+        var cluster = Cluster()
+        func details(_ kind: FindingKind) -> [String] {
+            HealthAssessment(cluster.nodes).findings.filter { $0.kind == kind }.map(\.detail)
+        }
+        cluster.set([1, 2], \.requestWaitSeconds, 12)
+        cluster.set([1, 2], \.awaitedShards, [1])
+        cluster.set([3], \.diskWaitSeconds, 9)
+        let stuck = "requests on nodes 1, 2 have waited up to 12 s for shard 1; "
+        expectEqual(details(.requestsStuck), [stuck + "no cause is known"])
+        cluster.set([10002, 10003], \.diskWaitSeconds, 9)
+        expectEqual(details(.requestsStuck), [stuck + "the likely cause is no-write-quorum"])
+        cluster = Cluster()
+        cluster.change([2]) { ($0.refusedRequests, $0.refusingSeconds, $0.lastRefusal) = (70, 6, "OOM") }
+        expectEqual(details(.requestsRefused), ["node 2 refused 70 requests in 6 s (last: OOM); no cause is known"])
+    }
+
     /// `CORACLE_REWRITE=1 swift test --filter PageTests` regenerates the table.
     @Suite struct FindingPageTests {
         @Test func theGuideListsEveryFinding() throws {

@@ -178,6 +178,18 @@ def test_a_chain_expires_with_its_first_certificate_to_expire(node):
     reload(node, "keeping the old certificates")
 
 
+def test_only_the_expiry_of_a_ca_in_use_is_a_finding(node):
+    def health(authorities):
+        restart(node, *tls("node1", authorities))
+        return kvctl("--server", f"{HOST}:{node.port}", "--tls-ca-file", "ca.crt", "status").stdout
+
+    shell("""openssl x509 -in ca.crt -key ca.key -days 3 -out short-ca.crt
+        openssl x509 -in foreign/ca.crt -key foreign/ca.key -subj /CN=unrelated -days 3 -out unrelated.crt
+        cat short-ca.crt foreign/ca.crt > expiring.crt; cat short-ca.crt ca.crt unrelated.crt > renewed-ca.crt""")
+    assert "has a CA certificate that expires in 2 days" in health("expiring.crt")
+    assert "certificate-expiring" not in health("renewed-ca.crt")
+
+
 def test_old_protocols_and_ciphers_are_off(node):
     restart(node, *tls("node1"))
     for port, version, ciphers, outcome in [
@@ -313,8 +325,12 @@ def test_many_clients_that_half_close_after_a_command_are_all_answered(node):
 
 def test_handshakes_count_as_clients(node):
     restart(node, *tls("node1"), "--max-clients", 2)
-    with node.connect(), node.connect(), pytest.raises((ssl.SSLError, ConnectionError)):
-        secure(node.port)
+    with contextlib.ExitStack() as silent:
+        # The node accepts 16 more, to find out whether they are an operator's.
+        for _ in range(2 + 16):
+            silent.enter_context(node.connect())
+        with pytest.raises((ssl.SSLError, ConnectionError)):
+            secure(node.port)
     until("a client is accepted again", lambda: cli(node.port, "ping") == "PONG")
 
 

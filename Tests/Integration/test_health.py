@@ -8,7 +8,7 @@ import re
 import shutil
 
 import pytest
-from harness import Process, kvctl, shard_of, until
+from harness import HungDisk, Process, kvctl, shard_of, until
 
 pytestmark = pytest.mark.full
 
@@ -32,7 +32,8 @@ def opinions(cluster):
     metrics = get(cluster[1], "/metrics")
     [verdict] = re.findall(r'^coracle_health{state="(\w+)"} 1$', metrics, re.MULTILINE)
     found["metrics"] = (verdict, set(re.findall(r'^coracle_findings{finding="([\w-]+)".*} [1-9]', metrics, re.MULTILINE)))
-    return found
+    # This one depends on how often the tools have happened to be refused.
+    return {tool: (verdict, names - {"requests-refused"}) for tool, (verdict, names) in found.items()}
 
 
 def wait_for_agreement(cluster, verdict, names):
@@ -75,6 +76,10 @@ def exceed_maxmemory(cluster, cleanup):
     cluster[1].ask("CONFIG", "SET", "maxmemory", 1)
 
 
+def pause_the_clients(cluster, cleanup):
+    cluster[2].ask("CLIENT", "PAUSE", 600_000, "WRITE")
+
+
 def abandon_an_import(cluster, cleanup):
     cluster[1].ask("KV.IMPORT", "BEGIN", 1, 0)
 
@@ -105,6 +110,7 @@ SITUATIONS = [
     (lose_a_shard, 2, "critical", "shard-lost no-backup", 1, 1),
     (kill_nodes_of_other_shards, 3, "degraded", "node-down no-redundancy no-backup", 0, 1),
     (exceed_maxmemory, 1, "critical", "out-of-memory no-backup", 0, 0),
+    (pause_the_clients, 1, "degraded", "clients-paused no-backup", 0, 0),
     (abandon_an_import, 1, "critical", "import-abandoned no-backup", 0, 0),
     (stop_the_archive, 1, "degraded", "archive-stopped", 0, 0),
     (fail_every_backup, 2, "critical", "no-quorum node-down backup-failed", 1, 1),
@@ -173,3 +179,41 @@ def test_failed_login_is_not_reported_as_an_outage(new_cluster):
     output = cluster.kvctl("health", code=1).output
     assert output.startswith("unknown: no node can be assessed\n")
     assert "NOAUTH" in output
+    status = cluster.kvctl("status", code=1).output
+    assert "needs password" in status and "--password-file" in status and "unreachable" not in status
+
+
+def finding_names(result):
+    return {finding["name"] for finding in result.json()["findings"]} - {"no-backup", "few-voters"}
+
+
+def test_the_restart_gate_refuses_while_a_disk_of_an_idle_cluster_hangs(new_cluster, cleanup):
+    cluster = new_cluster(options=["--disk-mode", "thread"])
+    disks = {node.id: HungDisk(node) for node in cluster}
+    cluster.start()
+    for disk in disks.values():
+        cleanup.callback(disk.recover)
+    first, second = (disks[node.id] for node in cluster if node is not cluster.leader())
+    cluster.kvctl("health", "--all")
+    first.hang()
+    assert finding_names(cluster.kvctl("--json", "health", "--all", code=1)) >= {"disk-stalled", "no-redundancy"}
+    cluster.kvctl("health")
+    second.hang()
+    assert "no-write-quorum" in finding_names(cluster.kvctl("--json", "health", code=1))
+    first.recover()
+    second.recover()
+    until("the cluster is healthy", lambda: cluster.kvctl("health", "--all", "--strict", code=None).code == 0, every=0.2)
+
+
+def test_kvctl_gets_into_a_node_that_is_full_and_paused(new_cluster, cleanup):
+    cluster = new_cluster(nodes=1, options=["--max-clients", 3]).start()
+    node = cluster[1]
+    first = cleanup.enter_context(node.connect())
+    until("earlier connections are closed", lambda: first.info("clients")["connected_clients"] == "1")
+    for _ in range(2):
+        assert cleanup.enter_context(node.connect()).ask("PING") == "PONG"
+    assert "max number of clients" in kvctl("--server", node.endpoint, "get", "a", code=1).output
+    assert "client-limit" in finding_names(kvctl("--server", node.endpoint, "--json", "health", "--all"))
+    first.ask("CLIENT", "PAUSE", 600_000)
+    assert finding_names(kvctl("--server", node.endpoint, "--json", "status")) >= {"client-limit", "clients-paused"}
+    kvctl("--server", node.endpoint, "client", "unpause")

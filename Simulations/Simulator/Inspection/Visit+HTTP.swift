@@ -26,7 +26,8 @@ extension Visit {
             return record.probes.append((HTTPRequestID(record.requestCount), now.instant, committed))
         }
         let hasReason: Bool = mayRefuse || machine.isStopping || node.isRefusingCommands || world.options.changesMembers
-        require(response.status == 503 && hasReason, "the response is \(response)")
+        let mayBeStalled: Bool = uptime >= 5 && response.body.hasPrefix("not ready: it is stalled")
+        require(response.status == 503 && (hasReason || mayBeStalled), "the response is \(response)")
     }
 
     func takeReadiness() {

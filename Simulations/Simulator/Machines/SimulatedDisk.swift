@@ -247,7 +247,8 @@ package final class SimulatedDisk {
             try require(CRC64.checksum(view) == pending.digest, "a block must not change while it is written to \(name)")
             file.write(view, from: 0, count: view.count, at: offset)
             if !unsynced.isEmpty { unsynced.removeAll { $0.file === file && (offset..<offset + view.count).contains($0.offset) } }
-            remember((file, offset, view.count))
+            // Zeros after the log's end are no frame, so they must not make the last frame look older to `rot`.
+            if view.rawBuffer.contains(where: { $0 != 0 }) { remember((file, offset, view.count)) }
             durable?.written(view)
             trace.add(pending.digest)
         case .rename(let from, let to):

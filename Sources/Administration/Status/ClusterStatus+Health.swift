@@ -23,7 +23,7 @@ extension ClusterStatus {
 
 extension NodeStatus {
     /// Nil if the node did not respond. For an older release, it has only what the other fields of KV.STATUS tell.
-    fileprivate var report: NodeReport? {
+    var report: NodeReport? {
         if state != .running { return nil }
         if let report = text("report").flatMap(NodeReport.init(text:)) { return report }
         var report: NodeReport = NodeReport()

@@ -4,7 +4,7 @@ import Client
 import Health
 import RESP
 
-/// `kvctl health`: the assessment, confirmed by a read on each node, with an exit code for scripts.
+/// `kvctl health`: the assessment, confirmed by a disk write and a read on each node, with an exit code for scripts.
 struct HealthCommand {
     private static let all: Flag = Flag("all", help: "Also exit with 1 if any member is unavailable, as between two restarts.")
     private static let strict: Flag = Flag("strict", help: "Exit with 1 unless the verdict is 'healthy'.")
@@ -14,8 +14,9 @@ struct HealthCommand {
         "health", on: .server, abstract: "Lists the cluster's problems, and exits with 1 if it has no quorum.",
         discussion: """
             It prints a verdict (healthy, unknown, degraded or critical) and the findings, each with its impact and what to do. \
-            Each node that knows a leader is also sent a read (DBSIZE), which it answers only after a quorum has confirmed the \
-            leader. The exit code is 1 if no node answers. In a sharded cluster the read involves every shard, so one shard \
+            Each node that knows a leader must also finish a durable write to its log, which changes no data. \
+            It is then sent a read (DBSIZE), which it answers only after a quorum has confirmed the \
+            leader. The exit code is 1 if no node answers, or if no quorum can write. In a sharded cluster the read involves every shard, so one shard \
             without a leader is enough.
             """,
         declares: [all, strict], action: .health)
@@ -36,14 +37,16 @@ struct HealthCommand {
         return values[strict] && health.assessment.severity > .notice ? 1 : 0
     }
 
-    private init(_ status: ClusterStatus) throws(Failure) {
+    private init(_ first: ClusterStatus) throws(Failure) {
+        let proof: WriteProof = WriteProof(first)
+        let status: ClusterStatus = proof.status
         self.status = status
         let reported: HealthAssessment = status.assessment
-        // The read would fail on every node, and say nothing about that node.
-        let outage: String? = reported.findings.first { $0.kind == .noQuorum || $0.kind == .shardLost }?.detail
+        // The read would say nothing about a single node.
+        let outage: String? = reported.findings.first { [.noQuorum, .noWriteQuorum, .shardLost].contains($0.kind) }?.detail
         let serving: [Int] = reported.nodes.filter { $0.state == .serving }.map(\.id)
-        var failures: [Int: String] = [:]
-        for node in status.nodes where outage == nil && serving.contains(node.id) {
+        var failures: [Int: String] = proof.failures
+        for node in status.nodes where outage == nil && serving.contains(node.id) && failures[node.id] == nil {
             failures[node.id] = try HealthCommand.probe(node)
         }
         assessment = status.assessment(failedProbes: failures)
@@ -73,7 +76,7 @@ struct HealthCommand {
 
     private var text: String { FindingText.headline(assessment) + FindingText.text(assessment.findings, status) }
 
-    /// `available` and `problems` describe only the reads, like the exit code. `health` keeps its three values.
+    /// `available` and `problems` describe only the probes, like the exit code. `health` keeps its three values.
     private var json: String {
         let isHealthy: Bool = isComplete && assessment.severity != .critical
         let health: String = availableCount == 0 ? "unavailable" : isHealthy ? "healthy" : "degraded"

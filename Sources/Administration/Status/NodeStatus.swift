@@ -78,6 +78,15 @@ package struct NodeStatus: Equatable, Sendable {
         if let reason = text("standing-reason") { self.reason = "out of service until it has its state back: \(reason)" }
     }
 
+    /// What to show in place of `unreachable` for a node that runs, but refuses this user.
+    var accessProblem: String? {
+        guard state == .unreachable else { return nil }
+        let problems: KeyValuePairs<String, String> = [
+            "NOAUTH": "needs password", "WRONGPASS": "wrong password", "NOPERM": "no permission",
+        ]
+        return problems.first { reason.contains($0.key) }?.value
+    }
+
     /// Advice for an authentication or TLS failure; nil for any other `reason`.
     static func accessAdvice(_ reason: String) -> String? {
         if ["NOAUTH", "WRONGPASS", "NOPERM"].contains(where: { reason.contains($0) }) {

@@ -11,7 +11,7 @@ enum ServerCommands {
             "dbsize", arity: 1, [.readonly, .fast], [.keyspace], sharding: .allShards(.sum), group: .server, since: "1.0.0",
             complexity: "O(1), plus O(N) for N expired keys not yet removed",
             summary: "Counts the keys in the selected database.", tips: ["request_policy:all_shards", "response_policy:agg_sum"],
-            body: .read(dbsize, reply: .replicated, work: .argumentsAndReply)),
+            kind: .keyCount, body: .read(dbsize, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "flushall", "[ASYNC | SYNC]",
             arity: -1, [.write], [.keyspace, .dangerous], sharding: .allShards(.status), group: .server, since: "1.0.0",

@@ -27,6 +27,9 @@ package enum CommandKind: UInt8, Sendable {
 
     case command, commandCount, commandDocs, commandGetKeys, commandGetKeysAndFlags, commandInfo, commandList
 
+    /// DBSIZE.
+    case keyCount
+
     // The synthesized operators would be generic calls from other modules, about 40 instructions each.
     @inlinable package static func == (a: Self, b: Self) -> Bool {
         unsafeBitCast(a, to: UInt8.self) == unsafeBitCast(b, to: UInt8.self)

@@ -132,10 +132,14 @@ final class Authenticator: NodeComponent {
 
     private func accept(_ connection: ClientConnection, as user: User) {
         connection.login.isAccepted = true
-        connection.login.needsAccessCheck = user.isRestricted || connection.listener == .sentinel
+        connection.login.needsAccessCheck = needsAccessCheck(connection, as: user)
         connection.login.user = user.id
         connection.login.claim = nil
         connection.parser.isAuthenticated = true
+    }
+
+    private func needsAccessCheck(_ connection: ClientConnection, as user: User) -> Bool {
+        user.isRestricted || connection.listener == .sentinel || connection.login.isOverLimit
     }
 
     /// Resets the login state of a new connection, or of one that sent RESET.
@@ -161,7 +165,7 @@ final class Authenticator: NodeComponent {
         var closing: [ClientConnection] = []
         for connection in clients.all where connection.login.isAccepted && !connection.isClosing {
             if let user = current[id: connection.login.user], !user.isRestricted || mayRemainLoggedIn(connection, as: user) {
-                connection.login.needsAccessCheck = user.isRestricted || connection.listener == .sentinel
+                connection.login.needsAccessCheck = needsAccessCheck(connection, as: user)
             } else {
                 closing.append(connection)
             }

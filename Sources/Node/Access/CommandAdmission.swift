@@ -21,6 +21,7 @@ final class CommandAdmission {
     private let users: UserDirectory
     private let denials: DenialRecorder
     private let authenticator: Authenticator
+    private let reserve: ClientReserve
     private let transactions: Transactions
     private let busyScript: BusyScriptCommands
     private let clusterPort: ClusterPort
@@ -38,6 +39,7 @@ final class CommandAdmission {
         users = clients.users
         denials = clients.denials
         authenticator = clients.authenticator
+        reserve = clients.reserve
         self.transactions = transactions
         self.busyScript = busyScript
         self.clusterPort = clusterPort
@@ -46,6 +48,7 @@ final class CommandAdmission {
 
     /// Returns nil if the command may proceed. The command begins `rest` bytes before the end of the input.
     func admit(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, rest: Int) -> Dispatch? {
+        if connection.login.isOverLimit, let outcome = reserve.take(command, from: connection) { return outcome }
         if let outcome = authorize(command, arguments, from: connection, rest: rest) { return outcome }
         switch connection.listener {
         case .ordinary, .unix: return nil

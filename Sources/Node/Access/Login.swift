@@ -30,8 +30,10 @@ struct Login {
     /// The connection is authenticated against the cluster's users. Only then can its commands access data.
     var isAccepted = false
     /// Its commands need an access check, because it is not authenticated, its user is restricted, or it is on
-    /// the Sentinel port.
+    /// the Sentinel port or over the limit.
     var needsAccessCheck = true
+    /// It was opened above `maxclients` (`ClientReserve`).
+    var isOverLimit: Bool = false
     /// `User.id`, once it is authenticated.
     var user: UInt64 = 0
     /// Credentials that were accepted against a possibly stale copy of the users. They are checked again against the current

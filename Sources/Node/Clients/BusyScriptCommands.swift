@@ -64,7 +64,7 @@ final class BusyScriptCommands {
     }
 
     private func isStatusCommand(_ command: Command) -> Bool {
-        [.info, .kvStatus, .memberList, .snapshotList, .snapshotStatus].contains(context.traits.local(command))
+        context.traits.local(command).map { $0.isStatus || $0 == .snapshotList || $0 == .snapshotStatus } ?? false
     }
 
     private func isBusy(for command: Command) -> Bool {

@@ -29,6 +29,8 @@ struct ClientComponents {
     let volatileChannels: VolatileChannels
     let announcer: LeaderAnnouncer
     let outage: OutageDisconnects
+    let reserve: ClientReserve
+    let watch: RequestWatch
 
     init(_ context: NodeContext, _ replication: ReplicaComponents) {
         table = ClientTable(context)
@@ -63,5 +65,7 @@ struct ClientComponents {
         volatileChannels = VolatileChannels(context, replication, recorder, deliveries, responder)
         announcer = LeaderAnnouncer(context, replication, table, subscribers, deliveries)
         outage = OutageDisconnects(context, replication.replica, table, subscribers)
+        reserve = ClientReserve(context, table)
+        watch = RequestWatch(context, replication, table, endpoints)
     }
 }

@@ -41,6 +41,7 @@ final class ClientConnection {
     var flow: FlowState = FlowState()
     var activity: CommandActivity
     var idleTimer: IdleTimer = IdleTimer()
+    var waitMark: WaitMark?
     var login: Login = Login()
     var reads: HeldReads = HeldReads()
     var runs: RunState = RunState()

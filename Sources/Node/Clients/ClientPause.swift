@@ -42,11 +42,13 @@ final class ClientPause: NodeComponent {
         context.isTurnWanted = true
     }
 
-    /// Whether a command must wait. CLIENT itself never does, so that a pause can be ended.
+    /// Whether a command must wait. CLIENT, AUTH and status commands never do, so that a pause can be seen and ended.
     @inline(__always)
     func holds(_ command: Command, _ arguments: Arguments) -> Bool { isActive && holdsWhileActive(command, arguments) }
 
+    @inline(never)
     private func holdsWhileActive(_ command: Command, _ arguments: Arguments) -> Bool {
+        if let local = context.traits.local(command), local.isStatus || local == .auth { return false }
         if pause?.holdsReads == true && command.containerKind != .client && command.kind != .client { return true }
         return (command.flags.contains(.write) || command.flags.contains(.mayReplicate))
             && !command.categories.contains(.transaction) && !replica.machine.changesNoData(command, arguments)

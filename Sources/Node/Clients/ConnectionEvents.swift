@@ -20,6 +20,7 @@ final class ConnectionEvents: NodeComponent {
 
     private let context: NodeContext
     private let clients: ClientTable
+    private let reserve: ClientReserve
     private let gate: ReplyGate
     private let monitors: MonitorFeed
     private let subscribers: Subscribers
@@ -37,6 +38,7 @@ final class ConnectionEvents: NodeComponent {
     init(_ context: NodeContext, _ clients: ClientComponents, _ transactions: Transactions, _ reads: ReadServer) {
         self.context = context
         self.clients = clients.table
+        reserve = clients.reserve
         gate = clients.gate
         monitors = clients.monitors
         subscribers = clients.subscribers
@@ -57,7 +59,7 @@ final class ConnectionEvents: NodeComponent {
         connection.mode = ConnectionMode(of: listener, context.options.server)
         clients.add(connection)
         authenticator.logOut(connection)
-        if clients.count > context.configuration.clientsMax {
+        if reserve.refuses(connection) {
             context.statistics.connectionsRejected += 1
             connection.writer.error(text: ErrorText.tooManyClients)
             clients.closeAfterReply(connection)

@@ -9,6 +9,7 @@ struct AdministrationCommands: LocalCommandFamily {
     let replica: Replica
     let pause: ClientPause
     let verifier: ReloadVerifier
+    let disk: DiskWatch
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -31,8 +32,11 @@ struct AdministrationCommands: LocalCommandFamily {
 
     // MARK: KV
 
+    /// The next KV.STATUS shows whether the probe has finished.
     private func kvStatus() {
+        disk.sample()
         MetricReply.status.write(MetricSource(node, for: connection), to: connection.writer)
+        disk.probe()
     }
 
     /// KV.TRANSFER-LEADER [node]: replies once the transfer has started. KV.STATUS shows the new leader.

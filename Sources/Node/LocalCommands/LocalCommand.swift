@@ -166,3 +166,8 @@ enum LocalCommand: String, CaseIterable {
         table.indexed.map { $0.scope == .local ? LocalCommand(rawValue: $0.fullName) : nil }
     }
 }
+
+extension LocalCommand {
+    /// `kvctl status` needs it, so it also runs during a long script, during CLIENT PAUSE and above `maxclients`.
+    var isStatus: Bool { self == .info || self == .kvStatus || self == .memberList || self == .kvShards }
+}

@@ -14,6 +14,7 @@ final class LocalCommands: ScriptNode {
     private let raft: RaftDriver
     private let store: StateFileStore
     private let budget: BackgroundBudget
+    private let diskWatch: DiskWatch
     private let shutdown: Shutdown
     private let rdbDownloads: RDBDownloads
     private let settings: ClusterWideCommands
@@ -36,6 +37,7 @@ final class LocalCommands: ScriptNode {
         self.raft = raft
         store = replication.store
         budget = replication.budget
+        diskWatch = replication.diskWatch
         self.shutdown = shutdown
         self.rdbDownloads = rdbDownloads
         settings = sharding.clusterWide
@@ -107,7 +109,8 @@ final class LocalCommands: ScriptNode {
         case .debugSleep, .debugReload, .debugHelp, .debugError, .debugLoadAOF, .debugLog, .debugChangeReplicationID,
             .debugDictResizing, .debugPackedThreshold, .debugReplyBuffer, .debugDenyScripts, .kvStatus,
             .kvTransferLeader:
-            AdministrationCommands(call: call, replica: replica, pause: clients.pause, verifier: files.verifier).run(local)
+            AdministrationCommands(call: call, replica: replica, pause: clients.pause, verifier: files.verifier, disk: diskWatch)
+                .run(local)
         case .clusterFailureReports, .clusterHelp, .clusterInfo, .clusterKeySlot, .clusterLinks, .clusterMyID, .clusterMyShardID,
             .clusterNodes, .clusterReplicas, .clusterShards, .clusterSlaves, .clusterSlots:
             RedisClusterCommands(call: call).run(local)

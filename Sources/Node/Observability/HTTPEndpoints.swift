@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import HTTP
+import Health
 
 /// Identifies an HTTP request within an incarnation.
 package struct HTTPRequestID: Hashable, Comparable, Sendable {
@@ -64,7 +65,7 @@ final class HTTPEndpoints: NodeComponent {
         context.effects.answers.append((request, response))
     }
 
-    /// A node is ready if it serves reads, so the probe requests a read index as a client's read would.
+    /// A node is ready if its writes make progress and it serves reads, so the probe requests a read index as a client's read would.
     private func probe(_ request: HTTPRequestID) {
         if let reason = reasonNotReady { return answer(request, HTTPResponse(.unavailable, "not ready: \(reason)\n")) }
         probes.append((request, until: context.now.instant + HTTPEndpoints.readyTimeout))
@@ -84,7 +85,12 @@ final class HTTPEndpoints: NodeComponent {
             return "it is starting or resyncing"
         }
         if replica.leader == nil { return "no leader is known" }
-        return status == .candidate ? "its shard has not been added" : disk.isStuck ? "its disk is full" : nil
+        if status == .candidate { return "its shard has not been added" }
+        if view.shardLinks?.isOwnShardRefused == true { return "the other shards refuse its shard" }
+        if view.users.awaitsOtherShards { return "its shard has not reached all other shards yet" }
+        if disk.isStuck { return "its disk is full" }
+        if view.diskWatch.waitSeconds >= NodeReport.stallSeconds { return "it is stalled: its disk finishes no write" }
+        return view.requests.commitWaitSeconds >= NodeReport.stallSeconds ? "it is stalled: its writes don't commit" : nil
     }
 
     private func sampleHistory() {

@@ -66,10 +66,14 @@ struct NodeStatistics {
     /// Error replies by code ("ERR", "WRONGTYPE"), in order of first appearance. At most `errorCodesMax` kinds.
     var errors: [(code: String, count: UInt64)] = []
     var errorReplies: UInt64 = 0
+    /// Requests and connections that were refused because of the cluster's state, and the last reason. They are never reset.
+    private(set) var refusals: UInt64 = 0
+    private(set) var lastRefusal: String = ""
     /// What the state machines counted that state files have replaced. A new state machine counts from 0.
     private var replaced: DatabaseStatistics = DatabaseStatistics()
 
     private static let errorCodesMax = 128
+    private static let refusalCodes: [String] = [ErrorCode.clusterDown, .loading, .diskFull, .busy, .outOfMemory].map(\.rawValue)
 
     /// Per command, by `Command.index`.
     var commandCounts: [CommandCount]
@@ -140,9 +144,21 @@ struct NodeStatistics {
         }
     }
 
+    mutating func countRefusal(_ reason: String) {
+        refusals += 1
+        lastRefusal = reason
+    }
+
+    /// Counts an error as a refusal if its code is not the client's fault.
+    mutating func countIfRefusal(_ text: String) {
+        let code: Substring.UTF8View = text.utf8.prefix { $0 != UInt8(ascii: " ") }
+        if let known = NodeStatistics.refusalCodes.first(where: { $0.utf8.elementsEqual(code) }) { countRefusal(known) }
+    }
+
     /// Counts an error reply by the first word of its text.
     mutating func countError(_ text: String) {
         errorReplies += 1
+        countIfRefusal(text)
         let code: Substring.UTF8View = text.utf8.prefix { $0 != UInt8(ascii: " ") }
         if let known = errors.firstIndex(where: { $0.code.utf8.elementsEqual(code) }) {
             errors[known].count += 1

@@ -35,6 +35,10 @@ final class NodeView {
     let tracker: ReadOnly<KeyTracker>
     let describer: ClientDescriber
     let moveWatch: MoveWatch = MoveWatch()
+    let requests: ReadOnly<RequestWatch>
+    let diskWatch: ReadOnly<DiskWatch>
+    let reserve: ReadOnly<ClientReserve>
+    let scripts: ReadOnly<ScriptSupervisor>
     let users: ReadOnly<UserDirectory>
     let recorder: ReadOnly<CommandRecorder>
     /// Nil in an unsharded cluster.
@@ -67,6 +71,10 @@ final class NodeView {
         replicaWaits = ReadOnly(clients.replicaWaits)
         tracker = ReadOnly(clients.tracker)
         describer = clients.describer
+        requests = ReadOnly(clients.watch)
+        diskWatch = ReadOnly(replication.diskWatch)
+        reserve = ReadOnly(clients.reserve)
+        scripts = ReadOnly(replication.scripts)
         users = ReadOnly(clients.users)
         recorder = ReadOnly(clients.recorder)
         endpoints = ReadOnly(clients.endpoints)

@@ -25,6 +25,7 @@ struct ReplicaComponents {
     let membership: Membership
     let store: StateFileStore
     let space: DiskSpace
+    let diskWatch: DiskWatch
     let misses: MissedKeys
 
     init(_ context: NodeContext, _ recovered: RecoveredNode) {
@@ -55,6 +56,7 @@ struct ReplicaComponents {
         membership = Membership(context, disk, transport, replica, absentNodes)
         store = StateFileStore(context, disk, replica, proposer)
         space = DiskSpace(context, disk, transport, replica, store, archive, otherShards: shardLinks)
+        diskWatch = DiskWatch(context, disk, space)
         misses = MissedKeys(context: context, replica: replica, proposer: proposer)
     }
 }

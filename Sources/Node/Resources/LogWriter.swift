@@ -6,6 +6,7 @@ import Storage
 final class LogWriter: NodeComponent {
     private let context: NodeContext
     private let disk: Disk
+    private let watch: DiskWatch
     private let replica: Replica
     private let rejoin: RejoinGuard
     private let peers: PeerRouter
@@ -26,6 +27,7 @@ final class LogWriter: NodeComponent {
     init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ peers: PeerComponents) {
         self.context = context
         disk = replication.disk
+        watch = replication.diskWatch
         replica = replication.replica
         rejoin = replication.rejoin
         self.peers = peers.router
@@ -66,6 +68,7 @@ final class LogWriter: NodeComponent {
             budget.noteLogWrite(context.now.instant - write.since)
             self.write = nil
         }
+        watch.noteCompleted(operation)
         durable.clear()
         disk.log.completed(number: operation, durable: &durable)
         for item in durable {

@@ -80,7 +80,19 @@ final class ShardLinks: NodeComponent {
         /// The highest `stateBytes` so far.
         fileprivate(set) var peakBytes: Int = 0
         /// Why one of its nodes is ignored; nil if none is.
-        fileprivate(set) var problem: String?
+        fileprivate(set) var conflict: Conflict?
+
+        var problem: String? { conflict?.text }
+    }
+
+    /// Why two shards don't belong together.
+    struct Conflict: Equatable {
+        /// The shard that has the wrong data, which may be this node's own.
+        let shard: ShardID
+        let reason: String
+        var advice: String = ""
+
+        var text: String { advice.isEmpty ? reason : "\(reason); \(advice)" }
     }
 
     static let keepaliveInterval: Nanoseconds = .milliseconds(1_500)
@@ -132,6 +144,13 @@ final class ShardLinks: NodeComponent {
 
     /// In order of id.
     var all: [RemoteNode] { shards.flatMap(\.nodes) }
+
+    /// Whether the other shards refuse this node's shard. A leftover node of a removed or replaced shard can't cause that while
+    /// the real one has a leader.
+    var isOwnShardRefused: Bool {
+        let others: ArraySlice<Shard> = shards.prefix(slots.shardCount)
+        return others.contains { $0.conflict?.shard == context.id.shard } && others.allSatisfy { $0.leader == nil }
+    }
 
     /// The sum of a value over the linked nodes' reports.
     func sum(_ value: (ShardStatus.Resources) -> Int) -> Int {
@@ -294,8 +313,8 @@ final class ShardLinks: NodeComponent {
     /// Takes a node's status, unless it shows that the two nodes don't belong together.
     func take(_ status: ShardStatus, from node: RemoteNode) {
         let shard: ShardID = node.id.shard
-        let problem: String? = problem(with: status, from: node)
-        if let problem, problem != self[shard].problem { context.log(.error, problem) }
+        let problem: Conflict? = problem(with: status, from: node)
+        if let problem, problem != self[shard].conflict { context.log(.error, problem.text) }
         if problem == nil, node.isIgnored, let link = node.link {
             // The node may believe that it is attached. It attaches again on a new link.
             return transport.close(link, because: "its earlier requests were ignored")
@@ -307,7 +326,7 @@ final class ShardLinks: NodeComponent {
             accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
             || accepted?.receiverIdentity != node.status?.receiverIdentity
         node.status = accepted
-        if problem != nil || status.role.leads { shards[shard.rawValue].problem = problem }
+        if problem != nil || status.role.leads { shards[shard.rawValue].conflict = problem }
         shards[shard.rawValue].settingsVersion = max(self[shard].settingsVersion, accepted?.role.settingsVersion ?? 0)
         if hasChanged { findLeader(of: shard) }
         guard let leader = self[shard].leader?.status else { return }
@@ -328,11 +347,14 @@ final class ShardLinks: NodeComponent {
         }
     }
 
-    private func problem(with status: ShardStatus, from node: RemoteNode) -> String? {
+    private func problem(with status: ShardStatus, from node: RemoteNode) -> Conflict? {
         guard let own = replica.shardState else { return nil }
         if status.shardCount != own.record.initialCount && status.shardCount > 0 && own.record.initialCount > 0 {
-            return "shard \(node.id.shard) was created with --shards \(status.shardCount), but shard \(own.record.shard) with "
-                + "\(own.record.initialCount). A shard for a running cluster needs --new-shard and empty data directories"
+            return Conflict(
+                shard: node.id.shard,
+                reason:
+                    "shard \(node.id.shard) was created with --shards \(status.shardCount), but shard \(own.record.shard) with "
+                    + "\(own.record.initialCount). A shard for a running cluster needs --new-shard and empty data directories")
         }
         let lost: ShardID
         if let known = own.members(of: node.id.shard), status.role.identity != 0, status.role.identity != known.identity {
@@ -340,10 +362,11 @@ final class ShardLinks: NodeComponent {
         } else if status.receiverIdentity != 0 && status.receiverIdentity != own.record.identity {
             lost = own.record.shard
         } else {
-            return node.fault?.text(for: node.id.shard)
+            return node.fault.map { Conflict(shard: node.id.shard, reason: $0.text(for: node.id.shard)) }
         }
-        return "shard \(lost) has lost its data or was replaced, so the other shards refuse its nodes; start them with "
-            + "their current data directories, or run 'kvctl shard replace \(lost)'"
+        return Conflict(
+            shard: lost, reason: "shard \(lost) has lost its data or was replaced, so the other shards refuse its nodes",
+            advice: "start them with their current data directories, or run 'kvctl shard replace \(lost)'")
     }
 
     private func findLeader(of shard: ShardID) {

@@ -64,6 +64,33 @@
             return own
         }
 
+        /// A CA file may also hold old or unrelated CAs, so only those on the way from the own certificate to a root count. Of a
+        /// CA and its renewal, the later one counts.
+        var authorityExpiry: WallTime? {
+            let trusted: [(x509: OpaquePointer, end: WallTime)] = (0..<coracle_trusted_count(context)).compactMap { index in
+                coracle_trusted_certificate(context, index).map { ($0, Certificate(x509: $0).notAfter) }
+            }
+            guard var expiry = trusted.map(\.end).max() else { return nil }
+            guard var subject = SSL_CTX_get0_certificate(context) else { return expiry }
+            var index: Int32 = 0
+            while let next = coracle_chain_certificate(context, index) {
+                subject = next
+                index += 1
+            }
+            // A CA with the same name and another key leaves an error.
+            defer { ERR_clear_error() }
+            for _ in trusted.indices {
+                let issuers: [(x509: OpaquePointer, end: WallTime)] = trusted.filter {
+                    X509_check_issued($0.x509, subject) == X509_V_OK && X509_verify(subject, X509_get0_pubkey($0.x509)) == 1
+                }
+                guard let issuer = issuers.max(by: { $0.end < $1.end }) else { break }
+                expiry = min(expiry, issuer.end)
+                if issuer.x509 == subject { break }
+                subject = issuer.x509
+            }
+            return expiry
+        }
+
         func session(_ role: TLSRole, output: ByteBuffer) throws(SecurityError) -> any TLSSession {
             try OpenSSLSession(context, role, output: output)
         }

@@ -56,6 +56,8 @@ package struct Certificate: Sendable {
 package protocol TLSContext: AnyObject, Sendable {
     /// This side's certificate.
     var certificate: Certificate? { get }
+    /// When the trusted CAs stop vouching for that certificate, or for any; nil without a CA file.
+    var authorityExpiry: WallTime? { get }
     /// Creates a session that appends its outgoing bytes to `output`. A client's first message is appended immediately.
     func session(_ role: TLSRole, output: ByteBuffer) throws(SecurityError) -> any TLSSession
 }

@@ -67,6 +67,7 @@ package struct Credentials {
 
     /// The earliest expiry time of the certificates.
     var expiry: WallTime? { [clients, peers].compactMap { $0?.certificate?.notAfter }.min() }
+    var authorityExpiry: WallTime? { [clients, peers].compactMap { $0?.authorityExpiry }.min() }
 
     private mutating func note(_ problem: String, _ files: TLSFiles) {
         let text = "the certificate in \(files.certificate ?? "") \(problem)"

@@ -60,6 +60,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         self.statistics = statistics
         isActive = options.authenticatesPeers || options.clientTLS != .off || options.webTLS != .off
         statistics.certificateExpiry = credentials.expiry
+        statistics.authorityExpiry = credentials.authorityExpiry
         if !isActive { return }
         logger.log(
             .notice,
@@ -78,6 +79,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
             credentials = fresh
             for warning in fresh.warnings { logger.log(.warning, warning) }
             statistics.certificateExpiry = fresh.expiry
+            statistics.authorityExpiry = fresh.authorityExpiry
             logger.log(.notice, "SIGHUP: reloaded certificates and secrets\(expiryText)")
         } catch { logger.log(.error, "SIGHUP: reload failed, keeping the old certificates and secrets: \(error)") }
     }

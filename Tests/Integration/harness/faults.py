@@ -59,6 +59,21 @@ class SlowReads:
             file.truncate(milliseconds)
 
 
+class HungDisk:
+    """Lets the log writes of a node hang. Create it before the node starts, with `--disk-mode thread`."""
+
+    def __init__(self, node):
+        directory = node.cluster.directory
+        self.file = directory / f"disk-{node.id}-hangs"
+        node.environment |= {"LD_PRELOAD": str(preloadable("hung_disk", directory)), "DISK_HANGS": str(self.file)}
+
+    def hang(self):
+        self.file.touch()
+
+    def recover(self):
+        self.file.unlink(missing_ok=True)
+
+
 class WrongClock:
     """The wall clock of a node. Create it before the node starts."""
 

@@ -276,6 +276,8 @@ import Testing
         local_read_fallbacks:0
         proposals_forwarded:0
         proposals_waiting_bytes:0
+        oldest_request_seconds:0
+        oldest_disk_write_seconds:0
         peer_frames_in:0
         peer_frames_out:0
         disk_mode:inline

@@ -196,6 +196,6 @@ final class NodeConditions: Component {
     /// Whether a pause must have held a command back until now.
     func isHolding(_ words: Words, sentAt: Instant) -> Bool {
         guard let pause, sentAt > pause.from, lastTurn < pause.until else { return false }
-        return pause.holdsReads ? words[0] != "CLIENT" : DataCommand.named(words[0])?.isWrite == true
+        return pause.holdsReads ? !["CLIENT", "AUTH", "INFO"].contains(words[0]) : DataCommand.named(words[0])?.isWrite == true
     }
 }

@@ -168,9 +168,13 @@ final class Responder {
         if output.count - start > 1 && output[start] == UInt8(ascii: "-") { countError(output.dropFirst(start), commandIndex) }
     }
 
+    @inline(never)
     private func countError(_ reply: ByteView, _ commandIndex: Int?) {
         let line: ByteView = reply.slice(1, (reply.firstIndex(of: 0x0D) ?? reply.count) - 1)
         context.statistics.countError(line.slice(0, line.firstIndex(of: 0x20) ?? line.count).text)
+        if line.rawBuffer.starts(with: TransactionItem.abortPrefix.utf8) {
+            context.statistics.countIfRefusal(line.dropFirst(TransactionItem.abortPrefix.utf8.count).text)
+        }
         if let commandIndex { recorder.noteFailed(commandIndex) }
     }
 }

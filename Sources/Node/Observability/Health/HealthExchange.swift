@@ -4,8 +4,9 @@ import Database
 import Health
 
 /// Answers other nodes' requests for this node's report. A node with an HTTP port also asks all nodes of all shards for theirs.
+/// Its tick also drives the watches whose measurements go into the report.
 ///
-/// It has no deadline, because the dashboard's history and the keepalives between shards cause a turn often enough.
+/// It has no deadline, because Raft's timers cause a turn often enough.
 final class HealthExchange: NodeComponent {
     private static let tickInterval: Nanoseconds = .milliseconds(900)
     /// The requests per second. A larger cluster is polled less often.
@@ -17,6 +18,9 @@ final class HealthExchange: NodeComponent {
     private let transport: PeerTransport
     private let links: ShardLinks
     private let recorder: CommandRecorder
+    private let requests: RequestWatch
+    private let reserve: ClientReserve
+    private let disk: DiskWatch
     private let view: NodeView
     private var nextTickAt: Instant = Instant(nanoseconds: 0)
     private var ticksUntilRound: Int = 0
@@ -29,6 +33,9 @@ final class HealthExchange: NodeComponent {
         transport = replication.transport
         links = replication.shardLinks
         recorder = clients.recorder
+        requests = clients.watch
+        reserve = clients.reserve
+        disk = replication.diskWatch
         self.view = view
     }
 
@@ -36,10 +43,16 @@ final class HealthExchange: NodeComponent {
         if nextTickAt <= context.now.instant { tick() }
     }
 
+    @inline(never)
     private func tick() {
         nextTickAt = context.now.instant + HealthExchange.tickInterval
         view.moveWatch.stalledSeconds(of: view.replica.machine, at: context.now.instant)
+        disk.sample()
+        requests.sample()
+        requests.closeOverdue()
+        reserve.closeIdle()
         if context.options.server.listeners.http == nil || !hasReports(context.options.release) { return }
+        disk.probeIfQuiet()
         ticksUntilRound -= 1
         if ticksUntilRound > 0 { return }
         let others: [RemoteNode] = context.topology.hasLinks ? links.all : []
@@ -62,6 +75,7 @@ final class HealthExchange: NodeComponent {
             peer?.report = report.map { (link.id, round, $0) }
             return
         }
+        disk.probeIfQuiet()
         if answer?.at != context.now.instant { answer = (context.now.instant, ownReport.text) }
         let text: String = answer?.text ?? ""
         carrier.send(.healthReport, on: link) { $0.append(text: text) }

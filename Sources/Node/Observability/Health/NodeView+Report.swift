@@ -20,7 +20,7 @@ final class MoveWatch {
 }
 
 extension Instant {
-    fileprivate func wholeSeconds(until now: Instant) -> Int { self < now ? Int((now - self).rawValue / 1_000_000_000) : 0 }
+    fileprivate func wholeSeconds(until now: Instant) -> Int { self < now ? (now - self).wholeSeconds : 0 }
 }
 
 // This node's input to `HealthAssessment`.
@@ -42,6 +42,7 @@ extension NodeView {
         addShards(to: &report)
         addResources(to: &report)
         addLoad(to: &report)
+        addService(to: &report)
         report.isImporting = replica.machine.execution.isImporting
         report.isImportAbandoned =
             report.isImporting && !replica.machine.execution.importState.hasImporter(at: now.wall.milliseconds)
@@ -97,12 +98,9 @@ extension NodeView {
             let known: ShardLinks.Shard = links.shards[shard]
             if known.leader == nil || session.isRefusingCommands { report.unreachableShards.append(shard) }
             if session.isRefusingCommands { report.refusedShards.append(shard) }
-            guard known.leader == nil, let problem = known.problem else { continue }
-            // A problem begins with the shard that is at fault, which may be this node's own.
-            let lost: Int = problem.split(separator: " ").dropFirst().first.flatMap { Int($0) } ?? shard
-            // The advice after the semicolon would repeat the finding's own.
-            if report.lostShards.isEmpty { report.lossReason = String(problem.prefix(while: { $0 != ";" })) }
-            if !report.lostShards.contains(lost) { report.lostShards.append(lost) }
+            guard known.leader == nil, let conflict = known.conflict else { continue }
+            if report.lostShards.isEmpty { report.lossReason = conflict.reason }
+            if !report.lostShards.contains(conflict.shard.rawValue) { report.lostShards.append(conflict.shard.rawValue) }
         }
         if let first = report.refusedShards.first {
             report.unreachableReason = unreachableShards.first { $0.shard.rawValue == first }?.reason ?? ""
@@ -154,6 +152,7 @@ extension NodeView {
         report.onceHeldSeconds = once.heldSeconds(at: max(now.wall, machine.time))
         report.diskFreeBytes = Int(clamping: space.own.free)
         report.certificateExpiry = Int(context.driverStatistics.certificateExpiry?.milliseconds ?? 0)
+        report.authorityExpiry = Int(context.driverStatistics.authorityExpiry?.milliseconds ?? 0)
     }
 
     private func addLoad(to report: inout NodeReport) {
@@ -165,6 +164,24 @@ extension NodeView {
         report.writes = Int(clamping: rates.writes)
         report.reads = Int(clamping: rates.reads)
         report.p99Microseconds = Int(clamping: recorder.recentTimes.combined.percentile(0.99).rawValue / 1000)
+    }
+
+    private func addService(to report: inout NodeReport) {
+        report.requestWaitSeconds = requests.oldest.age.wholeSeconds
+        report.awaitedShards = requests.oldest.shard.map { [$0.rawValue] } ?? []
+        if let run = requests.refusals {
+            report.refusedRequests = Int(clamping: run.count)
+            report.refusingSeconds = run.duration.wholeSeconds
+            report.lastRefusal = run.lastReason
+        }
+        report.diskWaitSeconds = diskWatch.waitSeconds
+        if diskWatch.canProbe {
+            report.writesBegun = diskWatch.begun
+            report.writesFinished = diskWatch.finished
+        }
+        if reserve.isAtLimit { report.reachedClientLimit = context.configuration.clientsMax }
+        if scripts.isOverdue { report.busyScriptSeconds = max(1, scripts.runningSince?.wholeSeconds(until: now.instant) ?? 0) }
+        if pause.isActive, let end = pause.endsAt { report.pauseSeconds = max(1, now.instant.wholeSeconds(until: end)) }
     }
 
     private static func backup(_ record: BackupRecord) -> NodeReport.Backup {

@@ -191,6 +191,12 @@ extension InfoSection {
             .gauge("proposals_waiting_bytes", "Bytes of commands proposed but not yet applied.") {
                 $0.node.proposer.queue.bytes
             },
+            .gauge("oldest_request_seconds", "Age of the oldest unanswered request, other than a deliberate wait.") {
+                $0.node.requests.oldest.age.wholeSeconds
+            },
+            .gauge("oldest_disk_write_seconds", "Age of the oldest unfinished write to the log.") {
+                $0.node.diskWatch.waitSeconds
+            },
             .counter("peer_frames_in", "Frames received from peers.") { $0.statistics.peerFramesIn },
             .counter("peer_frames_out", "Frames sent to peers.") { $0.statistics.peerFramesOut },
             .text(
