@@ -184,7 +184,7 @@ let package = Package(
             "Simulator", path: "Simulations/Simulator",
             [
                 "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms", "Commands",
-                "Node",
+                "Health", "Node",
                 "Restoring",
                 "ReferenceModel",
             ]),

@@ -70,6 +70,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case restoration
         /// INFO, the metrics and the node-local commands describe the node as it is.
         case inspection
+        /// The health verdict agrees with what clients experience.
+        case health
         /// The commands on all shards' keys have one order that agrees with real time and with each connection's order.
         case serializability
         /// A popped element reaches a client or is requeued, and is duplicated only as documented.

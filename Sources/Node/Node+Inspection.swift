@@ -2,6 +2,7 @@ import Base
 import Consensus
 import Database
 import DistributedSnapshot
+import Health
 import Storage
 
 /// State that a node derives from its state machine and keeps outside of it. It must be equal on all nodes at the same applied
@@ -49,6 +50,9 @@ extension Node {
         components.forEach(&first)
         return first.leak
     }
+
+    /// What `kvctl health` would get. Unlike KV.STATUS, it does not probe the disk.
+    package var healthReport: NodeReport { components.view.report }
 
     /// The files that the node knows of, except for its identity file. Any other file is a leak.
     package var fileNames: [FileName] {

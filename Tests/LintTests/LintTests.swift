@@ -40,7 +40,7 @@ import Testing
         "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "RESP"],
         "Simulator": [
             "Base", "RESP", "Commands", "Consensus", "Database", "Forms", "Structures", "DistributedSnapshot", "Storage", "Node",
-            "Restoring",
+            "Health", "Restoring",
             "ReferenceModel",
         ],
         "Forms": ["Base", "Database", "Structures"],

@@ -8,6 +8,7 @@ struct Checkers {
     let continuations: ContinuationRunner
     let inspector: Inspector
     let formats: FormatChecker
+    let health: HealthChecker
 
     subscript(machine: Machine) -> GroupCheckers { groups[machine.shard.rawValue] }
 }

@@ -182,6 +182,7 @@ final class ClientDriver: Component, ClientEndpoint {
     }
 
     private func take(_ reply: Reply, _ client: Client) throws(Violation) {
+        checkers.health.note(reply, to: client)
         if options.planted == .swapReplies, client.heldReply == nil, client.waiting.count > 1, world.triggersPlantedBug() {
             client.heldReply = reply
             return

@@ -63,6 +63,8 @@ extension Visit {
 
     /// `maxclients` admits exactly that many connections.
     func checkClientLimit() {
+        // A series of these refusals would keep the healed cluster from being healthy.
+        if world.phases.current == .settling { return }
         let wire: Wire = open()
         let rejected: Int = askInfo(wire, "stats").number("rejected_connections")
         converse(wire, ["CONFIG SET maxclients \(listedWires.count + 1)": "OK"])

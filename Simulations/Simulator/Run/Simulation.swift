@@ -17,7 +17,7 @@ package final class Simulation {
     private let activeFaults: ActiveFaults
     private let upgrade: RollingUpgrade
     private let triggers: FaultTriggers
-    private let injector: FaultInjector
+    let injector: FaultInjector
     private let liveness: LivenessChecker
     private let phaseController: PhaseController
     /// The number of events in this run, excluding the clusters started from its snapshots.
@@ -66,7 +66,7 @@ package final class Simulation {
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
         checkers = Checkers(
             groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world),
-            formats: FormatChecker(world))
+            formats: FormatChecker(world), health: HealthChecker(world))
         let clusterOperator = ClusterOperator(
             world, activeFaults: activeFaults, connections: connections, groups: groups)
         triggers = FaultTriggers(
@@ -157,6 +157,7 @@ package final class Simulation {
         world.trace.add(next.time.nanoseconds)
         let continued = checkers.continuations.startedCount
         try route(next.event)
+        try checkers.health.checkIfDue()
         steps += 1
         if Simulation.countsCoverage {
             let mayFork = activeFaults.mayInjectFault && checkers.continuations.startedCount == continued
