@@ -57,9 +57,12 @@ package final class Node {
         endTurn()
     }
 
-    /// Breaks a reference cycle: while a client's transaction is suspended in a script, the state machine refers to the
-    /// components.
-    deinit { components.replication.replica.machine.detachHost() }
+    /// Breaks reference cycles: the state machine refers to the profiler, and to the host of a client's transaction while that is
+    /// suspended in a script.
+    deinit {
+        components.replication.replica.machine.detachHost()
+        components.replication.replica.machine.reportCommands(to: nil, clock: nil)
+    }
 
     private func start(_ recovered: RecoveredNode) {
         let (log, raft) = (recovered.log, components.replication.replica.raft)

@@ -16,6 +16,7 @@ final class NodeContext {
     let payloads: PayloadPool
     /// `MemoryManager` sets its limit.
     let account: MemoryAccount = MemoryAccount()
+    let requestTimes: RequestTimes = RequestTimes()
 
     /// The time of the current event. Its wall time is the cluster's (`ClusterTime`).
     var now: Now
@@ -48,6 +49,7 @@ final class NodeContext {
         self.random = random
         statistics = NodeStatistics(options.commands)
         configuration.start(clientsMax: options.limits.clientsMax)
+        configuration.start(commandBytesMax: options.limits.commandBytesMax)
     }
 
     /// Sets the parameters that the node was started with. Call it once the effects go to the driver.

@@ -61,8 +61,8 @@ package struct NodeOptions: Sendable {
     package var scriptSlice = defaultScriptSlice
     package static let defaultScriptSlice = 1_000_000
     /// The driver's clock, and the only thing that a node queries within a turn. Commands called by a script may take longer than
-    /// their instruction count suggests, so a slice also ends after `scriptTime`. It also measures background work and the
-    /// cost of a replay. Nil in simulations.
+    /// their instruction count suggests, so a slice also ends after `scriptTime`. It also measures commands, background
+    /// work and the cost of a replay. Nil in simulations.
     package var scriptClock: (@Sendable () -> Instant)?
     static let scriptTime = Nanoseconds.milliseconds(20)
     /// The instruction quota after which a logged script waits for a decision to continue or stop (`ScriptQuota`). It must be the

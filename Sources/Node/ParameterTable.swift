@@ -142,9 +142,26 @@ enum ParameterTable {
             parameter("hz", .integer(1...500), "10"),
             parameter("dynamic-hz", .boolean, "yes"),
             node(
-                "slowlog-log-slower-than", .integer(-1...Int64.max), "10000", "microseconds",
-                "Record commands that take at least this long in SLOWLOG. -1 turns the slow log off."),
-            node("slowlog-max-len", .integer(0...Int64.max), "128", "n", "Number of entries that SLOWLOG keeps."),
+                "slowlog-log-slower-than", .integer(-1...Int64.max), "10000", alias: "commandlog-execution-slower-than",
+                "microseconds", "Record commands that execute for at least this long in SLOWLOG. -1 turns the slow log off."),
+            node(
+                "slowlog-max-len", .integer(0...Int64.max), "128", alias: "commandlog-slow-execution-max-len", "n",
+                "Number of entries that SLOWLOG keeps."),
+            node(
+                "commandlog-request-larger-than", .integer(-1...Int64.max), "1048576", "bytes",
+                "Record requests of at least this size in COMMANDLOG. -1 turns that log off."),
+            node(
+                "commandlog-reply-larger-than", .integer(-1...Int64.max), "1048576", "bytes",
+                "Record replies of at least this size in COMMANDLOG. -1 turns that log off."),
+            node(
+                "commandlog-large-request-max-len", .integer(0...Int64.max), "128", "n",
+                "Number of large requests that COMMANDLOG keeps."),
+            node(
+                "commandlog-large-reply-max-len", .integer(0...Int64.max), "128", "n",
+                "Number of large replies that COMMANDLOG keeps."),
+            node(
+                "cluster-slot-stats-enabled", .boolean, "no", "yes|no",
+                "Count each slot's execution time and traffic for CLUSTER SLOT-STATS. This slows every command."),
             node(
                 "latency-monitor-threshold", .integer(0...Int64.max), "0", "ms",
                 "Record delays of at least this length for LATENCY. 0 turns the monitor off."),

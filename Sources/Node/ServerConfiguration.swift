@@ -59,6 +59,16 @@ struct ServerConfiguration {
     /// Once a script has run this long, other clients' commands get a BUSY error; nil for never.
     private(set) var busyTime: Nanoseconds? = .milliseconds(5_000)
     private(set) var slowLogMax: Int64 = 128
+    /// Requests and replies of at least this size are kept in the command log; `Int.max` for none.
+    private(set) var largeRequestBytes: Int = 1 << 20
+    private(set) var largeReplyBytes: Int = 1 << 20
+    private(set) var largeRequestLogMax: Int64 = 128
+    private(set) var largeReplyLogMax: Int64 = 128
+    /// A request up to this size is neither logged nor refused.
+    private(set) var ordinaryRequestBytesMax: Int = 0
+    private var commandBytesMax: Int = .max
+    /// Whether CLUSTER SLOT-STATS has more than the number of keys.
+    private(set) var countsSlots: Bool = false
     /// The maximum number of entries in ACL LOG.
     private(set) var denialLogMax = 128
     /// LATENCY records delays of at least this length; nil for none.
@@ -91,6 +101,17 @@ struct ServerConfiguration {
         parameters[position].value = String(clientsMax)
         // The process has reserved file descriptors for only this many clients.
         parameters[position].kind = .integer(1...Int64(clientsMax))
+    }
+
+    /// Sets `NodeLimits.commandBytesMax`.
+    mutating func start(commandBytesMax: Int) {
+        self.commandBytesMax = commandBytesMax
+        setLargeRequestBytes(largeRequestBytes)
+    }
+
+    private mutating func setLargeRequestBytes(_ bytes: Int) {
+        largeRequestBytes = bytes
+        ordinaryRequestBytesMax = min(commandBytesMax, bytes - 1)
     }
 
     /// Sets a value that the node was started with, which may be that of an immutable parameter.
@@ -181,6 +202,11 @@ struct ServerConfiguration {
         case "lua-time-limit": busyTime = UInt64(value).flatMap { $0 == 0 ? nil : .milliseconds($0) }
         case "acllog-max-len": denialLogMax = Int(value) ?? denialLogMax
         case "slowlog-max-len": slowLogMax = Int64(value) ?? slowLogMax
+        case "commandlog-request-larger-than": setLargeRequestBytes(UInt(value).map { Int($0) } ?? .max)
+        case "commandlog-reply-larger-than": largeReplyBytes = UInt(value).map { Int($0) } ?? .max
+        case "commandlog-large-request-max-len": largeRequestLogMax = Int64(value) ?? largeRequestLogMax
+        case "commandlog-large-reply-max-len": largeReplyLogMax = Int64(value) ?? largeReplyLogMax
+        case "cluster-slot-stats-enabled": countsSlots = value == "yes"
         case "latency-monitor-threshold":
             let milliseconds = Int64(value) ?? 0
             latencyThreshold = milliseconds == 0 ? nil : .milliseconds(UInt64(min(milliseconds, Int64.max / 1_000_000)))

@@ -53,6 +53,9 @@ package struct ReplyWriter {
     /// Whether everything written since the buffer's growth limit was set is still there.
     package var isWithinLimit: Bool { buffer.admits(0) }
 
+    /// The bytes in the buffer, including earlier replies.
+    package var bufferedBytes: Int { buffer.count }
+
     // MARK: strings and errors
 
     /// `+OK`.

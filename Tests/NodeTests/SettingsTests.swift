@@ -95,7 +95,8 @@ import Testing
         func effective(_ set: ServerConfiguration) -> [String] {
             let values: [Any?] = [
                 set.clientsMax, set.trackedKeysMax, set.timeoutSeconds, set.slowTime, set.busyTime, set.slowLogMax,
-                set.denialLogMax,
+                set.denialLogMax, set.largeRequestBytes, set.largeReplyBytes, set.largeRequestLogMax, set.largeReplyLogMax,
+                set.countsSlots,
                 set.latencyThreshold, set.subscriberLimits, set.tracksLatency, set.requestLimits,
             ]
             return values.map { String(describing: $0) }

@@ -4,7 +4,8 @@ enum RedisDirectives {
     static let nodeParameters: Set<String> = [
         "timeout", "tcp-keepalive", "proto-max-bulk-len", "client-query-buffer-limit", "client-output-buffer-limit",
         "slowlog-log-slower-than", "slowlog-max-len", "acllog-max-len", "latency-monitor-threshold", "latency-tracking",
-        "lua-time-limit", "tracking-table-max-keys",
+        "lua-time-limit", "tracking-table-max-keys", "commandlog-request-larger-than", "commandlog-reply-larger-than",
+        "commandlog-large-request-max-len", "commandlog-large-reply-max-len", "cluster-slot-stats-enabled",
     ]
 
     /// The first entry with a matching prefix applies.

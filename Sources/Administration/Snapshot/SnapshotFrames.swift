@@ -70,7 +70,7 @@ enum SnapshotFrames {
                 if batch.owner != from { return "term \(term): messages \(range) of shard \(from.shard)" }
                 return "term \(term): commands \(range) of node \(batch.owner), run \(batch.incarnation)"
             case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .keyUsage, .logProbe,
-                .stateFileRequest, .shardHistory, .addressLookup, .snapshotProgress,
+                .stateFileRequest, .shardHistory, .addressLookup, .snapshotProgress, .slowCommand, .linkProbe,
                 .stateFilePiece, .busyKeepalive, .challenge, .proof, .shardStatus, .guestAttach, .guestFeed, .guestReads,
                 .guestReplies, .scriptKill, .scriptKillOutcome, .slotMap, .healthRequest, .healthReport, .keyInterests,
                 .keyChanges:

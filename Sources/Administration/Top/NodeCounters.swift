@@ -1,7 +1,8 @@
 import Base
 import Client
+import RESP
 
-/// A node's cumulative counters from INFO.
+/// A node's cumulative counters from INFO, and its reply to KV.TOP.
 package struct NodeCounters {
     /// Calls of one or more commands, as totals or per second.
     struct Calls {
@@ -25,18 +26,25 @@ package struct NodeCounters {
         var total: Calls { commands.values.reduce(Calls(), +) }
     }
 
-    /// The commands that `kvctl top` itself sends. They are not counted.
-    private static let ownCommands: Set<Substring> = ["info", "kv.status", "kv.member|list", "kv.shards", "auth"]
+    /// The commands with which kvctl watches and backs up a cluster, without their subcommands. They are not counted.
+    private static let ownCommands: Set<Substring> = [
+        "auth", "info", "kv.member", "kv.shard", "kv.shards", "kv.snapshot", "kv.status", "kv.top",
+    ]
 
     private let time: Instant
     /// The server's `run_id`, which changes at each restart.
     private var run = ""
     private var processorSeconds = 0.0
     private var commands: [String: Calls] = [:]
+    let load: NodeLoad?
+    /// The error, if the node has refused KV.TOP.
+    let loadRefusal: String?
 
     /// Parses an INFO reply. Invalid numbers count as 0.
-    package init(info: String, at time: Instant) {
+    package init(info: String, top: Reply? = nil, at time: Instant) {
         self.time = time
+        load = top.flatMap { $0.isError ? nil : NodeLoad($0) }
+        loadRefusal = top.flatMap { $0.isError ? $0.text : nil }
         func number(_ text: Substring?) -> Double {
             text.flatMap { Double($0) }.flatMap { (0...1e19).contains($0) ? $0 : nil } ?? 0
         }
@@ -45,7 +53,9 @@ package struct NodeCounters {
             let value = line.dropFirst(name.count + 1)
             if name == "run_id" { run = String(value) }
             if name == "used_cpu_sys" || name == "used_cpu_user" { processorSeconds += number(value) }
-            guard name.hasPrefix("cmdstat_"), !NodeCounters.ownCommands.contains(name.dropFirst(8)) else { continue }
+            guard name.hasPrefix("cmdstat_"), !NodeCounters.ownCommands.contains(name.dropFirst(8).prefix { $0 != "|" }) else {
+                continue
+            }
             let fields = value.split(separator: ",")
             func field(_ start: String) -> Double { number(fields.first { $0.hasPrefix(start) }?.dropFirst(start.count)) }
             commands[String(name.dropFirst(8))] = Calls(
@@ -53,11 +63,15 @@ package struct NodeCounters {
         }
     }
 
-    init(of address: Address) throws(Failure) {
+    /// - Parameter samplingSeconds: how long the node goes on sampling keys without another call.
+    init(of address: Address, samplingSeconds: Int) throws(Failure) {
         let deadline = monotonicNow() + .milliseconds(2000)
-        let reply = try Connection(to: address).ask(["INFO", "server", "cpu", "commandstats"], deadline: deadline)
+        let connection: Connection = try Connection(to: address)
+        let reply = try connection.ask(["INFO", "server", "cpu", "commandstats"], deadline: deadline)
         if reply.isError { throw Failure("\(address): \(reply.text ?? "error")") }
-        self.init(info: reply.text ?? "", at: monotonicNow())
+        let time: Instant = monotonicNow()
+        self.init(
+            info: reply.text ?? "", top: try? connection.ask(["KV.TOP", "\(samplingSeconds)"], deadline: deadline), at: time)
     }
 
     /// The rates since an earlier sample. Nil if a restart or CONFIG RESETSTAT reset the counters in between.

@@ -11,11 +11,13 @@ struct TopCommand {
         "count", help: "Exit after this many refreshes.", problem: { $0 < 1 ? "a number above 0" : nil })
 
     static let command = ToolCommand(
-        "top", on: .server, abstract: "Shows nodes, throughput, latency and the busiest commands, live.",
+        "top", on: .server,
+        abstract: "Shows where requests spend their time, and slow commands, hot keys and busy clients, live.",
         discussion: """
             On a terminal, the view refreshes until you press q or Ctrl-C. With --count, --json or a pipe, each refresh is printed after \
-            the previous one. Rates and mean latencies cover the last interval; the latency of a blocking command includes its wait. The \
-            commands that top itself sends (INFO, KV.STATUS, KV.MEMBER, KV.SHARDS, AUTH) are not counted.
+            the previous one. Rates and means cover the last interval, and slow commands the last minute. The rates of keys are \
+            estimates from samples, which the nodes take only while top runs. The commands with which kvctl polls (AUTH, INFO, \
+            KV.MEMBER, KV.SHARD, KV.SHARDS, KV.SNAPSHOT, KV.STATUS, KV.TOP) are not counted.
             """,
         declares: [interval, count], action: .top)
 
@@ -71,8 +73,10 @@ struct TopCommand {
     private mutating func measure() -> TopView {
         let before = counters
         counters = [:]
+        // Nodes that don't respond delay the next call.
+        let samplingSeconds: Int = Int(values[TopCommand.interval]) + 15
         for (place, node) in status.nodes.enumerated() where node.state == .running {
-            do throws(Failure) { counters[node.id] = try NodeCounters(of: node.client) } catch {
+            do throws(Failure) { counters[node.id] = try NodeCounters(of: node.client, samplingSeconds: samplingSeconds) } catch {
                 status.nodes[place].reason = error.message
             }
         }

@@ -1,3 +1,4 @@
+import Base
 import Client
 import Health
 
@@ -14,6 +15,10 @@ package struct TopView {
     private var rates: [Int: NodeCounters.Rates] = [:]
     /// The call rates of each command, summed over all nodes, busiest first.
     private let commands: [(key: String, value: NodeCounters.Calls)]
+    private let load: ClusterLoad
+    private let suspects: [ClusterLoad.Suspect]
+    /// The first node that has refused KV.TOP, and its error.
+    private let loadRefusal: String?
 
     /// Takes the counters at both ends of the interval, by node.
     package init(_ status: ClusterStatus, before: [Int: NodeCounters], now: [Int: NodeCounters]) {
@@ -22,6 +27,13 @@ package struct TopView {
         for (id, counters) in now { rates[id] = before[id].flatMap(counters.rates) }
         let sums = Dictionary(rates.values.flatMap { $0.commands.map { ($0.key, $0.value) } }, uniquingKeysWith: +)
         commands = sums.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
+        load = ClusterLoad(
+            status.nodes.compactMap { node in
+                now[node.id]?.load.map { ClusterLoad.Source(node: node.id, shard: status.shard(of: node).rawValue, load: $0) }
+            })
+        suspects = load.suspects(commandsPerSecond: sums.values.reduce(0) { $0 + $1.count })
+        loadRefusal =
+            status.nodes.compactMap { node in now[node.id]?.loadRefusal.map { "node \(node.id) refused KV.TOP: \($0)" } }.first
     }
 
     /// The view as text.
@@ -30,7 +42,13 @@ package struct TopView {
         headline += ", \(status.nodes.count { $0.state == .running }) of \(assessment.nodes.count) nodes up"
         if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
         var lines = [Line(text: headline, colour: FindingText.colour(assessment.severity))]
-        lines += FindingText.lines(assessment.findings, status) + [Line(text: "")]
+        lines += FindingText.lines(assessment.findings, status)
+        if let summary = load.summary { lines.append(Line(text: summary)) }
+        lines += suspects.map {
+            Line(text: "\($0.kind.split(separator: "-").joined(separator: " ")): \($0.detail)", colour: .yellow)
+        }
+        if let loadRefusal { lines.append(Line(text: printable(loadRefusal), colour: .faint)) }
+        lines.append(Line(text: ""))
         func add(_ table: TextTable, _ colours: [Colour?]) {
             lines += zip(0..., [.faint] + colours).map { Line(text: String(table.line($0).dropLast()), colour: $1) }
         }
@@ -53,6 +71,10 @@ package struct TopView {
                 TextTable(["SHARD", "STATE", "EXECUTED/S"], rows), assessment.shards.map { $0.state == .unavailable ? .red : nil }
             )
         }
+        for (header, rows) in load.tables {
+            lines.append(Line(text: ""))
+            add(TextTable(header, rows), rows.map { _ in nil })
+        }
         if commands.isEmpty { return lines }
         lines.append(Line(text: ""))
         add(
@@ -71,8 +93,7 @@ package struct TopView {
     }
 
     private func cells(_ calls: NodeCounters.Calls) -> [String] {
-        let mean = calls.meanMicroseconds.map { fixed($0 / 1000, $0 < 100_000 ? 2 : 0) + " ms" }
-        return [grouped(calls.count), mean ?? "-", grouped(calls.errors)]
+        [grouped(calls.count), ClusterLoad.time(calls.meanMicroseconds), grouped(calls.errors)]
     }
 
     /// The view as one line of JSON. Unknown values are null.
@@ -91,6 +112,8 @@ package struct TopView {
             for name in ["role", "connected-clients", "keys", "used-memory", "warning", "memory-warning", "access-warning"] {
                 all.append((JSON.camelCase(name), JSON.value(node.fields.first { $0.name == name }?.value ?? .null)))
             }
+            all.append(("stageMicroseconds", ClusterLoad.json(stages: load[node.id]?.stageMicroseconds ?? [])))
+            all.append(("logWriteMicroseconds", number(load[node.id]?.logWriteMicroseconds)))
             if !node.reason.isEmpty { all.append(("reason", JSON.string(node.reason))) }
             return JSON.object(all)
         }
@@ -103,7 +126,11 @@ package struct TopView {
         }
         let lists: [(String, String)] = [
             ("nodes", JSON.list(nodes)), ("commands", JSON.list(busiest)), ("shards", JSON.list(shards)),
+            (
+                "suspects",
+                JSON.list(suspects.map { JSON.object([("kind", JSON.string($0.kind)), ("detail", JSON.string($0.detail))]) })
+            ),
         ]
-        return JSON.object(lists + FindingText.fields(assessment, status))
+        return JSON.object(lists + load.jsonFields + FindingText.fields(assessment, status))
     }
 }

@@ -138,6 +138,12 @@ enum ClusterCommands {
             "kv.status", arity: 1, [.loading, .stale, .fast], [.dangerous], group: .coracle, since: "0.1.0", complexity: "O(1)",
             summary: "Returns the status of this node and its Raft group."),
         CommandDefinition(
+            "kv.top", "[seconds:i]", arity: -1, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.6.0",
+            complexity: "O(N) for N clients",
+            summary:
+                "For `kvctl top`: samples this node's load for some seconds, and returns what it has found since the last call.",
+            version: .profiling),
+        CommandDefinition(
             "kv.transfer-leader", "[node:i]",
             arity: -1, [.admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
             summary: "Starts a leadership transfer to another node. OK does not mean that it has completed."),

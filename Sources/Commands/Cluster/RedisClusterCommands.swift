@@ -62,6 +62,13 @@ enum RedisClusterCommands {
                     complexity: "O(N) for N nodes", summary: "An alias of `CLUSTER REPLICAS`.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
+                    "slot-stats", "(SLOTSRANGE (start-slot:i end-slot:i) | ORDERBY (metric [LIMIT limit:i] [ASC | DESC]))",
+                    arity: -4,
+                    sharedFlags, group: .cluster, since: "8.0.0",
+                    complexity: "O(N) for N slots, after a first call that walks the database",
+                    summary: "Returns the keys, execution time and traffic of this shard's slots.",
+                    tips: ["nondeterministic_output", "request_policy:all_shards"], version: .profiling),
+                CommandDefinition(
                     "slots", arity: 2, sharedFlags, group: .cluster, since: "3.0.0", complexity: "O(N) for N nodes",
                     summary: "Lists the slot ranges with their nodes.", tips: ["nondeterministic_output"]),
             ]),

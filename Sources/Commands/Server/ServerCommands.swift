@@ -4,7 +4,8 @@ import RESP
 
 // Server commands that work on the data.
 enum ServerCommands {
-    static let definitions: [CommandDefinition] = .sorted(basicDefinitions, debugDefinitions, localDefinitions, memoryDefinitions)
+    static let definitions: [CommandDefinition] = .sorted(
+        basicDefinitions, debugDefinitions, localDefinitions, memoryDefinitions, profilingDefinitions)
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(

@@ -215,7 +215,7 @@ extension Execution {
     private func executeBlockedCommand(_ waiter: Waiter) {
         let runCommands: (ReplyWriter) -> Void = { [self] writer in
             if case .command(let command) = table.resolve(indexes.storedArguments) {
-                call(command, indexes.storedArguments.views, reply: writer)
+                call(variant(of: command), indexes.storedArguments.views, reply: writer)
             } else {
                 writer.error("ERR this command is not carried out any more")
             }

@@ -58,6 +58,7 @@ import Structures
     package var hyperLogLogCounts = HyperLogLogCounts()
     package internal(set) var statistics = DatabaseStatistics()
     package var workload: Workload = Workload()
+    var timer: CommandTimer = CommandTimer()
 
     init(seed: UInt64, table: CommandTable) {
         let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))

@@ -27,12 +27,20 @@ final class SlotCounts {
 }
 
 extension Execution {
-    /// The number of keys of the selected database that are in a slot, and that `isListed` accepts.
-    package func listedKeyCount(inSlot slot: Int) -> Int {
-        if keyspace.count == 0 || keyspace.hides(slot: slot) { return 0 }
+    private func slotCounts(of keyspace: Keyspace) -> SlotCounts {
         let table: SlotCounts = keyspace.slotCounts.flatMap { $0.rules == rules ? $0 : nil } ?? SlotCounts(keyspace, rules)
         table.noteQuestion(keyCount: keyspace.count)
         keyspace.slotCounts = table
+        return table
+    }
+
+    /// The number of keys of database 0 in each slot, including expired ones that are not yet removed.
+    package func storedKeyCountsBySlot() -> [UInt32] { slotCounts(of: keyspaces[0]).counts }
+
+    /// The number of keys of the selected database that are in a slot, and that `isListed` accepts.
+    package func listedKeyCount(inSlot slot: Int) -> Int {
+        if keyspace.count == 0 || keyspace.hides(slot: slot) { return 0 }
+        let table: SlotCounts = slotCounts(of: keyspace)
         if table.counts[slot] == 0 { return 0 }
         return Int(table.counts[slot]) - expiredKeyCount { rules.slot(of: $0.key) == slot }
     }

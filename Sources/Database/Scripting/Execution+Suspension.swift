@@ -90,5 +90,6 @@ extension Execution {
         scripting.undo = nil
         if let runner = scripting.runner, runner.isRunning { runner.drop() }
         scripting.suspension = Suspension()
+        timer.isRunning = false
     }
 }

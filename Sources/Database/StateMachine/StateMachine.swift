@@ -121,6 +121,9 @@ import RESP
     var table: CommandTable
     var lookahead: KeyLookahead = KeyLookahead(EntryReader())
     var prefetcher = KeyPrefetcher()
+    /// Finds the commands of log items. It is `table`, or `timedTable` while every command is timed (`CommandTimer`).
+    var itemTable: CommandTable
+    var timedTable: CommandTable?
 
     /// Creates an empty state.
     ///
@@ -129,6 +132,7 @@ import RESP
     ///   - version: the initial cluster version. Use `first` for a state that will apply a log from its start.
     package init(seed: UInt64, table: CommandTable, version: ClusterVersion = .newest) {
         self.table = table
+        itemTable = table
         execution = Execution(seed: seed, table: table)
         arguments = execution.itemArguments
         setVersion(version)
@@ -190,7 +194,7 @@ import RESP
     /// Keeps the current item's command from being executed or counted.
     func forgetCommand() { (resolved, failedResolution) = (nil, .unknownCommand) }
 
-    @inline(__always) private var unretainedTable: Unmanaged<CommandTable> { .passUnretained(table) }
+    @inline(__always) private var unretainedTable: Unmanaged<CommandTable> { .passUnretained(itemTable) }
 
     private func endEarlierIncarnations() {
         for started in newIncarnations { incarnationsEnded(of: started.owner, before: started.incarnation) }

@@ -134,6 +134,8 @@ extension ClusterVersion {
     @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var remoteCopyReports: Self { seventh }
     @inlinable package static var addressLookups: Self { seventh }
+    /// COMMANDLOG, HOTKEYS, CLUSTER SLOT-STATS and KV.TOP, and the frames `slowCommand` and `linkProbe`.
+    @inlinable package static var profiling: Self { seventh }
     @inlinable package static var busyKeepalivesBetweenShards: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A transaction across shards sends large values in fragments.

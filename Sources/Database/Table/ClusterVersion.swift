@@ -47,5 +47,7 @@ extension StateMachine {
     func setVersion(_ version: ClusterVersion) {
         execution.configuration.setVersion(version)
         table = execution.table
+        timedTable = nil
+        selectItemTable()
     }
 }

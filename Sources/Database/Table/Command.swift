@@ -51,13 +51,17 @@ package final class Command: Sendable {
     package let body: CommandFunction?
     /// The subcommands of a container.
     package let subcommands: [Command]
+    /// The same command with a body that is always timed (`CommandTimer`); nil in that variant. Compare commands by `index`.
+    let timedVariant: Command?
 
     /// The name without the container's.
     package var name: String { definition.name }
     /// The arguments after the name.
     package var syntax: [ArgumentSyntax] { ArgumentSyntax.arguments(definition.syntax) }
 
-    init(_ definition: CommandDefinition, container: CommandDefinition?, index: inout Int) {
+    init(_ definition: CommandDefinition, container: CommandDefinition?, index: inout Int, isAlwaysTimed: Bool = false) {
+        var sameIndex: Int = index
+        timedVariant = isAlwaysTimed ? nil : Command(definition, container: container, index: &sameIndex, isAlwaysTimed: true)
         self.definition = definition
         self.index = index
         index += 1
@@ -90,9 +94,11 @@ package final class Command: Sendable {
         changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)
         isConditional = !definition.readsWithout.isEmpty
         isContainer = !definition.subcommands.isEmpty
-        body = definition.body?.function
+        body = CommandTimer.body(of: definition, isAlwaysTimed: isAlwaysTimed)
         var created: [Command] = []
-        for subcommand in definition.subcommands { created.append(Command(subcommand, container: definition, index: &index)) }
+        for subcommand in definition.subcommands {
+            created.append(Command(subcommand, container: definition, index: &index, isAlwaysTimed: isAlwaysTimed))
+        }
         subcommands = created
     }
 

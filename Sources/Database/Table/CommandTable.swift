@@ -70,8 +70,8 @@ package final class CommandTable: Sendable {
     }
 
     /// Restricts `table` to a cluster version; commands that were added later are not found.
-    private init(_ table: CommandTable, _ maps: Maps) {
-        commands = table.commands
+    private init(_ table: CommandTable, _ maps: Maps, variants: [Command]? = nil) {
+        commands = variants ?? table.commands
         indexed = table.indexed
         indexCount = table.indexCount
         scriptCalls = table.scriptCalls
@@ -89,6 +89,12 @@ package final class CommandTable: Sendable {
     func at(_ version: ClusterVersion) -> CommandTable {
         let position = Int(version.rawValue)
         return position < all.earlier.count ? CommandTable(all, all.earlier[position]) : all
+    }
+
+    /// This table of a cluster version, with each command's `timedVariant`.
+    func timed(at version: ClusterVersion) -> CommandTable {
+        let variants: [Command] = commands.map { $0.timedVariant ?? $0 }
+        return CommandTable(all, (map, ShortNameMap(variants, at: version), subcommandMaps), variants: variants)
     }
 
     /// The default users, for a state in which no user was ever set.

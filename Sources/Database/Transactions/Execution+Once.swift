@@ -46,7 +46,7 @@ extension Execution {
             return
         }
         if inner.isNodeSpecific { return reply.error(Execution.nodeSpecificError) }
-        if inner.body == nil || inner === command || inner.categories.contains(.transaction)
+        if inner.body == nil || inner.index == command.index || inner.categories.contains(.transaction)
             || inner.changesSubscriptions
         {
             return reply.error(

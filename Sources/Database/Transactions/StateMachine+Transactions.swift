@@ -111,7 +111,7 @@ extension StateMachine {
             host?.didReplyWithoutExecuting()
             return reply
         } else if command.body != nil {
-            execution.call(command, innerArguments.views, reply: reply)
+            execution.call(execution.variant(of: command), innerArguments.views, reply: reply)
             if execution.isSuspended { return reply }
         } else if command.kind == .select {
             selectInTransaction(reply)

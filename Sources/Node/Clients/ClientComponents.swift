@@ -5,6 +5,7 @@ struct ClientComponents {
     let table: ClientTable
     let gate: ReplyGate
     let monitors: MonitorFeed
+    let profiler: Profiler
     let recorder: CommandRecorder
     let responder: Responder
     let pause: ClientPause
@@ -36,8 +37,9 @@ struct ClientComponents {
         table = ClientTable(context)
         gate = ReplyGate(context, table)
         monitors = MonitorFeed(context, replication.replica, table, gate)
-        recorder = CommandRecorder(context, replication.replica, monitors)
-        responder = Responder(context, table, recorder)
+        profiler = Profiler(context, replication, table)
+        recorder = CommandRecorder(context, replication, monitors, profiler.log)
+        responder = Responder(context, table, recorder, profiler)
         pause = ClientPause(context, replication.replica, table, responder)
         pauseBarrier = PauseBarrier(context, replication, table, pause, responder)
         replicaWaits = ReplicaWaits(context, replication.transport, replication.replica, table, responder)
@@ -50,7 +52,7 @@ struct ClientComponents {
             context, replication, clients: table, subscribers: subscribers, users: users, denials: denials)
         large = LargeCommands(context, replication.replica, replication.proposer, table, subscribers)
         callbacks = CallbackWrites(context, replication.replica)
-        guestReads = GuestReads(context, replication.replica, replication.readIndex, replication.misses)
+        guestReads = GuestReads(context, replication.replica, replication.readIndex, replication.misses, profiler)
         own = OwnShard(context, replication, subscribers: subscribers, large: large, callbacks: callbacks, guestReads: guestReads)
         endpoints = ShardEndpoints(context, own, replication.replica, replication.shardLinks, replication.space)
         blocked = BlockedClients(context, replication.replica, table, responder, endpoints)

@@ -42,6 +42,7 @@ final class ClientDescriber {
             + (connection.requests.wait?.isBlocking == true ? "b" : "") + (connection.tracking?.marks ?? "")
             + (watched == nil ? "d" : "")
             + (connection.listener == .unix ? "U" : "") + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
+        let counts: LoadSampler.Counts = connection.counts
         let flags = marks.isEmpty ? "N" : marks
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
             + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"
@@ -52,5 +53,6 @@ final class ClientDescriber {
             + " cmd=\(connection.activity.lastCommand?.takeUnretainedValue().fullName ?? "NULL") user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
             + " lib-name=\(String(decoding: connection.libraryName, as: UTF8.self))"
             + " lib-ver=\(String(decoding: connection.libraryVersion, as: UTF8.self))"
+            + " tot-net-in=\(counts.bytesIn) tot-net-out=\(counts.bytesOut) tot-cmds=\(counts.commands)"
     }
 }

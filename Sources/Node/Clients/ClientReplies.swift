@@ -19,6 +19,7 @@ final class ClientReplies: ReplySink {
     private let proposer: Proposer
     private let clients: ClientTable
     private let recorder: CommandRecorder
+    private let profiler: Profiler
     private let subscribers: Subscribers
     private let blocked: BlockedClients
     private let tracker: KeyTracker
@@ -40,6 +41,7 @@ final class ClientReplies: ReplySink {
         proposer = replication.proposer
         self.clients = clients.table
         recorder = clients.recorder
+        profiler = clients.profiler
         subscribers = clients.subscribers
         blocked = clients.blocked
         tracker = clients.tracker
@@ -105,7 +107,10 @@ final class ClientReplies: ReplySink {
         let taken: Instant? = index == nil ? nil : takenAt(item, connection, machine)
         if machine.hasBouncedItem { return }
         if machine.isWaiting { return blocked.block(connection, index, machine.arguments) }
-        if let index, let taken { recorder.noteAnswered(index, machine.arguments, connection, taken: taken) }
+        if let index, let taken {
+            recorder.noteAnswered(
+                index, machine.arguments, connection, taken: taken, replyBytes: connection.output.count &- start)
+        }
         if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }
         responder.complete(.logged, of: connection, from: start, commandIndex: index)
     }
@@ -120,7 +125,11 @@ final class ClientReplies: ReplySink {
     }
 
     func deliver(after item: StateMachine.Item?) { deliveries.deliver(after: item) }
-    func willApplyEntries() { subscribers.willApplyEntries() }
+
+    func willApplyEntries() {
+        subscribers.willApplyEntries()
+        profiler.willApplyEntries()
+    }
 
     func didApplyEntries() {
         subscribers.didApplyEntries()
@@ -190,6 +199,7 @@ final class ClientReplies: ReplySink {
     // MARK: reads and local commands
 
     func serve(_ batch: ReadQueue.Batch) -> Bool {
+        profiler.willServe(batch)
         reads.serve(batch)
         if batch.served < batch.reads.count { return false }
         if !batch.logins.isEmpty { authenticator.readIndexResolved(for: batch.logins, isConfirmed: true) }

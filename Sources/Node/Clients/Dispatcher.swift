@@ -18,6 +18,7 @@ final class Dispatcher {
     private let clients: ClientTable
     private let monitors: MonitorFeed
     private let recorder: CommandRecorder
+    private let log: CommandLog
     private let pause: ClientPause
     private let subscribers: Subscribers
     private let volatileChannels: VolatileChannels
@@ -48,6 +49,7 @@ final class Dispatcher {
         self.clients = clients.table
         monitors = clients.monitors
         recorder = clients.recorder
+        log = clients.profiler.log
         pause = clients.pause
         subscribers = clients.subscribers
         volatileChannels = clients.volatileChannels
@@ -122,17 +124,18 @@ final class Dispatcher {
         while offset < input.count && !connection.isClosing {
             switch connection.parser.next(in: input.dropFirst(offset), arguments: arguments) {
             case .command(let consumed):
-                let isOversized: Bool = consumed > context.options.limits.commandBytesMax
+                let isLarge: Bool = consumed > context.configuration.ordinaryRequestBytesMax
                 let command: Unmanaged<Command>? = table.command(for: arguments.views)
                 let outcome: Dispatch
-                if !isOversized,
+                if !isLarge,
                     let taken = command?._withUnsafeGuaranteedRef({ shortPath.take($0, arguments, from: connection, in: &run) })
                 {
                     outcome = taken
                 } else {
                     outcome =
-                        isOversized
-                        ? refuseOversized(connection, consumed) : dispatch(command, connection, rest: input.count - offset)
+                        isLarge
+                        ? dispatchLarge(command, connection, bytes: consumed, rest: input.count &- offset)
+                        : dispatch(command, connection, rest: input.count - offset)
                     run = shortPath.beginRun(of: connection)
                 }
                 if outcome == .taken {
@@ -194,6 +197,17 @@ final class Dispatcher {
         } catch {
             return responder.refuse(connection, error.text, rejected: error.isRejection ? command : nil)
         }
+    }
+
+    @inline(never)
+    private func dispatchLarge(_ found: Unmanaged<Command>?, _ connection: ClientConnection, bytes: Int, rest: Int) -> Dispatch {
+        let outcome: Dispatch =
+            bytes > context.options.limits.commandBytesMax
+            ? refuseOversized(connection, bytes) : dispatch(found, connection, rest: rest)
+        if outcome == .taken || outcome == .inFragments, bytes >= context.configuration.largeRequestBytes, let found {
+            log.note(.largeRequest, bytes, found.takeUnretainedValue().index, arguments, of: connection)
+        }
+        return outcome
     }
 
     /// Nil if the command goes to a shard.

@@ -201,8 +201,10 @@ final class ReadServer: NodeComponent {
                 unreachable("a queued read is a command")
             }
             let replyStart: Int = connection.output.count
-            run(command, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
-            noteExecuted(command, innerArguments, for: connection, database: database, since: batch.since, machine)
+            let variant: Command = machine.execution.variant(of: command)
+            run(variant, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
+            noteExecuted(
+                command, innerArguments, for: connection, database: database, since: batch.since, from: replyStart, machine)
             responder.countIfError(connection, from: replyStart, commandIndex: command.index)
             recorder.noteExecutedInTransaction(command, innerArguments, connection, database: database)
         }
@@ -219,7 +221,7 @@ final class ReadServer: NodeComponent {
     ) {
         clients.endReplyLimit(connection, from: start, wasExecuted: false)
         if command.runsScript && machine.takeAbandonedScript() { return proposeScript(command, connection, database: database) }
-        noteExecuted(command, arguments, for: connection, database: database, since: since, machine)
+        noteExecuted(command, arguments, for: connection, database: database, since: since, from: start, machine)
         endReply(connection, from: start, commandIndex: command.index, machine)
     }
 
@@ -227,11 +229,11 @@ final class ReadServer: NodeComponent {
     @inline(__always)
     private func noteExecuted(
         _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, since: Instant,
-        _ machine: StateMachine
+        from start: Int, _ machine: StateMachine
     ) {
         if connection.tracking != nil { tracker.noteFinished(command, by: connection) }
         if !machine.execution.events.isEmpty { misses.propose(database: database) }
-        recorder.noteAnswered(command.index, arguments, connection, taken: since)
+        recorder.noteAnswered(command.index, arguments, connection, taken: since, replyBytes: connection.output.count &- start)
     }
 
     @inline(__always)

@@ -64,6 +64,8 @@ final class CommandTraits {
     /// Nil for a command that the state machine executes.
     @inline(__always) func local(_ command: Command) -> LocalCommand? { locals[command.index] }
 
+    func isLocal(_ index: Int) -> Bool { locals[index] != nil }
+
     /// Whether a command may have a password among its arguments, changes the connection's login, or writes the users to a file.
     @inline(__always) func mayHoldSecrets(_ index: Int) -> Bool { secretHolders[index] }
 

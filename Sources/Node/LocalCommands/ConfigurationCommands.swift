@@ -6,6 +6,7 @@ import RESP
 struct ConfigurationCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
+    let profiler: Profiler
     let own: OwnShard
     let clusterWide: ClusterWideCommands
 
@@ -128,6 +129,7 @@ struct ConfigurationCommands: LocalCommandFamily {
         let driver: DriverStatistics = context.driverStatistics
         context.statistics.socketsAtReset = (driver.bytesWritten, driver.reads, driver.writes, driver.refusedClients)
         machine.resetStatistics()
+        profiler.resetSlotCosts()
         connection.writer.ok()
     }
 

@@ -2,65 +2,23 @@ import Base
 import Database
 import RESP
 
-/// SLOWLOG and LATENCY. They cover only this node's clients.
+/// LATENCY. It covers only this node's clients.
 struct DiagnosisCommands: LocalCommandFamily {
     let call: LocalCall
     let recorder: CommandRecorder
 
     func run(_ local: LocalCommand) {
         switch local {
-        case .slowLogGet: slowLogGet()
         case .latencyDoctor: latencyDoctor()
         case .latencyGraph: latencyGraph()
         case .latencyHistogram: latencyHistogram()
         case .latencyHistory: latencyHistory()
         case .latencyLatest: latencyLatest()
         case .latencyReset: latencyReset()
-        case .slowLogLength: connection.writer.integer(recorder.slowLog.items.count)
-        case .slowLogReset:
-            recorder.resetSlowLog()
-            connection.writer.ok()
-        case .slowLogHelp: CommandHelp.reply("SLOWLOG", Self.slowLogHelp, connection.writer)
         case .latencyHelp: CommandHelp.reply("LATENCY", Self.latencyHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
     }
-
-    // MARK: SLOWLOG
-
-    private func slowLogGet() {
-        var wanted: Int64 = 10
-        if arguments.count > 2 {
-            guard arguments.count == 3, let count = parseInteger(arguments[2]), count >= -1 else {
-                return replyError("ERR count should be greater than or equal to -1")
-            }
-            wanted = count == -1 ? Int64.max : count
-        }
-        let count = Int(min(wanted, Int64(recorder.slowLog.items.count)))
-        let writer = connection.writer
-        writer.array(count)
-        for back in 0..<count {
-            let item = recorder.slowLog.items[recorder.slowLog.items.count - 1 - back]
-            writer.array(6)
-            writer.integer(item.id)
-            writer.integer(item.seconds)
-            writer.integer(item.microseconds)
-            writer.array(item.commandArguments.count)
-            for word in item.commandArguments { word.withView { writer.bulk($0) } }
-            writer.bulk(text: item.address)
-            item.name.withView { writer.bulk($0) }
-        }
-    }
-
-    static let slowLogHelp = [
-        "GET [<count>]", "    Return the latest <count> entries (default: 10; -1 for all).",
-        "    Each entry contains:", "    id, timestamp, latency in microseconds, arguments array,",
-        "    client IP and port, client name",
-        "LEN", "    Count the entries in this node's slow log.",
-        "RESET", "    Clear this node's slow log.",
-    ]
-
-    // MARK: LATENCY
 
     private func latencyLatest() {
         let writer = connection.writer

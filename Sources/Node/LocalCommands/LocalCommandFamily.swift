@@ -22,6 +22,7 @@ extension LocalCommandFamily {
     var context: NodeContext { node.context }
     var machine: StateMachine { node.replica.machine }
     var raft: Raft { node.replica.raft }
+    var ownSlots: SlotSet { context.topology.isSharded ? context.topology.slots.slots(of: context.id.shard) : .all }
 
     func replyError(_ text: String) { node.replyError(connection, text) }
 

@@ -81,7 +81,9 @@ final class LocalCommands: ScriptNode {
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
             TrackingCommands(call: call, tracker: clients.tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
-            ConfigurationCommands(call: call, recorder: clients.recorder, own: clients.own, clusterWide: settings).run(local)
+            ConfigurationCommands(
+                call: call, recorder: clients.recorder, profiler: clients.profiler, own: clients.own, clusterWide: settings
+            ).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
         case .kvPipeline: PipelineCommand(call: call).run()
         case .kvShards: ShardCommands(call: call).run()
@@ -97,9 +99,14 @@ final class LocalCommands: ScriptNode {
         case .sync where rdbDownloads.begin(connection, inTransaction: inTransaction): break
         case .role, .wait, .waitaof, .failover, .psync, .replconf, .replicaof, .slaveof, .sync:
             ReplicationCommands(call: call, waits: clients.replicaWaits, mayBlock: !inTransaction).run(local)
-        case .slowLogGet, .slowLogLength, .slowLogReset, .slowLogHelp, .latencyDoctor, .latencyGraph, .latencyHelp,
-            .latencyHistogram,
-            .latencyHistory, .latencyLatest, .latencyReset:
+        case .slowLogGet, .slowLogLength, .slowLogReset, .slowLogHelp, .commandLogGet, .commandLogLength, .commandLogReset,
+            .commandLogHelp:
+            CommandLogCommands(call: call, log: clients.profiler.log).run(local)
+        case .hotKeysStart, .hotKeysStop, .hotKeysGet, .hotKeysReset, .hotKeysHelp:
+            HotKeyCommands(call: call, profiler: clients.profiler).run(local)
+        case .clusterSlotStats: SlotStatisticsCommand(call: call, profiler: clients.profiler).run()
+        case .kvTop: LoadReportCommand(call: call, recorder: clients.recorder, profiler: clients.profiler).run()
+        case .latencyDoctor, .latencyGraph, .latencyHelp, .latencyHistogram, .latencyHistory, .latencyLatest, .latencyReset:
             DiagnosisCommands(call: call, recorder: clients.recorder).run(local)
         case .memoryDoctor, .memoryHelp, .memoryAllocator, .memoryPurge, .memoryStats, .lolwut, .shutdown, .migrate, .moduleLoad,
             .moduleLoadWithParameters, .moduleUnload, .moduleList, .moduleHelp:

@@ -5,7 +5,7 @@ import RESP
 
 /// The CLUSTER queries that Redis Cluster clients need (`ClusterMap`). Subcommands that reshard or change the nodes are not supported.
 struct RedisClusterCommands: LocalCommandFamily {
-    private static let disabled: String = "ERR This instance has cluster support disabled"
+    static let disabled: String = "ERR This instance has cluster support disabled"
 
     let call: LocalCall
 
@@ -199,6 +199,8 @@ struct RedisClusterCommands: LocalCommandFamily {
             "NODES", "    List the nodes that serve clients, one per line.",
             "REPLICAS <node-id>", "    List the replicas of <node-id>, in the format of NODES.",
             "SHARDS", isSharded ? "    List the shards with their slots and nodes." : "    List the only shard and its nodes.",
+            "SLOT-STATS SLOTSRANGE <start-slot> <end-slot> | ORDERBY <metric> [LIMIT <limit>] [ASC|DESC]",
+            "    Return the statistics of this shard's slots.",
             "SLOTS", isSharded ? "    List the slot ranges with their nodes." : "    List the only slot range and its nodes.",
         ]
     }

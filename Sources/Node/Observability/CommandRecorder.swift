@@ -2,16 +2,21 @@ import Base
 import Database
 import RESP
 
-/// A connection's last command, for CLIENT LIST.
+/// What a connection has done, for CLIENT LIST and KV.TOP.
 struct CommandActivity {
     fileprivate(set) var lastCommandAt: Instant
     /// The command table keeps it alive.
     fileprivate(set) var lastCommand: Unmanaged<Command>?
+    /// Its commands that never entered the `RequestQueue`.
+    var answeredOnArrival: UInt64 = 0
+    /// Its counts at the start of each of `LoadSampler.windows`.
+    var marks: (first: LoadSampler.Counts, current: LoadSampler.Counts) = (LoadSampler.Counts(), LoadSampler.Counts())
 
     init(since: Instant) { lastCommandAt = since }
 }
 
-/// Counts commands and their latencies, for INFO, SLOWLOG and LATENCY. Latencies are measured from turn to turn (`SlowLog` says why).
+/// Counts commands and their latencies, for INFO and LATENCY. A latency runs from the turn that dispatched a command to the turn that
+/// answered it, so it includes queueing and replication. `Profiler` has the execution times.
 final class CommandRecorder: NodeComponent {
     /// Consecutive calls of one command with the same latency, which is typical of a batch. They are added to the histograms
     /// together.
@@ -19,14 +24,19 @@ final class CommandRecorder: NodeComponent {
         var index: Int = -1
         var latency: Nanoseconds = Nanoseconds(0)
         var count: UInt64 = 0
-        var isSlow: Bool = false
+        /// Each call needs `beginRun`: for LATENCY, or because even a small reply may belong in the command log.
+        var isExceptional: Bool = false
     }
+
+    /// A reply of this size always ends a run. It is a power of two, and above every `Command.index`.
+    private static var checkedReplyBytes: Int { 1 << 14 }
 
     private let context: NodeContext
     private let replica: Replica
     private let monitors: MonitorFeed
+    private let entries: EntryBuilder
+    private let log: CommandLog
     private var run: Run = Run()
-    private(set) var slowLog: SlowLog = SlowLog()
     private(set) var latencies: LatencyMonitor = LatencyMonitor()
     private(set) var recentTimes: RecentTimes = RecentTimes()
     private var activity: ActivityMonitor = ActivityMonitor()
@@ -34,9 +44,11 @@ final class CommandRecorder: NodeComponent {
     private(set) var bypassedLogAt: Instant = Instant(nanoseconds: 0)
     private let scratch: Arguments = Arguments()
 
-    init(_ context: NodeContext, _ replica: Replica, _ monitors: MonitorFeed) {
+    init(_ context: NodeContext, _ replication: ReplicaComponents, _ monitors: MonitorFeed, _ log: CommandLog) {
         self.context = context
-        self.replica = replica
+        replica = replication.replica
+        entries = replication.entries
+        self.log = log
         self.monitors = monitors
     }
 
@@ -126,37 +138,53 @@ final class CommandRecorder: NodeComponent {
     // MARK: latencies
 
     @inline(__always)
-    func noteAnswered(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection, taken: Instant) {
+    func noteAnswered(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection, taken: Instant, replyBytes: Int = 0) {
         let latency: Nanoseconds = context.now.instant - taken
-        if run.index == index && run.latency == latency && !run.isSlow {
+        // Every SET and GET passes here, so one comparison covers both the command and the size of its reply.
+        if run.index == index &+ (replyBytes & (0 &- CommandRecorder.checkedReplyBytes)) && run.latency == latency
+            && !run.isExceptional
+        {
             run.count += 1
         } else {
-            beginRun(index, arguments, connection, latency)
+            beginRun(index, arguments, connection, latency, replyBytes: replyBytes)
         }
     }
 
-    /// Whether a command that is answered now goes into the slow log.
+    /// Whether a reply goes into the command log, which then needs the command's arguments.
     @inline(__always)
-    func isSlow(since taken: Instant) -> Bool {
-        context.configuration.slowTime.map { context.now.instant - taken >= $0 } ?? false
-    }
+    func isLarge(replyBytes: Int) -> Bool { replyBytes >= context.configuration.largeReplyBytes }
 
-    private func beginRun(_ index: Int, _ arguments: Arguments, _ connection: ClientConnection, _ latency: Nanoseconds) {
+    @inline(never)
+    private func beginRun(
+        _ index: Int, _ arguments: Arguments, _ connection: ClientConnection, _ latency: Nanoseconds, replyBytes: Int
+    ) {
         flush()
-        run = Run(index: index, latency: latency, count: 1, isSlow: context.configuration.slowTime.map { latency >= $0 } ?? false)
-        if run.isSlow {
-            slowLog.note(
-                arguments, secrets: context.traits.secretArguments(index, arguments), time: latency, client: connection,
-                seconds: context.now.wall.milliseconds / 1000, limit: context.configuration.slowLogMax)
+        let isDelayed: Bool = context.configuration.latencyThreshold.map { latency >= $0 } ?? false
+        let logsSmallReplies: Bool = isLarge(replyBytes: CommandRecorder.checkedReplyBytes - 1)
+        run = Run(index: index, latency: latency, count: 1, isExceptional: isDelayed || logsSmallReplies)
+        if isLarge(replyBytes: replyBytes) { log.note(.largeReply, replyBytes, index, arguments, of: connection) }
+        if !context.requestTimes.isInBatch(latency: latency, at: context.now.instant, isLocal: context.traits.isLocal(index)) {
+            context.requestTimes.beginBatch(latency: latency, at: context.now.instant, path: path(index, of: connection))
         }
         noteLatency("command", latency)
     }
 
-    func noteAnswered(_ index: Int, words: [[UInt8]], _ connection: ClientConnection, taken: Instant) {
-        // Only the slow log reads the arguments.
-        if !isSlow(since: taken) { return noteAnswered(index, scratch, connection, taken: taken) }
+    /// The way that the connection's first request has taken.
+    private func path(_ index: Int, of connection: ClientConnection) -> RequestTimes.Path {
+        if context.traits.isLocal(index) { return .local }
+        switch connection.requests.firstStage {
+        case .read?: return .read
+        case .logged? where connection.requests.shard.rawValue == context.id.shard.rawValue:
+            return .log(proposedAt: entries.proposalTime(of: replica.machine.appliedIndex.next))
+        default: return connection.requests.wait?.isBlocking == true || !context.topology.isSharded ? .local : .otherShards
+        }
+    }
+
+    func noteAnswered(_ index: Int, words: [[UInt8]], _ connection: ClientConnection, taken: Instant, replyBytes: Int) {
+        // Only the command log reads the arguments.
+        if !isLarge(replyBytes: replyBytes) { return noteAnswered(index, scratch, connection, taken: taken) }
         scratch.replace(with: words)
-        noteAnswered(index, scratch, connection, taken: taken)
+        noteAnswered(index, scratch, connection, taken: taken, replyBytes: replyBytes)
         // This frees the copy of a large command.
         scratch.replace(with: [])
     }
@@ -170,6 +198,7 @@ final class CommandRecorder: NodeComponent {
             }
             context.statistics.commandCounts[run.index].times?.record(run.latency, count: run.count)
         }
+        context.requestTimes.count(run.count)
         (run.count, run.index) = (0, -1)
     }
 
@@ -180,7 +209,6 @@ final class CommandRecorder: NodeComponent {
     }
 
     func rotateRecentTimes() { recentTimes.turn(context.now.instant) }
-    func resetSlowLog() { slowLog.reset() }
     func resetLatencies(_ events: [ByteView]) -> Int { latencies.reset(events) }
 
     // MARK: rates

@@ -8,11 +8,13 @@ import Storage
 struct DashboardData {
     private let node: NodeView
     private let history: DashboardHistory
+    private let latencies: LatencyHistory
     private let health: HealthData
 
-    init(_ node: NodeView, _ history: DashboardHistory, _ health: HealthData) {
+    init(_ node: NodeView, _ history: DashboardHistory, _ latencies: LatencyHistory, _ health: HealthData) {
         self.node = node
         self.history = history
+        self.latencies = latencies
         self.health = health
     }
 
@@ -27,6 +29,7 @@ struct DashboardData {
                 ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
                 ("voters", .number(Int64(raft.configuration.voters.count))), ("atHand", .number(Int64(node.connectedVoterCount))),
                 ("warning", .text(node.storageWarning)), ("health", .encoded(health.json)),
+                ("latencyHistory", .list(latencies.json)),
                 ("nodes", .list(raft.configuration.members.ordered().map(member))),
                 ("snapshots", .list(node.archive.items.suffix(10).reversed().map(snapshot))),
             ] + shardFields)

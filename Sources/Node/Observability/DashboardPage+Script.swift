@@ -229,6 +229,35 @@ extension DashboardPage {
             all.health.shards.map((shard) => shardRow(shard, all, isStale)));
         }
 
+        // Rate and latency. A point is null, or has the rate and, if requests were answered, their mean time in each stage.
+
+        const stages = ["Queue", "Disk", "Replication", "Execution", "Other shards"], pointsKept = 300;
+
+        // One bar per second, with a layer for each of the `values` of a point.
+        function plot(title, points, values, format, firstStage) {
+          const stacks = points.map((point) => point ? values(point) : []), peak = Math.max(0, ...stacks.map(sum));
+          const height = (value) => (value / Math.max(1, peak) * 100).toFixed(2);
+          const layer = (level) => shape("path", { class: firstStage === undefined ? "" : `stage-${firstStage + level}`,
+            d: stacks.map((stack, index) => stack[level]
+              ? `M${pointsKept - stacks.length + index} ${100 - height(sum(stack.slice(0, level)))}h1v-${height(stack[level])}h-1z` : "").join("") });
+          return make("div", "",
+            make("p", "head", make("span", "", title), make("span", "quiet", `peak: ${format(peak)}`)),
+            shape("svg", { class: "plot", viewBox: `0 0 ${pointsKept} 100`, preserveAspectRatio: "none", "aria-hidden": true },
+              stages.map((_, level) => layer(level))),
+            make("p", "head quiet", make("span", "", "5 min ago"), make("span", "", "now")));
+        }
+
+        function requests(all) {
+          const points = all.latencyHistory, recent = points.slice(-5).filter((point) => point?.length > 1);
+          const mean = (stage) => recent.length ? latency(Math.round(sum(recent.map((point) => point[stage + 1])) / recent.length)) : "–";
+          return make("section", { id: "requests", class: "card padded" },
+            make("h2", "", all.shards ? `Requests to the nodes of shard ${all.shard}` : "Requests"),
+            make("div", "plots", plot("Commands/s", points, (point) => point.slice(0, 1), count),
+              plot("Mean latency", points, (point) => point.slice(1), latency, 0)),
+            make("ul", "legend", make("li", "quiet", "Last 5 s:"), stages.slice(0, all.shards ? 5 : 4).map((name, stage) =>
+              make("li", "", make("span", `swatch stage-${stage}`), `${name} ${mean(stage)}`))));
+        }
+
         // The slot map
 
         // Both shards report a move, and only the source knows its progress.
@@ -354,7 +383,7 @@ extension DashboardPage {
         function sections(all, isStale) {
           document.body.className = isStale ? "stale" : "";
           patch(place("totals"), !isStale && totals(all));
-          patch(place("sections"), findings(all), shards(all, isStale), slots(all), backups(all));
+          patch(place("sections"), findings(all), shards(all, isStale), requests(all), slots(all), backups(all));
         }
 
         function show(all) {

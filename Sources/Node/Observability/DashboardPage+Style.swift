@@ -1,6 +1,6 @@
 extension DashboardPage {
     /// Each colour has one meaning: green is healthy, amber a warning, red critical, and blue marks slots that are moving.
-    /// Everything else is grey, and so is the whole page while its data is stale.
+    /// The stages of a request have colours that no state has. Everything else is grey, and so is the whole page while its data is stale.
     static let style: String = #"""
         :root {
           --ground: #f4f6f7; --card: #fff; --text: #1a2126; --quiet: #56626c; --line: #dde3e7; --bar: #7d8a95;
@@ -78,6 +78,14 @@ extension DashboardPage {
         .chart { display: block; width: 100%; height: 40px; margin: 6px 0 8px; overflow: visible; border-bottom: 1px solid var(--line) }
         .chart path { fill: none; stroke: var(--quiet); stroke-width: 1.5; stroke-linecap: round; stroke-linejoin: round }
         .chart path, .lane path { vector-effect: non-scaling-stroke }
+
+        .plots { display: grid; gap: 8px 24px; grid-template-columns: repeat(auto-fit, minmax(min(100%, 320px), 1fr)); margin: 6px 0 }
+        .plot { display: block; width: 100%; height: 96px; margin-top: 4px; border-bottom: 1px solid var(--line); shape-rendering: crispEdges }
+        .plot path { fill: var(--stage, var(--bar)) }
+        .stage-0 { --stage: #b9c2ca } .stage-1 { --stage: #8a5cc2 } .stage-2 { --stage: #3fb0bf } .stage-3 { --stage: #d6609f }
+        .stage-4 { --stage: #5d6b78 } .stale #requests { filter: grayscale(1) }
+        .legend { display: flex; flex-wrap: wrap; justify-content: end; align-items: baseline; gap: 2px 16px; font-size: 14px }
+        .swatch { display: inline-block; width: 10px; height: 10px; margin-right: 6px; border-radius: 2px; background: var(--stage) }
 
         .lanes { display: grid; grid-template-columns: auto minmax(0, 1fr) auto; gap: 1px 12px; align-items: center; margin-top: 6px }
         .lanes > :nth-child(3n) { text-align: right } .moving { color: var(--moving) } p.moving { margin-top: 6px }

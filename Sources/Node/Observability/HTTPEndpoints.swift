@@ -25,6 +25,7 @@ final class HTTPEndpoints: NodeComponent {
     private let health: HealthExchange
     private var probes: [(request: HTTPRequestID, until: Instant)] = []
     private var history: DashboardHistory = DashboardHistory()
+    private var latencies: LatencyHistory = LatencyHistory()
     /// Never on a node without an HTTP port.
     private var nextSampleAt: Instant = .never
 
@@ -55,7 +56,7 @@ final class HTTPEndpoints: NodeComponent {
             recorder.flush()
             recorder.rotateRecentTimes()
             recorder.sampleActivity()
-            let data: DashboardData = DashboardData(view, history, HealthData(health.assessment, view))
+            let data: DashboardData = DashboardData(view, history, latencies, HealthData(health.assessment, view))
             answer(request, HTTPResponse(.ok, type: "application/json", data.text))
         default: answer(request, HTTPResponse(.notFound, "not found; try /, /health, /ready, /metrics, /cluster.json\n"))
         }
@@ -96,12 +97,16 @@ final class HTTPEndpoints: NodeComponent {
     private func sampleHistory() {
         recorder.flush()
         recorder.rotateRecentTimes()
-        let peers: [(NodeID, NodeHealth)] = view.transport.connectedPeers.compactMap { peer in peer.health.map { (peer.id, $0) } }
-        let points: [DashboardHistory.Point] = ([(context.id, view.health)] + peers).map { node, health in
+        let peers: [(id: NodeID, health: NodeHealth)] = view.transport.connectedPeers.compactMap { peer in
+            peer.health.map { (peer.id, $0) }
+        }
+        let nodes: [(id: NodeID, health: NodeHealth)] = [(context.id, view.health)] + peers
+        let points: [DashboardHistory.Point] = nodes.map { node, health in
             DashboardHistory.Point(
                 node: node, commandsPerSecond: health.commandsPerSecond, p99Microseconds: health.p99Microseconds)
         }
         history.record(points, at: context.now.instant)
+        latencies.record(nodes, at: context.now.instant)
         nextSampleAt = history.nextSampleAt
     }
 

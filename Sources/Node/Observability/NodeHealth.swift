@@ -24,6 +24,8 @@ struct NodeHealth: Equatable {
     private var measuredDataBytes: UInt64 = 0
     /// Since cluster version 7.
     var counters: CounterCheck.Sample = CounterCheck.Sample()
+    /// Since the node's start. Its numbers follow `fields`; key paths are too slow for more of those.
+    var times: StageTimes = StageTimes()
 
     var memory: MemoryReport {
         get {
@@ -54,8 +56,9 @@ struct NodeHealth: Equatable {
     init() {}
 
     func encode(into buffer: ByteBuffer) {
-        buffer.append(byte: UInt8(NodeHealth.fields.count))
+        buffer.append(byte: UInt8(NodeHealth.fields.count &+ StageTimes.fieldCount))
         for field in NodeHealth.fields { buffer.append(variable: self[keyPath: field]) }
+        times.encode(into: buffer)
     }
 
     /// Decodes the output of `encode`; nil if it is absent. Extra fields from a newer release are skipped.
@@ -63,7 +66,11 @@ struct NodeHealth: Equatable {
         guard let count = reader.integer(UInt8.self) else { return nil }
         for index in 0..<Int(count) {
             guard let value = reader.variable() else { return nil }
-            if index < NodeHealth.fields.count { self[keyPath: NodeHealth.fields[index]] = value }
+            if index < NodeHealth.fields.count {
+                self[keyPath: NodeHealth.fields[index]] = value
+            } else {
+                times.setField(at: index - NodeHealth.fields.count, to: value)
+            }
         }
     }
 }

@@ -181,6 +181,7 @@ final class NodeView {
         health.appliedIndex = machine.appliedIndex.rawValue
         health.uptimeSeconds = UInt64(uptimeSeconds)
         health.memory = memory.report
+        health.times = context.requestTimes.totals.stages
         return health
     }
 

@@ -50,7 +50,10 @@ final class ClusterTime {
         if Instant(nanoseconds: returned) - now > Nanoseconds(context.options.clockTolerance.rawValue / 4) { return }
         let shown = WallTime(microseconds: wall)
         let readAfter: Instant = min(max(Instant(nanoseconds: returned), link.openedAt), now)
-        if readAfter.nanoseconds == returned { replica.noteRoundTrip(now - readAfter, to: peer.id) }
+        if readAfter.nanoseconds == returned {
+            replica.noteRoundTrip(now - readAfter, to: peer.id)
+            peer.noteRoundTrip(now - readAfter)
+        }
         var offsets = ClusterClock.offset(shown, at: now)...ClusterClock.offset(shown, at: readAfter)
         // One delayed frame must not widen the known range.
         if let known = peer.clock?.offsets(at: now), known.overlaps(offsets) { offsets = offsets.clamped(to: known) }

@@ -39,6 +39,9 @@ final class Peer {
     /// This node's commit index when `health` arrived. Later commits don't count as its lag.
     var commitAtHealthReport: LogIndex = .zero
     var clock: ClusterClock.Reading?
+    /// The latest round trips, from keepalives or from `ShardProfiling`. Work on either side only lengthens one, so the shortest counts.
+    private(set) var roundTrips: [Nanoseconds] = []
+    static let roundTripsKept: Int = 3
 
     /// Its last report, with the link and the round in which it arrived (`HealthExchange`).
     var report: (link: PeerLinkID, round: UInt64, value: NodeReport)?
@@ -50,6 +53,11 @@ final class Peer {
         self.retryDelay = retryDelay
         dialAt = now
         unlinkedSince = now
+    }
+
+    func noteRoundTrip(_ sample: Nanoseconds) {
+        if roundTrips.count == Peer.roundTripsKept { roundTrips.removeFirst() }
+        roundTrips.append(sample)
     }
 
     /// Takes the payload of a `clientAddress` frame.

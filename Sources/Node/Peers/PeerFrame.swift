@@ -65,6 +65,9 @@ package enum PeerFrameType: UInt8, Sendable {
     case shardHistory = 46
     /// A question for a shard's addresses (UInt8 its number), or the answer (`ShardMembers`). Since cluster version 7.
     case addressLookup = 58
+    /// A guest's command has executed slowly, and a probe of the round trip (`ShardProfiling`). Since cluster version 7.
+    case slowCommand = 57
+    case linkProbe = 59
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -78,6 +81,7 @@ package enum PeerFrameType: UInt8, Sendable {
     /// that the sender has applied, so the node that installs them causally depends on the sender.
     package var isCounted: Bool {
         switch self {
+        case .slowCommand, .linkProbe: false
         case .healthRequest, .healthReport: false
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
         case .shardHistory, .snapshotProgress, .addressLookup: false

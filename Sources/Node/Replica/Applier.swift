@@ -73,7 +73,10 @@ final class Applier: NodeComponent {
         if !machine.isSuspended { sink.willApplyEntries() }
         let start: Instant? = context.options.scriptClock?()
         let count: Int = apply(batch, to: machine, sink)
-        if let start, let end = context.options.scriptClock?() { store.noteApplying(end - start) }
+        if let start, let end = context.options.scriptClock?() {
+            store.noteApplying(end - start)
+            context.requestTimes.noteExecution(from: start, to: end)
+        }
         if count < batch.count {
             if count == 0 { swap(&batch, &committed) } else { committed = Array(batch[count...]) }
             return

@@ -66,6 +66,7 @@ final class LogWriter: NodeComponent {
         if let write, write.operation == operation {
             recorder.noteLatency("log-write", context.now.instant - write.since)
             budget.noteLogWrite(context.now.instant - write.since)
+            context.requestTimes.noteLogWrite(from: write.since, to: context.now.instant)
             self.write = nil
         }
         watch.noteCompleted(operation)

@@ -23,7 +23,7 @@ struct Request {
     var isNew: Bool { bounced == nil }
     var isBlock: Bool { if case .transaction = item.kind { true } else { false } }
 
-    /// The arguments that MONITOR and the slow log show.
+    /// The arguments that MONITOR and the command log show.
     var clientArguments: Arguments { block?.execArguments ?? arguments }
     /// The shards in which a block watches keys.
     var watched: [ShardID] { block?.watched ?? bounced?.watched ?? [] }

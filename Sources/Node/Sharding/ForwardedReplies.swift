@@ -12,7 +12,7 @@ final class ForwardedReplies {
     private let bounced: BouncedCommands
     private let channels: SubscriptionEvents
     private let responder: Responder
-    /// The item of the command that is being answered, if the slow log needs it; otherwise empty.
+    /// The item of the command that is being answered, if the command log needs it; otherwise empty.
     private let item: ByteBuffer = ByteBuffer(capacity: 16)
     private let itemArguments: Arguments = Arguments()
     private let name: Arguments = Arguments()
@@ -83,7 +83,9 @@ final class ForwardedReplies {
             guard let request = session.takeWrite(through: record.subject) else {
                 return session.noteApplied(through: record.subject)
             }
-            if record.kind == .blocked || recorder.isSlow(since: request.taken) { session.copyItem(ofWrite: request, to: item) }
+            if record.kind == .blocked || recorder.isLarge(replyBytes: record.bytes.count) {
+                session.copyItem(ofWrite: request, to: item)
+            }
             defer { if !item.isEmpty { item.removeAll() } }
             session.noteApplied(through: record.subject)
             take(record, for: request, of: session)
@@ -168,7 +170,7 @@ final class ForwardedReplies {
             connection.requests.advance(from: .forwardedRead, to: .logged, in: session.shard)
             return session.moveNextReadIntoLog()
         }
-        if recorder.isSlow(since: request.taken) { session.copyItemOfNextRead(to: item) }
+        if recorder.isLarge(replyBytes: bytes.count) { session.copyItemOfNextRead(to: item) }
         defer { if !item.isEmpty { item.removeAll() } }
         _ = session.takeRead()
         session.recentReply.note(bytes.count)
@@ -194,7 +196,7 @@ final class ForwardedReplies {
                 reply, to: connection, wasExecuted: !isRead,
                 isOnlyCopy: delivery != 0 || !isRead && command.mayRemoveWhatItReturns(inBlocks: session.admitsWholeReplies))
         }
-        recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken)
+        recorder.noteAnswered(command.index, arguments(of: command), connection, taken: request.taken, replyBytes: reply.count)
         if delivery != 0 && !blocked.mayDeliver(delivery, connection, from: start) { return }
         responder.complete(stage, of: connection, from: start, commandIndex: command.index)
     }

@@ -43,6 +43,7 @@ final class GuestReads: NodeComponent {
     private let replica: Replica
     private let queue: ReadIndexQueue
     private let misses: MissedKeys
+    private let profiler: Profiler
     private let arguments: Arguments = Arguments()
     /// The current command of a MULTI block.
     private let innerArguments: Arguments = Arguments()
@@ -50,11 +51,12 @@ final class GuestReads: NodeComponent {
     private let ownItem: ByteBuffer = ByteBuffer()
     private var backlogs: [Backlog] = []
 
-    init(_ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ misses: MissedKeys) {
+    init(_ context: NodeContext, _ replica: Replica, _ queue: ReadIndexQueue, _ misses: MissedKeys, _ profiler: Profiler) {
         self.context = context
         self.replica = replica
         self.queue = queue
         self.misses = misses
+        self.profiler = profiler
     }
 
     static func appendItem(_ request: Request, options: GuestReadOptions, to items: ByteBuffer) {
@@ -132,6 +134,7 @@ final class GuestReads: NodeComponent {
                 backlog.isPaused = unsent + replies.count >= windowBytes
                 guard !backlog.isPaused, let item = CommandBatch.item(&reader, end: end, arguments: arguments) else { break }
                 let limit: Int = min(request.replyBytesMax, context.account.shareBytes, StateMachine.guestReplyBytesMax)
+                profiler.guestRead = (backlog.guest, count)
                 replies.appendWithLength { execute(item, of: backlog.guest, outcome, limit: limit) }
                 count += 1
             }
@@ -261,7 +264,8 @@ final class GuestReads: NodeComponent {
         replies.limitGrowth(to: limit)
         func execute() {
             machine.read(
-                command, arguments: arguments, database: item.database, readTime: wall, random: context.random.next(),
+                machine.execution.variant(of: command), arguments: arguments, database: item.database, readTime: wall,
+                random: context.random.next(),
                 reply: ReplyWriter(replies, version: item.version), user: item.user,
                 tracksAccess: !options.contains(.noTouch) && !isRepeated, context: isInBlock ? .multi : .toplevel)
         }

@@ -80,7 +80,8 @@ final class ShardComponents {
         resender = Resender(context, replication, clients, watches, router)
         frames = ShardFrameRouter(
             context, replication, snapshots, directory: directory, host: host, forwarder: forwarder, killSender: killSender,
-            killReceiver: killReceiver, guestInterests: guestInterests, remoteInterests: remoteInterests, raft: raft)
+            killReceiver: killReceiver, guestInterests: guestInterests, remoteInterests: remoteInterests, clients: clients,
+            raft: raft)
         remoteInterests.didChange = { [unowned waits] in waits.noteChange(of: $0) }
         clients.blocked.interceptsReply = { [unowned waits] in waits.takesReply($0, for: $1) }
         clients.tracker.didChange = { [unowned guestInterests, unowned waits] key in

@@ -15,13 +15,15 @@ final class ShardFrameRouter: PeerTransportDelegate {
     private let killReceiver: ScriptKillReceiver
     private let guestInterests: GuestInterests
     private let remoteInterests: RemoteInterests
+    private let profiling: ShardProfiling
+    private let endpoints: ShardEndpoints
     private let raft: RaftDriver
     private let snapshots: SnapshotCoordinator
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ snapshots: SnapshotComponents, directory: ShardDirectory,
         host: GuestHost, forwarder: Forwarder, killSender: ScriptKillSender, killReceiver: ScriptKillReceiver,
-        guestInterests: GuestInterests, remoteInterests: RemoteInterests, raft: RaftDriver
+        guestInterests: GuestInterests, remoteInterests: RemoteInterests, clients: ClientComponents, raft: RaftDriver
     ) {
         self.context = context
         links = replication.shardLinks
@@ -32,6 +34,8 @@ final class ShardFrameRouter: PeerTransportDelegate {
         self.killReceiver = killReceiver
         self.guestInterests = guestInterests
         self.remoteInterests = remoteInterests
+        profiling = clients.profiler.shards
+        endpoints = clients.endpoints
         self.raft = raft
         self.snapshots = snapshots.coordinator
     }
@@ -113,6 +117,9 @@ final class ShardFrameRouter: PeerTransportDelegate {
             forwarder.noteChange(of: node.id.shard)
         case .shardHistory: return directory.rollbacks.receive(frame.payload, from: node)
         case .addressLookup: return directory.addresses.receive(frame.payload, from: node, on: link)
+        case .slowCommand:
+            return profiling.receiveReport(frame.payload, from: node.id.shard, session: endpoints.session(of: node.id.shard))
+        case .linkProbe: return profiling.receiveProbe(frame.payload, from: node, on: link)
         case .slotMap:
             guard let map = SlotMap(frame.payload) else { return false }
             if node.status?.role.status == .member && links.isInCluster(node) {

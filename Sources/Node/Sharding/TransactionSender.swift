@@ -40,7 +40,7 @@ final class TransactionSender {
         request.item.kind = .internalCommand
         for session in all.compactMap(shards.session) { connection.shardRouting.noteWrite(in: session) }
         let mayOvertakeReplica: Bool = home != context.id.shard && all.contains(context.id.shard)
-        // Until the reply, the request is kept for a retry, and another copy for the slow log.
+        // Until the reply, the request is kept for a retry, and another copy for the command log.
         let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * request.arguments.byteCount)
         shards[home].write(request, of: connection) { [unowned self, id = connection.id] reply in
             charge.bytes = 0

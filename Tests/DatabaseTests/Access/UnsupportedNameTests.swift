@@ -5,7 +5,7 @@ import Testing
 
 /// From cluster version 5, ACL rules may name Redis commands that Coracle doesn't have.
 @Suite struct UnsupportedNameTests {
-    @Test(arguments: ["-restore-asking", "-cluster|reset", "+sentinel|failover", "+json.get", "-hotkeys|start", "+@search"])
+    @Test(arguments: ["-restore-asking", "-cluster|reset", "+sentinel|failover", "+json.get", "-arget", "+@search"])
     func theRuleIsStoredAndHasNoEffect(rule: String) throws {
         let clients = LogDriver(version: .fourth)
         let command: String = "ACL SETUSER u allkeys +get \(rule.uppercased()) (\(rule))"

@@ -74,6 +74,13 @@ class HungDisk:
         self.file.unlink(missing_ok=True)
 
 
+def slow_down_log(node, milliseconds):
+    """Delays each write to the log of a node. Call it before the node starts."""
+    library = preloadable("slow_log_writes", node.cluster.directory)
+    node.environment |= {"LD_PRELOAD": str(library), "LOG_WRITE_DELAY": str(milliseconds)}
+    node.options += ["--disk-mode", "thread"]
+
+
 class WrongClock:
     """The wall clock of a node. Create it before the node starts."""
 

@@ -132,7 +132,7 @@ import Testing
         expectEqual(parts.commands.readServer.leak, "clients that wait for a script")
         bench.pass(milliseconds: 30)
         parts.commands.readServer.prepareTurn()
-        expectLines([send("SLOWLOG GET", connection)], ":7000 -ERR refused [[… :30000 [PTTL k]…")
+        expectLines([send("INFO commandstats", connection)], ":7000 -ERR refused …cmdstat_pttl:calls=1,usec=30000,…")
         expectEqual(parts.commands.readServer.leak, nil)
     }
 

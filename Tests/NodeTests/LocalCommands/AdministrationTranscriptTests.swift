@@ -64,7 +64,7 @@ import Testing
         let console = try Console()
         for name in [
             "ACL", "CLIENT", "CLUSTER", "CONFIG", "DEBUG", "KV.MEMBER", "KV.SNAPSHOT", "LATENCY", "MEMORY", "MODULE", "SENTINEL",
-            "SLOWLOG",
+            "SLOWLOG", "COMMANDLOG", "HOTKEYS",
         ] {
             console.expect("\(name) HELP => [+\(name) <subcommand> … +HELP +…]")
         }

@@ -89,52 +89,15 @@ import Testing
         expectEqual(call("EXISTS a", cluster, machine, client), ":0\r\n")
     }
 
-    @Test func theSlowLogRecordsSlowCommands() throws {
-        let (cluster, machine, client) = try single()
-        expectEqual(call("SET quick 1", cluster, machine, client), "+OK\r\n")
-        expectEqual(call("SLOWLOG LEN", cluster, machine, client), ":0\r\n")
-        _ = call("CLIENT SETNAME me", cluster, machine, client)
-        cluster.isDiskRunning = false
-        cluster.send("SET slow \(String(repeating: "x", count: 200))\r\n", client, machine)
-        cluster.settle()
-        cluster.run(milliseconds: 25)
-        cluster.isDiskRunning = true
-        cluster.settle()
-        expectEqual(cluster.take(client, machine), "+OK\r\n")
-        let text = call("SLOWLOG GET", cluster, machine, client)
-        let lines = text.split(separator: "\r\n")
-        #expect(text.hasPrefix("*1\r\n*6\r\n:0\r\n:170000"))
-        expectEqual(lines[4], ":25000")
-        #expect(text.contains("$3\r\nSET\r\n$4\r\nslow\r\n$147\r\n\(String(repeating: "x", count: 128))... (72 more bytes)\r\n"))
-        #expect(text.hasSuffix("$2\r\nme\r\n"))
-        expectEqual(call("SLOWLOG GET -2", cluster, machine, client), "-ERR count should be greater than or equal to -1\r\n")
-        expectEqual(call("SLOWLOG GET 0", cluster, machine, client), "*0\r\n")
-        expectEqual(call("SLOWLOG RESET", cluster, machine, client), "+OK\r\n")
-        expectEqual(call("SLOWLOG LEN", cluster, machine, client), ":0\r\n")
-    }
-
     @Test func theSlowLogIsLimitedAndCanBeTurnedOff() throws {
         let (cluster, machine, client) = try single()
-        _ = call("CONFIG SET slowlog-max-len 2 slowlog-log-slower-than 1000", cluster, machine, client)
-        func slowly(_ command: String) {
-            cluster.isDiskRunning = false
-            cluster.send(command + "\r\n", client, machine)
-            cluster.settle()
-            cluster.run(milliseconds: 3)
-            cluster.isDiskRunning = true
-            cluster.settle()
-            _ = cluster.take(client, machine)
-        }
-        for number in 1...4 { slowly("SET k \(number)") }
+        _ = call("CLIENT SETNAME me\r\nCONFIG SET slowlog-max-len 2 slowlog-log-slower-than 0", cluster, machine, client)
+        for number in 1...4 { _ = call("SET k \(number)", cluster, machine, client) }
+        _ = call("CONFIG SET slowlog-log-slower-than -1\r\nSET k 5", cluster, machine, client)
         expectEqual(call("SLOWLOG LEN", cluster, machine, client), ":2\r\n")
-        #expect(call("SLOWLOG GET 1", cluster, machine, client).hasPrefix("*1\r\n*6\r\n:3\r\n"))
-        _ = call("CONFIG SET slowlog-log-slower-than -1", cluster, machine, client)
-        slowly("SET k 5")
-        #expect(call("SLOWLOG GET 1", cluster, machine, client).hasPrefix("*1\r\n*6\r\n:3\r\n"))
-        slowly("SET many" + String(repeating: " x", count: 1))
-        _ = call("CONFIG SET slowlog-log-slower-than 0", cluster, machine, client)
-        slowly("RPUSH l" + String(repeating: " x", count: 40))
-        #expect(call("SLOWLOG GET 1", cluster, machine, client).contains("$23\r\n... (11 more arguments)\r\n"))
+        let text = call("SLOWLOG GET 1", cluster, machine, client)
+        #expect(text.hasPrefix("*1\r\n*6\r\n:4\r\n:170000") && text.hasSuffix("$2\r\nme\r\n"))
+        expectEqual(call("SLOWLOG RESET\r\nSLOWLOG LEN", cluster, machine, client), "+OK\r\n:0\r\n")
     }
 
     @Test func latencyEventsOverTheThresholdAreRecorded() throws {

@@ -44,7 +44,7 @@ import Testing
         }
         let fields: [UInt8] = Array(1...13)
         expectEqual(
-            decoded([18] + fields + [14, 15, 16, 17, 99]).map { encodedBytes($0.encode) }, [17] + fields + [14, 15, 16, 17])
+            decoded([24] + Array(1...24)).map { encodedBytes($0.encode) }, [23] + Array(1...23))
         expectEqual(decoded([15] + fields + [14, 15])?.memory.measured, MemoryReport.Measured(freeBytes: 13, dataBytes: 15))
         expectEqual(decoded([13] + fields)?.memory, MemoryReport(limitBytes: 11, dataLimitBytes: 12, pool: 13))
         expectEqual(decoded([1, 7])?.commandsPerSecond, 7)
@@ -86,28 +86,18 @@ import Testing
             #"…"commandsHistory":[0,1,null,null,null,0],"slowHistory":[0,1000000,null,null,null,0]…"#)
     }
 
-    @Test func equalCallsAreBatchedUnlessTheyAreSlow() throws {
+    @Test func equalCallsAreBatchedUnlessTheirRepliesAreLarge() throws {
         let bench = try Bench()
         let (recorder, client, start) = (bench.components.clients.recorder, bench.connect(), bench.context.now.instant)
-        let (command, arguments) = bench.command("PING")
-        for (milliseconds, isSlow): (UInt64, Bool) in [(9, false), (1, true)] {
-            bench.pass(milliseconds: milliseconds)
-            expectEqual(recorder.isSlow(since: start), isSlow)
-            for _ in 0..<3 { recorder.noteAnswered(command.index, arguments, client, taken: start) }
-            expectEqual(recorder.recentTimes.combined.count, isSlow ? 5 : 0)
+        let (command, arguments) = bench.command("GET k")
+        for (bytes, recorded): (Int, UInt64) in [(100, 0), (1 << 20, 5)] {
+            for _ in 0..<3 { recorder.noteAnswered(command.index, arguments, client, taken: start, replyBytes: bytes) }
+            expectEqual(recorder.recentTimes.combined.count, recorded)
         }
-        expectEqual(recorder.slowLog.items.count, 3)
-        _ = bench.ask("CONFIG SET slowlog-log-slower-than -1")
-        expectEqual(recorder.isSlow(since: start), false)
-        // Reading the histograms twice counts nothing twice, and the next call is checked against the current threshold.
-        for index in [0, command.index] {
-            _ = bench.ask("CONFIG SET slowlog-log-slower-than -1")
-            recorder.noteAnswered(index, arguments, client, taken: start)
-            for _ in 0..<2 { recorder.flush() }
-            _ = bench.ask("CONFIG SET slowlog-log-slower-than 0")
-            recorder.noteAnswered(index, arguments, client, taken: start)
-        }
-        expectEqual([recorder.slowLog.items.count, Int(recorder.recentTimes.combined.count)], [5, 9])
+        // Reading the histograms twice counts nothing twice.
+        for _ in 0..<2 { recorder.flush() }
+        expectEqual(
+            [bench.components.clients.profiler.log[.largeReply].count, Int(recorder.recentTimes.combined.count)], [3, 6])
     }
 
     @Test func scriptCallsAndDeferredRepliesAreCountedByOutcome() throws {

@@ -56,9 +56,9 @@ import Testing
         expectEqual(zip(counts(), before).map { $0 - $1 }, [1, 1, 1, 1, 1, 1])
     }
 
-    @Test func slowLogShowsTheArguments() {
-        expectEqual(cluster.call("CONFIG SET slowlog-log-slower-than 0", "MGET a b c"), "+OK *3 3 1 2")
-        #expect(cluster.call("SLOWLOG GET").contains("*4 MGET a b c"))
+    @Test func commandLogShowsTheArguments() {
+        expectEqual(cluster.call("CONFIG SET commandlog-reply-larger-than 0", "MGET a b c"), "+OK *3 3 1 2")
+        #expect(cluster.call("COMMANDLOG GET 9 large-reply").contains("*4 MGET a b c"))
     }
 
     @Test func readsAfterABusyTurnWaitForItsAnswersOrAMillisecond() throws {

@@ -129,15 +129,15 @@ import Testing
         for key in ["a", "b", "c"] { #expect(cluster.ask("EVALSHA \(hash) 1 \(key)", origin).hasPrefix("-NOSCRIPT")) }
     }
 
-    @Test func slowLogHasArgumentsOfForwardedCommands() throws {
+    @Test func commandLogHasArgumentsOfForwardedCommands() throws {
         let cluster = try start { ($0.limits.unfragmentedBytesMax, $0.limits.fragmentBytesMax) = (1_000, 1_000) }
         let origin = cluster.machines[0]
-        expectEqual(cluster.ask("CONFIG SET slowlog-log-slower-than 0", origin), "+OK\r\n")
+        expectEqual(cluster.ask("CONFIG SET commandlog-reply-larger-than 0", origin), "+OK\r\n")
         let small = ["SET a 1", "INCRBY a 2", "GET a", "BLPOP {a}list 0.01", "STRLEN a", "GETRANGE a 0 1"]
         let large = "SET a " + String(repeating: "x", count: 2_000)
         _ = cluster.ask((small + [large, "DEL a"]).joined(separator: "\r\n"), origin, milliseconds: 50)
-        let log = try #require(origin.node?.components.clients.recorder.slowLog.items)
-        let logged = (0..<log.count).map { log[$0].commandArguments.map { String(decoding: $0, as: UTF8.self) } }
+        let log = try #require(origin.node?.components.clients.profiler.log[.largeReply])
+        let logged = (0..<log.count).map { log[$0].words.map { String(decoding: $0, as: UTF8.self) } }
         expectEqual(logged.suffix(8).map { $0.joined(separator: " ") }, small + ["set", "DEL a"])
     }
 

@@ -115,7 +115,7 @@ import Testing
         #expect(session.attachment == nil)
     }
 
-    @Test func slowLogGetsReadsUpToTheSizeOfAnUnfragmentedWrite() {
+    @Test func commandLogGetsReadsUpToTheSizeOfAnUnfragmentedWrite() {
         for (bytes, copied) in [(1_048_576, 1_048_576), (1_048_577, 0)] {
             bench.addRead(bytes: bytes)
             expectEqual(ByteBuffer.bytes(session.copyItemOfNextRead).count, copied)

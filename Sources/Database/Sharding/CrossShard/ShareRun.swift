@@ -90,7 +90,7 @@ final class ShareRun {
             writer.error(Execution.nodeSpecificError)
         } else if command.body != nil {
             if !execution.transactionAdmits(command, arguments, writer) { return }
-            execution.call(command, arguments.views, reply: writer)
+            execution.call(execution.variant(of: command), arguments.views, reply: writer)
             // Every replica keeps these replies, so reads share the entry's allowance with writes.
             if admitted == nil && command.scope(of: arguments) == .read && !command.runsScript && writer.isWithinLimit
                 && !execution.takeReplyAllowance(bytes: reply.count)

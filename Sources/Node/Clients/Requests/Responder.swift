@@ -10,11 +10,13 @@ final class Responder {
     private let context: NodeContext
     private let clients: ClientTable
     private let recorder: CommandRecorder
+    private let profiler: Profiler
 
-    init(_ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder) {
+    init(_ context: NodeContext, _ clients: ClientTable, _ recorder: CommandRecorder, _ profiler: Profiler) {
         self.context = context
         self.clients = clients
         self.recorder = recorder
+        self.profiler = profiler
     }
 
     // MARK: requests
@@ -50,7 +52,7 @@ final class Responder {
 
     /// Makes a request wait for several shards. No other request may precede it.
     ///
-    /// - Parameter copiesArguments: false if the caller has a copy, and supplies it when the slow log needs it.
+    /// - Parameter copiesArguments: false if the caller has a copy, and supplies it when the command log needs it.
     func beginWait(for request: Request, of connection: ClientConnection, copiesArguments: Bool = true) {
         if request.isNew { recorder.noteDispatched(request.command, request.clientArguments, from: connection) }
         connection.requests.beginWait(for: .shards, after: request.stage)
@@ -59,7 +61,7 @@ final class Responder {
             RequestQueue.Call(commandIndex: request.command.index, words: words, takenAt: context.now.instant))
     }
 
-    /// Keeps a waiting command for the statistics and the slow log.
+    /// Keeps a waiting command for the statistics and the command log.
     func remember(_ commandIndex: Int, _ arguments: Arguments, of connection: ClientConnection) {
         connection.requests.remember(
             RequestQueue.Call(commandIndex: commandIndex, words: arguments.copies, takenAt: context.now.instant))
@@ -73,9 +75,21 @@ final class Responder {
         write(connection)
         if let call, connection.requests.wait == wait || connection.requests.wait == nil {
             let takenAt: Instant = wait.isBlocking ? context.now.instant : call.takenAt
-            recorder.noteAnswered(call.commandIndex, words: call.words, connection, taken: takenAt)
+            // `write` may have supplied the arguments.
+            let words: [[UInt8]] = connection.requests.call?.words ?? call.words
+            recorder.noteAnswered(
+                call.commandIndex, words: words, connection, taken: takenAt, replyBytes: connection.output.count - start)
+            if context.traits.isLocal(call.commandIndex) { noteLocalWait(call, of: connection, context.now.instant - takenAt) }
         }
         if connection.requests.wait == wait { complete(.waiting, of: connection, from: start, commandIndex: call?.commandIndex) }
+    }
+
+    /// Commands such as SAVE and DEBUG SLEEP take this long to execute in Redis.
+    private func noteLocalWait(_ call: RequestQueue.Call, of connection: ClientConnection, _ duration: Nanoseconds) {
+        if !profiler.isSlow(duration) { return }
+        let arguments: Arguments = Arguments()
+        arguments.replace(with: call.words)
+        profiler.noteLocal(call.commandIndex, arguments, of: connection, duration)
     }
 
     /// `endWait` for a reply from several shards, which may be too large for the free memory.
@@ -103,11 +117,13 @@ final class Responder {
     /// Runs a command on this node, and records its latency. Instead of replying, `run` may make it a request.
     func answer(_ command: Command, _ arguments: Arguments, of connection: ClientConnection, _ run: () -> Void) -> Dispatch {
         let (start, position): (Int, UInt64) = (connection.output.count, connection.requests.nextPosition)
-        run()
+        let duration: Nanoseconds = profiler.time(command, run)
         if connection.requests.wait != nil {
             remember(command.index, arguments, of: connection)
         } else {
-            recorder.noteAnswered(command.index, arguments, connection, taken: context.now.instant)
+            recorder.noteAnswered(
+                command.index, arguments, connection, taken: context.now.instant, replyBytes: connection.output.count - start)
+            if command.scope == .local { profiler.noteLocal(command.index, arguments, of: connection, duration) }
         }
         if connection.requests.nextPosition == position { sendInOrder(connection, from: start, commandIndex: command.index) }
         return .taken
@@ -122,7 +138,7 @@ final class Responder {
         clients.appendReply(
             reply, to: connection, wasExecuted: !isRead, isOnlyCopy: !isRead && command.mayRemoveWhatItReturns(inBlocks: true))
         connection.recentReply.note(reply.count)
-        recorder.noteAnswered(command.index, arguments, connection, taken: takenAt)
+        recorder.noteAnswered(command.index, arguments, connection, taken: takenAt, replyBytes: reply.count)
         sendInOrder(connection, from: start, commandIndex: command.index)
     }
 
@@ -152,6 +168,7 @@ final class Responder {
     }
 
     private func sendInOrder(_ connection: ClientConnection, from start: Int, commandIndex: Int?) {
+        connection.activity.answeredOnArrival &+= 1
         countIfError(connection, from: start, commandIndex: commandIndex)
         connection.replyMode.commandEnded()
         if connection.isIdle { return clients.didReply(connection) }

@@ -19,6 +19,7 @@ final class RunningTransaction: TransactionHost {
     private let replica: Replica
     private let clients: ClientTable
     private let recorder: CommandRecorder
+    private let profiler: Profiler
     private let tracker: KeyTracker
     private let local: LocalCommands
     private let responder: Responder
@@ -30,6 +31,7 @@ final class RunningTransaction: TransactionHost {
         replica = replication.replica
         self.clients = clients.table
         recorder = clients.recorder
+        profiler = clients.profiler
         tracker = clients.tracker
         self.local = local
         responder = clients.responder
@@ -62,11 +64,15 @@ final class RunningTransaction: TransactionHost {
         arguments.take(commandArguments.views, from: 0, count: commandArguments.count)
         if context.traits.local(command) == .monitor {
             clients.replyError(connection, "ERR MONITOR isn't allowed for DENY BLOCKING client")
-        } else if context.traits.local(command) == .debugSleep && ClientPause.sleepDuration(arguments) != nil {
+        } else if context.traits.local(command) == .debugSleep, let duration = ClientPause.sleepDuration(arguments) {
             // EXEC has already waited.
             connection.writer.ok()
+            profiler.noteLocal(command.index, arguments, of: connection, duration)
         } else {
-            local.run(command, arguments, for: connection, inTransaction: true)
+            let duration: Nanoseconds = profiler.time(command) {
+                local.run(command, arguments, for: connection, inTransaction: true)
+            }
+            profiler.noteLocal(command.index, arguments, of: connection, duration)
         }
         // Within a transaction, CLIENT CACHING applies to all the commands that follow.
         connection.tracking?.applyCaching(at: connection.requests.answeredCount, answered: connection.requests.answeredCount)
@@ -100,7 +106,9 @@ final class RunningTransaction: TransactionHost {
             if context.traits.local(command) == .debugSleep {
                 taken.nanoseconds -= min(taken.nanoseconds, ClientPause.sleepDuration(commandArguments)?.rawValue ?? 0)
             }
-            recorder.noteAnswered(command.index, commandArguments, connection, taken: taken)
+            recorder.noteAnswered(
+                command.index, commandArguments, connection, taken: taken,
+                replyBytes: connection.output.count &- current.replyStart)
         }
         state?.replyStart = connection.output.count
         state?.deliveryStart = replica.machine.execution.deliveries.list.count

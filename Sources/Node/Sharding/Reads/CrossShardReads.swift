@@ -109,16 +109,17 @@ final class CrossShardReads {
     }
 
     private func finish(_ read: SplitRead, for connection: ClientConnection, _ write: (ReplyWriter) -> Void) {
-        if let takenAt = connection.requests.call?.takenAt, recorder.isSlow(since: takenAt) {
-            restoreArguments(of: read, for: connection)
-        }
         // The merged reply takes over the charge.
         read.run.releaseChargeForReplies()
-        responder.endShardWait(of: connection.id, isRead: true, write)
+        responder.endShardWait(of: connection.id, isRead: true) { writer in
+            let start: Int = writer.bufferedBytes
+            write(writer)
+            if recorder.isLarge(replyBytes: writer.bufferedBytes - start) { restoreArguments(of: read, for: connection) }
+        }
         if spares.count < CrossShardReads.sparesMax && read.prepareForReuse() { spares.append(read) }
     }
 
-    /// Gives the wait the arguments that the slow log shows.
+    /// Gives the wait the arguments that the command log shows.
     @discardableResult private func restoreArguments(of read: SplitRead, for connection: ClientConnection) -> StoredRequest {
         let request: StoredRequest = read.storedRequest(from: shards.own.shard)
         if !read.isBlock, let call = connection.requests.call {
