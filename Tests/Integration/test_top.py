@@ -11,7 +11,7 @@ from harness.faults import slow_down_log
 from test_dashboard import browser, check_appearance, each, visit  # noqa: F401
 from test_health import get
 
-SCRIPT = "for i = 1, 3e6 do end return redis.call('incr', KEYS[1])"
+SCRIPT = "for i = 1, 5e7 do end return redis.call('incr', KEYS[1])"
 
 
 @contextlib.contextmanager
