@@ -311,7 +311,9 @@ final class Coordinator {
     /// Asks the shards of these keys to vote again. All locks stay, so the next run of the scripts sees the same data.
     ///
     /// - Parameter senders: the shards that have sent large values. The last run has used those up.
-    private func fetch(_ keys: [[UInt8]], andAgainFrom senders: [ShardID], for transaction: OpenTransaction, _ execution: Execution) {
+    private func fetch(
+        _ keys: [[UInt8]], andAgainFrom senders: [ShardID], for transaction: OpenTransaction, _ execution: Execution
+    ) {
         if transaction.fetched.rounds == FetchedKeys.roundsMax {
             let reason: String = "a script across shards must find its undeclared keys in \(FetchedKeys.roundsMax) rounds"
             return abort(transaction, ErrorText.needsOneShard(reason), execution)

@@ -133,9 +133,13 @@ final class OpenTransaction {
 
     // MARK: shares
 
-    var client: ClientReference { ClientReference(owner: item.owner, incarnation: item.incarnation, connection: request.connection) }
+    var client: ClientReference {
+        ClientReference(owner: item.owner, incarnation: item.incarnation, connection: request.connection)
+    }
 
-    private var emptyShare: Share { Share(client: client, user: item.user, tracksAccess: item.tracksAccess, limit: request.limit) }
+    private var emptyShare: Share {
+        Share(client: client, user: item.user, tracksAccess: item.tracksAccess, limit: request.limit)
+    }
 
     var gatheredKeys: [(name: [UInt8], owner: ShardID)] {
         plan.gatheredKeys.map { (request.arguments[$0.index].array, $0.owner) }
