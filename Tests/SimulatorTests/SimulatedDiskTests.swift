@@ -144,14 +144,17 @@ import Testing
     @Test func bitRotSparesTheNewestWrites() throws {
         let disk = disk()
         for number in 1...4 {
-            _ = try disk.submit(write(UInt64(number), block: number, fill: 0), at: start)
+            _ = try disk.submit(write(UInt64(number), block: number, fill: 7), at: start)
             _ = try disk.complete(number: UInt64(number))
         }
+        // A probe after the log's end does not count.
+        _ = try disk.submit(write(5, block: 5, fill: 0), at: start)
+        _ = try disk.complete(number: 5)
         #expect(disk.flipBit(sparing: 4) == nil)
         #expect(disk.flipBit(sparing: 3) != nil)
         let buffer = ByteBuffer()
         try disk.read(name, offset: 0, count: 8 * 4096, into: buffer)
-        let corrupted = buffer.view.array.indices.filter { buffer.view[$0] != 0 }
+        let corrupted = buffer.view.array.indices.filter { buffer.view[$0] != 0 && buffer.view[$0] != 7 }
         #expect(corrupted.count == 1 && corrupted.allSatisfy { $0 / 4096 == 1 })
     }
 }
