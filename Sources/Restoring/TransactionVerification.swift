@@ -38,10 +38,12 @@ struct TransactionVerification {
 
         private var getsVote: Bool {
             if let last = requests.last { return last == .lock || last == .tryLock }
+            let isRefused: Bool = answer == .lostWatch || answer == .refused || answer == .moved
             return switch share {
             case .waiting: true
-            case .locked: answer == .locked
-            case .absent: answer == .busy || answer == .lostWatch || answer == .refused || answer == .moved
+            // A shard that refuses a script's further keys keeps its locks until the release.
+            case .locked: answer == .locked || isRefused
+            case .absent: answer == .busy || isRefused
             }
         }
     }

@@ -31,6 +31,21 @@ import Testing
         }
     }
 
+    /// Without fragments, the shard refuses its second vote while it holds its locks.
+    @Test(arguments: [false, true]) func everyCutOfAScriptWithALargeUndeclaredKeyIsValid(hasFragments: Bool) throws {
+        let cluster: ThreeShards = hasFragments ? .withFragments() : .upgraded()
+        cluster.set("cross-shard-max-bytes", 1024)
+        cluster.run("setrange {a}large 2000 x")
+        cluster.start("eval return(redis.call('append','{a}large','y')) 2 b a")
+        while cluster.deliver(from: 0, to: 2) || cluster.deliver(from: 2, to: 0) {
+            var verification = CrossShardVerification()
+            for state in try restored(cluster) { verification.add(state) }
+            expectEqual(verification.checks.filter { $0.items == "shares" }.flatMap(\.problems), [])
+        }
+        let reply: String = cluster.settle().joined()
+        #expect(hasFragments ? reply == ":0|:2002" : reply.hasPrefix("-CROSSSLOT"), "\(reply)")
+    }
+
     @Test(arguments: [0, 2]) func everyCutIsValidReadsWholeAndCompletes(home: Int) throws {
         var seen: Set<[Int]> = []
         for count in 0..<100 {

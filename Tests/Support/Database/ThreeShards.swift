@@ -35,6 +35,13 @@ final class ThreeShards {
         return cluster
     }
 
+    /// The same for gathered commands, once the origin knows that all shards have cluster version 7.
+    static func withFragments(reloads: Bool = false) -> ThreeShards {
+        let cluster: ThreeShards = upgraded(reloads: reloads)
+        cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited, allowsFragments: true)
+        return cluster
+    }
+
     subscript(shard: Int) -> ShardDriver { shards[shard] }
 
     private func owner(of key: [UInt8]) -> ShardDriver { shards[key.withView { slots.owner(of: $0, rules) }.rawValue] }
