@@ -295,6 +295,7 @@ final class Coordinator {
             case .prepared(let prepared, let receivers): send(prepared, to: receivers, for: transaction, execution)
             case .refused(let error): abort(transaction, error, execution)
             case .lostWatch: abortForWatch(transaction, execution)
+            case .moved: abort(transaction, .moved, execution)
             }
         }
     }
@@ -314,12 +315,19 @@ final class Coordinator {
     private func fetch(
         _ keys: [[UInt8]], andAgainFrom senders: [ShardID], for transaction: OpenTransaction, _ execution: Execution
     ) {
+        // A shard at cluster version 6 would not answer. Without options, the origin may just not know the versions yet.
+        if transaction.request.options?.allowsFragments == false {
+            let reason: String = "a script can use undeclared keys of another shard only once its shards have cluster version 7"
+            return abort(transaction, ErrorText.needsOneShard(reason), execution)
+        }
         if transaction.fetched.rounds == FetchedKeys.roundsMax {
             let reason: String = "a script across shards must find its undeclared keys in \(FetchedKeys.roundsMax) rounds"
             return abort(transaction, ErrorText.needsOneShard(reason), execution)
         }
         transaction.fetched.addRound(keys)
         transaction.hasFetched = false
+        // The scripts may have run for longer than the timeout.
+        transaction.mayWaitAgain = true
         store.setPayload(OpenTransaction.fetchedField, of: transaction, to: transaction.fetched.encoded, execution)
         let owners: Set<ShardID> = Set(transaction.fetchedKeys(execution).suffix(keys.count).map(\.owner))
         for (position, target) in transaction.plan.shards.enumerated() where owners.contains(target) || senders.contains(target) {

@@ -38,6 +38,8 @@ final class Gathering {
         case lostWatch
         /// A script has used undeclared keys of other shards. Everything is undone, and must run again with their values.
         case needsKeys([[UInt8]])
+        /// A script has used an undeclared key that a change of the rules holds. Everything is undone.
+        case moved
     }
 
     private struct Slot: Hashable {
@@ -55,6 +57,7 @@ final class Gathering {
     private var standIns: Set<[UInt8]> = []
     private var missing: [[UInt8]] = []
     private var undeclaredBytes: Int = 0
+    private var hasUsedHeldKey: Bool = false
     private let votes: [Vote]
     private let mail: TransactionMail
     private let limit: TransactionLimit
@@ -145,6 +148,11 @@ final class Gathering {
         let name: [UInt8] = key.array
         if standIns.remove(name) != nil { missing.append(name) }
         if names.contains(name) { return true }
+        // The change doesn't wait for a later transaction, so the key could leave its lock and its shard before the commit.
+        if execution.isHeld(key) {
+            hasUsedHeldKey = true
+            return false
+        }
         guard memoryError == nil, let owner = owners[execution.rules.tag(of: key).array], owner != home || isOwned() else {
             return false
         }
@@ -191,7 +199,7 @@ final class Gathering {
             execution.changeTracker.set(.gathering, isActive: false)
             let outcome: Outcome = collect(replies, at: time)
             execution.shard?.gathering = nil
-            if case .needsKeys = outcome { execution.shardState.scriptCalls.truncate(to: reportedCalls) }
+            if hasUsedHeldKey || !missing.isEmpty { execution.shardState.scriptCalls.truncate(to: reportedCalls) }
             finish(outcome, for: share.client)
             completion(outcome)
         }
@@ -253,6 +261,7 @@ final class Gathering {
     // MARK: afterwards
 
     private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
+        if hasUsedHeldKey { return .moved }
         if !missing.isEmpty { return .needsKeys(missing) }
         if let memoryError { return .refused(memoryError) }
         guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }

@@ -212,7 +212,8 @@ final class Participant {
 
     /// Returns the error if the share's replies don't fit. After the vote it would be too late to refuse them.
     private func reserveReplies(of share: Share, for home: ShardID, in record: inout Record, _ execution: Execution) -> String? {
-        guard execution.admitsWholeReplies, let limit = share.replyBytesMax else { return nil }
+        // At a second vote, the share would compete with its own reservation.
+        guard execution.admitsWholeReplies, !record.isLocked, let limit = share.replyBytesMax else { return nil }
         let forecast: ReplyForecast = share.forecast(limit: limit, execution)
         if share.isRun && forecast.bytes > Participant.runReplyBytesMax {
             return ErrorText.repliesWouldNotFit(limit: Participant.runReplyBytesMax)

@@ -23,7 +23,8 @@ package struct TransactionOptions {
     /// The commands are those of several clients, and the origin sends them one by one if they are refused. So the transaction waits
     /// for locks only briefly, and may not pass a memory limit. Its `home` need not have any of the keys.
     let isGroup: Bool
-    /// All its shards can send and receive `ValueTransfers`, so only their memory limits its values.
+    /// All its shards can send and receive `ValueTransfers`, so only their memory limits its values. They also vote again for
+    /// `FetchedKeys`.
     let allowsFragments: Bool
 
     /// - Parameter workBytes: the least `MemoryBudget.workBytes` of the origin and the transaction's shards.

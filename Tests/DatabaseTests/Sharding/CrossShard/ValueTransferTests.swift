@@ -123,6 +123,18 @@ import Testing
         expectAsUnsharded(blocks, after: setup, home: home)
     }
 
+    /// A run that finds undeclared keys uses up the staged values, also those of shards that have none of these keys.
+    @Test(arguments: 0..<3) func scriptUsesLargeDeclaredAndUndeclaredValues(home: Int) {
+        let setup = [("b", "list"), ("c", "set"), ("a", "hash"), ("a", "string")].flatMap { Self.filling(of: $0.0, $0.1) }
+        let keys = "3 {b}list {a}hash {c}none"
+        let blocks = [
+            ["eval return{redis.call('llen',KEYS[1]),redis.call('hlen',KEYS[2]),redis.call('scard','{c}set')} \(keys)"],
+            ["eval redis.call('rpush',KEYS[1],1)return(redis.call('sadd','{c}set',redis.call('strlen','{a}string'))) \(keys)"],
+            ["eval return(redis.call('strlen','{a}string')) 2 {b}none {a}none", "rename {b}list {a}string"],
+        ]
+        expectAsUnsharded(blocks, after: setup, home: home)
+    }
+
     @Test func retriedOnceRenamesOnlyOnce() {
         let cluster = cluster(Self.filling(of: "b", "set"), reloads: true)
         for _ in 0..<2 { cluster.start("kv.once id rename {b}set {a}set") }
