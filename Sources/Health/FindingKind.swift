@@ -21,8 +21,12 @@ package struct HealthFinding: Equatable, Sendable {
     /// Nil if it concerns the whole cluster.
     package let shard: Int?
     package let nodes: [Int]
-    /// What was observed.
-    package let detail: String
+    /// What was observed, without the names of keys. The HTTP port needs no login, so it shows only this.
+    package let publicDetail: String
+    /// The rest, which names keys.
+    let privateDetail: String
+
+    package var detail: String { privateDetail.isEmpty ? publicDetail : "\(publicDetail): \(privateDetail)" }
 }
 
 /// A kind of finding. Its name appears in JSON and in metrics, so it never changes. The table in docs/guides/monitoring.md is
@@ -136,8 +140,8 @@ package struct FindingKind: Equatable, Sendable {
         advice: "Add RAM or shards, or use KV.ONCE for fewer commands. If clients retry sooner, lower once-window-seconds.")
     package static let scriptRefused: FindingKind = FindingKind(
         "script-refused", .warning, impact: "The script fails each time, possibly after some of its writes.",
-        advice:
-            "Run the command in the finding, or change the script. The finding ends with a change of the rules, or after an hour."
+        advice: "Change the script, or run the command shown by 'kvctl health'. "
+            + "The finding ends with a change of the rules, or after an hour."
     )
     package static let diskLow: FindingKind = FindingKind(
         "disk-low", .warning, impact: "Writes are refused once no quorum has enough disk space.",

@@ -68,8 +68,10 @@ package struct HealthAssessment: Sendable {
         FindingKind.all.flatMap { kind in findings.filter { $0.kind.name == kind.name } }
     }
 
-    private mutating func add(_ kind: FindingKind, _ shard: ShardHealth?, _ nodes: [Int], _ detail: String) {
-        findings.append(HealthFinding(kind: kind, shard: shard?.id, nodes: nodes, detail: detail))
+    private mutating func add(
+        _ kind: FindingKind, _ shard: ShardHealth?, _ nodes: [Int], _ detail: String, naming keys: String = ""
+    ) {
+        findings.append(HealthFinding(kind: kind, shard: shard?.id, nodes: nodes, publicDetail: detail, privateDetail: keys))
     }
 
     // MARK: shards
@@ -151,7 +153,7 @@ package struct HealthAssessment: Sendable {
         }
         // A follower alone sees the read-only scripts of its clients.
         if let rule = shard.nodes.compactMap(\.report?.suggestedRule).first(where: { !$0.isEmpty }) {
-            add(.scriptRefused, shard, [], "\(name(shard)) has refused a script or SORT whose keys need one tag: \(rule)")
+            add(.scriptRefused, shard, [], "\(name(shard)) has refused a script or SORT whose keys need one tag", naming: rule)
         }
         if report.refusesForDisk { add(.diskFull, shard, [], "\(name(shard)) refuses writes for lack of disk space") }
         if shard.current?.hasOldLocks == true {

@@ -58,7 +58,9 @@ struct DashboardData {
                 ("slots", .text(move.slots.description)), ("phase", .text(move.phase.name)),
                 ("permille", .number(Int64(node.replica.machine.moveProgress))),
                 ("keys", .number(Int64(clamping: move.keyCount))),
-                ("bytes", .number(Int64(clamping: move.byteCount))), ("failure", .text(move.failure)),
+                ("bytes", .number(Int64(clamping: move.byteCount))),
+                // The reason may name a key, and the HTTP port needs no login.
+                ("failure", .text(move.failure.isEmpty ? "" : "'kvctl shard list' shows the reason")),
             ])
         ]
     }

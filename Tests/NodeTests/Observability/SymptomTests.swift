@@ -196,6 +196,17 @@ import Testing
         expectEqual([0, 1].map(cluster.readiness), ["ready\n", "not ready: the other shards refuse its shard\n"])
     }
 
+    @Test func theDashboardNamesNoKeyOfARefusedScript() throws {
+        let cluster = try MiniCluster.serving(shards: 2) { $0.server.listeners.http = ClientAddress(text: "0.0.0.0:7401") }
+        cluster.skip(milliseconds: 2_000)
+        #expect(ShardedClient(cluster)(#"EVAL "return redis.call('incr','hidden:2')" 1 hidden:1"#).contains("kvctl shard pin"))
+        cluster.skip(milliseconds: 2_000)
+        let page = Console(cluster, on: 0).get("/cluster.json")
+        #expect(page.contains("script-refused") && !page.contains("hidden"), "\(page)")
+        let details = cluster.machines[0].node?.components.health.assessment.findings.map(\.detail) ?? []
+        #expect(details.contains { $0.contains("need one tag: kvctl shard pin") && $0.contains("hidden") })
+    }
+
     // MARK: maxclients
 
     private static let full = "-ERR max number of clients reached"

@@ -60,7 +60,7 @@ struct HealthData {
     private func finding(_ finding: HealthFinding) -> String {
         DashboardData.object([
             ("name", .text(finding.kind.name)), ("severity", .text(finding.kind.severity.name)), ("shard", number(finding.shard)),
-            ("nodes", .list(finding.nodes.map { String($0) })), ("detail", .text(finding.detail)),
+            ("nodes", .list(finding.nodes.map { String($0) })), ("detail", .text(finding.publicDetail)),
             ("impact", .text(finding.kind.impact)), ("advice", .text(finding.kind.advice)),
         ])
     }
