@@ -19,6 +19,8 @@ package struct HealthAssessment: Sendable {
     package var severity: Severity { findings.first?.kind.severity ?? .notice }
     package var verdict: String { severity.verdict }
     package var nodes: [ShardHealth.Node] { shards.flatMap(\.nodes) }
+    /// For how long a large value has been travelling between shards. Its command waits and holds its locks for that long.
+    package var copySeconds: Int { shards.reduce(0) { max($0, $1.current?.copySeconds ?? 0) } }
     /// Nil if no schedule has reported, or shard 0 can't be seen.
     package var backup: NodeReport.Backup? { shards[0].best.flatMap { $0.backup.intervalSeconds > 0 ? $0.backup : nil } }
 
@@ -156,7 +158,7 @@ package struct HealthAssessment: Sendable {
             add(.scriptRefused, shard, [], "\(name(shard)) has refused a script or SORT whose keys need one tag", naming: rule)
         }
         if report.refusesForDisk { add(.diskFull, shard, [], "\(name(shard)) refuses writes for lack of disk space") }
-        if shard.current?.hasOldLocks == true {
+        if shard.current?.hasOldLocks == true && copySeconds < NodeReport.stallSeconds {
             add(.locksStuck, shard, [], "a transaction across shards keeps keys of \(name(shard)) locked")
         }
         if report.causalLeadMilliseconds > Self.causalLeadMillisecondsMax {
@@ -234,10 +236,14 @@ package struct HealthAssessment: Sendable {
 
     /// These are findings whether or not another one explains them, so that an unforeseen cause is never healthy.
     private mutating func assessSymptoms() {
-        if let (nodes, worst) = Self.worst(\.requestWaitSeconds, from: NodeReport.stallSeconds, in: self.nodes) {
-            let shard: Int? = worst.awaitedShards.first
+        let unexplainedFrom: Int = copySeconds + NodeReport.stallSeconds
+        let waited: (NodeReport) -> Int = {
+            max($0.requestWaitSeconds, $0.crossShardWaitSeconds >= unexplainedFrom ? $0.crossShardWaitSeconds : 0)
+        }
+        if let (nodes, worst) = Self.worst(waited, from: NodeReport.stallSeconds, in: self.nodes) {
+            let shard: Int? = waited(worst) == worst.requestWaitSeconds ? worst.awaitedShards.first : nil
             let target: String = shards.count > 1 ? shard.map { " for shard \($0)" } ?? "" : ""
-            let wait: String = "have waited up to \(Self.duration(worst.requestWaitSeconds))\(target)"
+            let wait: String = "have waited up to \(Self.duration(waited(worst)))\(target)"
             let cause: String = cause(on: nodes, in: shard, besides: [.outOfMemory, .clientLimit])
             add(.requestsStuck, nil, nodes, "requests on \(Self.names(nodes)) \(wait); \(cause)")
         }

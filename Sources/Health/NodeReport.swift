@@ -44,6 +44,10 @@ package struct NodeReport: Equatable, Sendable {
     /// The age of its oldest unanswered request, other than a deliberate wait, and the shard that it waits for, if that is known.
     package var requestWaitSeconds: Int = 0
     package var awaitedShards: [Int] = []
+    /// The same for commands across shards, which `requestWaitSeconds` leaves out.
+    package var crossShardWaitSeconds: Int = 0
+    /// For how long a transaction that its shard coordinates has been copying a large value between shards.
+    package var copySeconds: Int = 0
     /// The requests and connections that it has refused without a long pause, for how long, and the reason for the last one.
     package var refusedRequests: Int = 0
     package var refusingSeconds: Int = 0
@@ -161,7 +165,8 @@ package struct NodeReport: Equatable, Sendable {
         ("diverged-at", \.divergedIndex), ("authority", \.authorityExpiry), ("request-wait", \.requestWaitSeconds),
         ("refusals", \.refusedRequests), ("refusing-for", \.refusingSeconds), ("disk-wait", \.diskWaitSeconds),
         ("writes-begun", \.writesBegun), ("writes-finished", \.writesFinished), ("client-limit", \.reachedClientLimit),
-        ("busy-for", \.busyScriptSeconds), ("pause", \.pauseSeconds),
+        ("busy-for", \.busyScriptSeconds), ("pause", \.pauseSeconds), ("cross-shard-wait", \.crossShardWaitSeconds),
+        ("copying-for", \.copySeconds),
         ("keys", \.keys), ("clients", \.clients), ("commands", \.commands), ("errors", \.errors), ("writes", \.writes),
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),

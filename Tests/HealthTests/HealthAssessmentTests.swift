@@ -239,6 +239,21 @@ import Testing
         }
     }
 
+    @Test func aLargeValueExplainsOnlyTheWaitAndLocksOfItsCopy() {
+        func copy(_ cluster: inout Cluster, waited: Int) {
+            cluster.set([10001], \.copySeconds, 40)
+            cluster.set([1, 10001], \.hasOldLocks, true)
+            cluster.set([2], \.crossShardWaitSeconds, waited)
+        }
+        check("critical requests-stuck@2") { $0.set([2], \.crossShardWaitSeconds, 5) }
+        check("healthy") { copy(&$0, waited: 41) }
+        check("critical requests-stuck@2") { copy(&$0, waited: 45) }
+        check("critical requests-stuck@3") {
+            copy(&$0, waited: 41)
+            $0.set([3], \.requestWaitSeconds, 5)
+        }
+    }
+
     @Test func whatKeepsClientsOutIsAFinding() {
         check("critical script-busy@1,2,3") { $0.set([1, 2, 3], \.busyScriptSeconds, 6) }
         check("degraded client-limit@1,3") { $0.set([1, 3], \.reachedClientLimit, 50) }

@@ -107,7 +107,10 @@ final class HealthChecker: Component {
 
     private func requireAlarm(for client: Client, at machine: Machine, _ complaint: String) throws(Violation) {
         alarmCount += 1
-        if assessment(including: machine).severity > .notice { return }
+        let seen: HealthAssessment = assessment(including: machine)
+        if seen.severity > .notice { return }
+        // A command whose large value is still travelling makes progress that its client can't see.
+        if seen.copySeconds > 0 && machine.node?.healthReport.crossShardWaitSeconds ?? 0 >= NodeReport.stallSeconds { return }
         throw Violation(
             .health,
             "the verdict is healthy at \(seconds(time)), but client \(client.index) (\(client.role), \(client.waiting.count) "

@@ -1,3 +1,4 @@
+import Health
 import Testing
 
 @testable import Database
@@ -29,6 +30,18 @@ import Testing
         cluster.run(milliseconds: 200)
         expectEqual(cluster.take(client, cluster.machines[0]), reply + "\r\n")
         expectEqual(cluster.call("STRLEN a", "GETRANGE a -1 -1"), ":10000 x")
+    }
+
+    @Test(arguments: commands.map(\.0)) func theHomeReportsTheAgeOfTheCopy(command: String) throws {
+        let (cluster, _) = try start(command, nodes: 1)
+        func reports() -> [NodeReport] { cluster.machines.map { $0.node!.components.view.report } }
+        cluster.isDiskRunning = false
+        cluster.skip(milliseconds: 4_000)
+        expectEqual(reports().map { $0.copySeconds >= 2 }, command == "RENAME b a" ? [false, true] : [true, false])
+        #expect(reports()[0].crossShardWaitSeconds >= 2)
+        cluster.isDiskRunning = true
+        cluster.skip(milliseconds: 7_000)
+        expectEqual(reports().map { $0.copySeconds + $0.crossShardWaitSeconds }, [0, 0])
     }
 
     @Test(arguments: commands.map(\.0)) func fullDiskInTheReceiverAbortsTheTransfer(command: String) throws {

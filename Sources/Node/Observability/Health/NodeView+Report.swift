@@ -172,6 +172,8 @@ extension NodeView {
     private func addService(to report: inout NodeReport) {
         report.requestWaitSeconds = requests.oldest.age.wholeSeconds
         report.awaitedShards = requests.oldest.shard.map { [$0.rawValue] } ?? []
+        report.crossShardWaitSeconds = requests.oldestAcrossShards.wholeSeconds
+        report.copySeconds = requests.copySeconds
         if let run = requests.refusals {
             report.refusedRequests = Int(clamping: run.count)
             report.refusingSeconds = run.duration.wholeSeconds

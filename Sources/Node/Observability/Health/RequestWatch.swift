@@ -29,6 +29,7 @@ final class RequestWatch {
 
     /// How long a command waits for a shard that has a leader and makes no progress.
     static let waitMax: Nanoseconds = .milliseconds(30_000)
+    private static let copySamplesKept: Int = 5
     private static let refusalPauseMax: Nanoseconds = .milliseconds(5_000)
 
     private let context: NodeContext
@@ -43,8 +44,12 @@ final class RequestWatch {
     private var queues: [StallTimer] = []
     private var counted: (refusals: UInt64, closes: UInt64, connections: UInt64) = (0, 0, 0)
     private(set) var refusals: RefusalRun?
-    /// The longest wait of a request, and the shard that it waits for, if that is only one.
+    /// The longest wait of a request that is no command across shards, and the shard that it waits for, if that is known.
     private(set) var oldest: (age: Nanoseconds, shard: ShardID?) = (Nanoseconds(0), nil)
+    /// The longest wait of a command across shards. A large value may explain it, which only the command's home knows.
+    private(set) var oldestAcrossShards: Nanoseconds = Nanoseconds(0)
+    /// The last samples of `copySeconds`. The other nodes' reports may still show the wait when the copy has ended.
+    private var copyAges: [Int] = []
 
     init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientTable, _ endpoints: ShardEndpoints) {
         self.context = context
@@ -58,10 +63,17 @@ final class RequestWatch {
     /// For how long this node's writes have waited for its own shard to commit anything.
     var commitWaitSeconds: Int { stall(of: context.id.shard).wholeSeconds }
 
+    var longestWait: Nanoseconds { max(oldest.age, oldestAcrossShards) }
+
+    /// For how long a transaction of this shard has been copying a large value. Its shard aborts a copy that makes no progress.
+    var copySeconds: Int { copyAges.max() ?? 0 }
+
     func sample() {
         let step: Nanoseconds = clock.step(to: context.now.instant)
         oldest = (Nanoseconds(0), nil)
+        oldestAcrossShards = Nanoseconds(0)
         sampleShards(step)
+        sampleCopies()
         for connection in clients.all { sample(connection, step) }
         sampleRefusals(step)
     }
@@ -89,6 +101,12 @@ final class RequestWatch {
         }
     }
 
+    private func sampleCopies() {
+        let start: WallTime = replica.machine.oldestTransferStart ?? context.now.wall
+        if copyAges.count == RequestWatch.copySamplesKept { copyAges.removeFirst() }
+        copyAges.append(Int(max(0, context.now.wall.microseconds &- start.microseconds) / 1_000_000))
+    }
+
     private func stall(of shard: ShardID) -> Nanoseconds {
         shard.rawValue < queues.count ? queues[shard.rawValue].age : Nanoseconds(0)
     }
@@ -111,7 +129,11 @@ final class RequestWatch {
         }
         mark.silence.advance(by: step, position: requests.answeredCount)
         connection.waitMark = mark
-        if mark.age > oldest.age { oldest = (mark.age, requests.firstStage == .read ? context.id.shard : requests.currentShard) }
+        if requests.wait == .shards {
+            oldestAcrossShards = max(oldestAcrossShards, mark.age)
+        } else if mark.age > oldest.age {
+            oldest = (mark.age, requests.firstStage == .read ? context.id.shard : requests.currentShard)
+        }
     }
 
     /// False if the connection has no unanswered command, or if the client or the operator has chosen its wait.
@@ -130,7 +152,7 @@ final class RequestWatch {
     /// Closes the connections that have waited for `waitMax` for a shard without progress. An error reply would be wrong, because a
     /// write may still commit (docs/design.md, 4.5).
     func closeOverdue() {
-        if oldest.age < RequestWatch.waitMax { return }
+        if longestWait < RequestWatch.waitMax { return }
         let overdue: [ClientConnection] = clients.ordered.filter(isOverdue)
         if overdue.isEmpty { return }
         for connection in overdue { clients.closeForUnknownOutcome(connection) }

@@ -192,7 +192,7 @@ extension InfoSection {
                 $0.node.proposer.queue.bytes
             },
             .gauge("oldest_request_seconds", "Age of the oldest unanswered request, other than a deliberate wait.") {
-                $0.node.requests.oldest.age.wholeSeconds
+                $0.node.requests.longestWait.wholeSeconds
             },
             .gauge("oldest_disk_write_seconds", "Age of the oldest unfinished write to the log.") {
                 $0.node.diskWatch.waitSeconds

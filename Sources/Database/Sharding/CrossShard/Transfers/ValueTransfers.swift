@@ -90,6 +90,13 @@ extension StateMachine {
     /// The part of `systemBytes` that is values in transit between shards.
     package var stagedBytes: Int { shard?.transactions.transfers.staged.memoryBytes ?? 0 }
 
+    /// Of the transactions that this shard coordinates and whose values travel in fragments: when the oldest took its locks.
+    package var oldestTransferStart: WallTime? {
+        guard let shard else { return nil }
+        return shard.transactions.transfers.staged.transactions.filter { $0.home == shard.record.shard }
+            .compactMap { shard.transactions.participant.lockTime(of: $0.id) }.min()
+    }
+
     /// How many fragments of such values this replica has received since it loaded its state.
     package var receivedFragmentCount: UInt64 { shard?.transactions.transfers.receivedCount ?? 0 }
 }
