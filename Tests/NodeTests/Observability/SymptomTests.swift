@@ -76,6 +76,19 @@ import Testing
         expectEqual(report(cluster).awaitedShards, [1])
     }
 
+    /// The client's node can't tell a hung disk from a script that has not reached the threshold yet.
+    @Test func aForwardedCommandMayTakeAsLongAsAScript() throws {
+        let cluster = try MiniCluster.serving(shards: 2)
+        let writer = ShardedClient(cluster)
+        expectEqual(writer("CONFIG SET busy-reply-threshold 32000"), "+OK")
+        hang([1], cluster)
+        expectEqual(writer("SET a 1"), "")
+        cluster.skip(milliseconds: 34_000)
+        #expect(!isClosed(writer))
+        cluster.skip(milliseconds: 6_000)
+        #expect(isClosed(writer))
+    }
+
     @Test func aReadOnANodeWithAHungDiskDoesNotWaitForever() throws {
         let cluster = try start()
         let leader = try #require(cluster.leader)

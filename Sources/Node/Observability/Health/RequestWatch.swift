@@ -29,6 +29,8 @@ final class RequestWatch {
 
     /// How long a command waits for a shard that has a leader and makes no progress.
     static let waitMax: Nanoseconds = .milliseconds(30_000)
+    /// The most that a high `busy-reply-threshold` adds to that.
+    private static let scriptWaitMax: Nanoseconds = .milliseconds(600_000)
     private static let copySamplesKept: Int = 5
     private static let refusalPauseMax: Nanoseconds = .milliseconds(5_000)
 
@@ -165,10 +167,19 @@ final class RequestWatch {
     private func isOverdue(_ connection: ClientConnection) -> Bool {
         guard let mark = connection.waitMark, mark.silence.age >= RequestWatch.waitMax else { return false }
         if connection.requests.firstStage == .read { return ownLog.age >= RequestWatch.waitMax }
-        if let shard = connection.requests.currentShard { return stall(of: shard) >= RequestWatch.waitMax }
+        if let shard = connection.requests.currentShard { return hasStalled(shard) }
         // It waits for several shards, for capacity, or for its login to be confirmed.
-        return queues.contains { $0.age >= RequestWatch.waitMax }
+        return queues.indices.contains { hasStalled(ShardID($0)) }
             || connection.login.isWaiting && ownLog.age >= RequestWatch.waitMax
+    }
+
+    /// Another shard reports a running script only after `busy-reply-threshold`. Until then it looks stalled.
+    private func hasStalled(_ shard: ShardID) -> Bool {
+        let age: Nanoseconds = stall(of: shard)
+        if age < RequestWatch.waitMax { return false }
+        let unreported: Nanoseconds = min(
+            context.configuration.busyTime ?? RequestWatch.scriptWaitMax, RequestWatch.scriptWaitMax)
+        return shard == context.id.shard || age.wholeSeconds >= unreported.wholeSeconds + 5
     }
 
     // MARK: refusals
