@@ -64,7 +64,7 @@ final class BusyScriptCommands {
     }
 
     private func isStatusCommand(_ command: Command) -> Bool {
-        context.traits.local(command).map { $0.isStatus || [.kvTop, .snapshotList, .snapshotStatus].contains($0) } ?? false
+        context.traits.local(command).map { $0.isStatus || $0 == .snapshotList || $0 == .snapshotStatus } ?? false
     }
 
     private func isBusy(for command: Command) -> Bool {

@@ -179,6 +179,6 @@ enum LocalCommand: String, CaseIterable {
 }
 
 extension LocalCommand {
-    /// `kvctl status` needs it, so it also runs during a long script, during CLIENT PAUSE and above `maxclients`.
-    var isStatus: Bool { self == .info || self == .kvStatus || self == .memberList || self == .kvShards }
+    /// `kvctl status` or `top` needs it, so it also runs during a long script, during CLIENT PAUSE and above `maxclients`.
+    var isStatus: Bool { self == .info || self == .kvStatus || self == .memberList || self == .kvShards || self == .kvTop }
 }

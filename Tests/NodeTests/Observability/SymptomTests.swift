@@ -200,7 +200,7 @@ import Testing
         expectEqual(paused("GET a"), "")
         cluster.skip(milliseconds: 7_000)
         expectEqual(findings(cluster), ["clients-paused"])
-        for command in ["AUTH default any", "INFO replication", "KV.STATUS", "KV.MEMBER LIST", "KV.SHARDS"] {
+        for command in ["AUTH default any", "INFO replication", "KV.STATUS", "KV.MEMBER LIST", "KV.SHARDS", "KV.TOP"] {
             #expect(!["", "-"].contains(cluster.call(command).prefix(1)), "\(command)")
         }
         pauser("CLIENT UNPAUSE")
