@@ -6,8 +6,7 @@ import re
 import threading
 
 import pytest
-from harness import TAGS, ReplyError, until
-from harness.faults import slow_down_log
+from harness import TAGS, ReplyError, SlowDisk, until
 from test_dashboard import browser, check_appearance, each, visit  # noqa: F401
 from test_health import get
 
@@ -35,22 +34,30 @@ def repeating(node, name, commands, pause):
 
 
 @pytest.mark.full
-def test_one_look_names_a_slow_disk_link_and_script_a_hot_key_and_a_flooding_client(new_cluster, cleanup):
+def test_one_look_names_a_slow_disk_link_and_script_a_hot_key_and_a_flooding_client(
+    new_cluster, cleanup
+):
     cluster = new_cluster(shards=3, options=["--election-timeout-ms", "1500..3000"])
     relays = cluster.relay_peer_links()
-    slow_down_log(cluster[2], 80)
+    SlowDisk(cluster[2], 80)
     cluster.start()
     # A node is dialled by those with larger ids, so this delays only the link between 20002 and 20003.
     relays[20002].round_trip = 0.15
     origin, hot = cluster[1], f"{{{TAGS[1]}}}hot\x1b[2J"
     for tag in TAGS:
-        cleanup.enter_context(repeating(origin, "steady", [["INCR", f"{{{tag}}}count"]], 0.05))
+        cleanup.enter_context(
+            repeating(origin, "steady", [["INCR", f"{{{tag}}}count"]], 0.05)
+        )
     cleanup.enter_context(repeating(cluster[3], "flood", [["GET", hot]] * 100, 0.02))
     with origin.connect() as connection:
         connection.ask("CLIENT", "SETNAME", "reports")
         connection.ask("EVAL", SCRIPT, 1, f"{{{TAGS[2]}}}report")
     for node in (origin, cluster.leader(2)):
-        assert [entry[3][0] for entry in node.ask("SLOWLOG", "GET", -1) if entry[3][0] in ("EVAL", "INCR")] == ["EVAL"], node
+        assert [
+            entry[3][0]
+            for entry in node.ask("SLOWLOG", "GET", -1)
+            if entry[3][0] in ("EVAL", "INCR")
+        ] == ["EVAL"], node
 
     def look():
         text = cluster.kvctl("top", "--count", 1).stdout
@@ -68,29 +75,50 @@ def test_one_look_names_a_slow_disk_link_and_script_a_hot_key_and_a_flooding_cli
     print(text)
     assert "\x1b" not in text and "kv.top" not in text
     view = cluster.kvctl("--json", "top", "--count", 1).json()
-    assert (view["slowCommands"][0]["name"], view["slowCommands"][0]["shard"]) == ("reports", 2)
+    assert (view["slowCommands"][0]["name"], view["slowCommands"][0]["shard"]) == (
+        "reports",
+        2,
+    )
     assert {client["name"] for client in view["busyClients"]} == {"flood", "steady"}
-    assert next(node for node in view["nodes"] if node["id"] == 3)["stageMicroseconds"]["otherShards"] > 0
+    assert (
+        next(node for node in view["nodes"] if node["id"] == 3)["stageMicroseconds"][
+            "otherShards"
+        ]
+        > 0
+    )
 
 
 @pytest.mark.full
 def test_the_dashboard_plots_the_stages_and_shows_no_key(new_cluster, browser, cleanup):  # noqa: F811
     cluster = new_cluster(listeners=["http"])
     for node in cluster:
-        slow_down_log(node, 20)
+        SlowDisk(node, 20)
     cluster.start()
     for node in cluster:
-        cleanup.enter_context(repeating(node, "writer", [["SET", "private", "value"]] * 5, 0.01))
+        cleanup.enter_context(
+            repeating(node, "writer", [["SET", "private", "value"]] * 5, 0.01)
+        )
     cluster.kvctl("top", "--count", 1)
 
     def seconds_with_a_slow_disk():
         return sum(
-            len(point or []) > 2 and point[2] > 10_000 for point in json.loads(get(cluster[1], "/cluster.json"))["latencyHistory"]
+            len(point or []) > 2 and point[2] > 10_000
+            for point in json.loads(get(cluster[1], "/cluster.json"))["latencyHistory"]
         )
 
-    until("the history has the disk's time", lambda: seconds_with_a_slow_disk() >= 10, every=0.5)
+    until(
+        "the history has the disk's time",
+        lambda: seconds_with_a_slow_disk() >= 10,
+        every=0.5,
+    )
     visit(browser, cluster[1])
-    until("the disk has a layer", lambda: any(each(browser, ".plot .stage-1", "one.getBBox().height > 0")))
+    until(
+        "the disk has a layer",
+        lambda: any(each(browser, ".plot .stage-1", "one.getBBox().height > 0")),
+    )
     assert re.fullmatch(r"Disk \d+(\.\d)? ms", each(browser, ".legend li")[2])
     check_appearance(browser, "slow-disk")
-    assert not any("private" in get(cluster[1], path) for path in ("/", "/cluster.json", "/metrics"))
+    assert not any(
+        "private" in get(cluster[1], path)
+        for path in ("/", "/cluster.json", "/metrics")
+    )

@@ -17,14 +17,14 @@ programs.py           where the programs are (BIN, or .build/release); `run`, `k
 processes.py          Process, a program in the background; Owner, which makes sure that no process is left behind
 ports.py              Ports, which are free and safe from concurrent test runs
 network.py            Namespaces, a private network of hosts that can be partitioned; Proxy and DelayingProxy
-faults.py             SmallDisk, SlowReads, HungDisk and WrongClock
+faults.py             SmallDisk, SlowReads, SlowDisk and WrongClock
 guides.py             `block` and `shell`, to run the commands of the user guides
 waiting.py            `until`
 """
 
 from .cluster import TAGS, Cluster, shard_of
 from .connection import Connection, ReplyError, packed
-from .faults import HungDisk, SlowReads, SmallDisk, WrongClock
+from .faults import SlowDisk, SlowReads, SmallDisk, WrongClock
 from .guides import block, shell
 from .network import DelayingProxy, Namespaces, Proxy, ip, private_namespaces
 from .node import Node
@@ -42,7 +42,6 @@ __all__ = [
     "Cluster",
     "Connection",
     "DelayingProxy",
-    "HungDisk",
     "Namespaces",
     "Node",
     "ObjectStore",
@@ -53,6 +52,7 @@ __all__ = [
     "RedisServer",
     "ReplyError",
     "Result",
+    "SlowDisk",
     "SlowReads",
     "SmallDisk",
     "WrongClock",

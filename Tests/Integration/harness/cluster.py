@@ -41,9 +41,22 @@ class Cluster:
     """
 
     def __init__(
-        self, directory, nodes=3, shards=1, options=(), listeners=(), programs=BIN, network=None, spare=0, segment_bytes=4 << 20
+        self,
+        directory,
+        nodes=3,
+        shards=1,
+        options=(),
+        listeners=(),
+        programs=BIN,
+        network=None,
+        spare=0,
+        segment_bytes=4 << 20,
     ):
-        self.directory, self.programs, self.network = Path(directory), Path(programs), network
+        self.directory, self.programs, self.network = (
+            Path(directory),
+            Path(programs),
+            network,
+        )
         self.nodes_per_shard, self.shards, self.listeners = nodes, shards, listeners
         self.options, self.segment_bytes = options, segment_bytes
         self.id, self.owner = secrets.token_hex(16), Owner()
@@ -54,7 +67,11 @@ class Cluster:
         self.wrapper = []
         self.relays = {}
         self.directory.mkdir(parents=True, exist_ok=True)
-        ids = [shard * IDS_PER_SHARD + number for shard in range(shards) for number in range(1, nodes + 1)]
+        ids = [
+            shard * IDS_PER_SHARD + number
+            for shard in range(shards)
+            for number in range(1, nodes + 1)
+        ]
         self._nodes = {id: Node(self, id, place) for place, id in enumerate(ids)}
         for node in self._nodes.values():
             node.peers = list(self._nodes.values())
@@ -100,9 +117,17 @@ class Cluster:
             return list(self._nodes.values())
         nodes = []
         for entry in self.file["nodes"]:
-            node = self._nodes.setdefault(entry["id"], Node(self, entry["id"], entry.get("portOffset", entry["id"] - 1)))
-            node.port, node.peer_port = (int(entry[kind].rpartition(":")[2]) for kind in ("client", "peer"))
-            node.data, node.log_path = self.directory / entry["directory"], self.directory / f"{entry['directory']}.log"
+            node = self._nodes.setdefault(
+                entry["id"],
+                Node(self, entry["id"], entry.get("portOffset", entry["id"] - 1)),
+            )
+            node.port, node.peer_port = (
+                int(entry[kind].rpartition(":")[2]) for kind in ("client", "peer")
+            )
+            node.data, node.log_path = (
+                self.directory / entry["directory"],
+                self.directory / f"{entry['directory']}.log",
+            )
             nodes.append(node)
         return nodes
 
@@ -121,7 +146,9 @@ class Cluster:
 
     def new_node(self, shard=0):
         """A node for one of the `spare` places. The test makes it a member and starts it."""
-        node = Node(self, max(member.id for member in self.members(shard)) + 1, len(self._nodes))
+        node = Node(
+            self, max(member.id for member in self.members(shard)) + 1, len(self._nodes)
+        )
         assert node.port in self.ports.numbers, "the cluster has no spare ports"
         self._nodes[node.id] = node
         node.peers = self.nodes
@@ -129,8 +156,13 @@ class Cluster:
 
     def relay_peer_links(self):
         """Puts a `DelayingProxy` before each peer port, and returns them by node id. Call it before `start`."""
-        self.relays = {node.id: DelayingProxy((node.ip, node.peer_port)) for node in self.nodes}
-        peers = [SimpleNamespace(id=id, peer_endpoint=f"127.0.0.1:{relay.address[1]}") for id, relay in self.relays.items()]
+        self.relays = {
+            node.id: DelayingProxy((node.ip, node.peer_port)) for node in self.nodes
+        }
+        peers = [
+            SimpleNamespace(id=id, peer_endpoint=f"127.0.0.1:{relay.address[1]}")
+            for id, relay in self.relays.items()
+        ]
         for node in self.nodes:
             node.peers = peers
         return self.relays
@@ -138,25 +170,40 @@ class Cluster:
     # Starting and stopping
 
     def segment_options(self, *options):
-        return ["--segment-bytes", self.segment_bytes] if self.segment_bytes and "--segment-bytes" not in options else []
+        return (
+            ["--segment-bytes", self.segment_bytes]
+            if self.segment_bytes and "--segment-bytes" not in options
+            else []
+        )
 
     def start(self, nodes=None):
         """Starts these nodes, by default all that are not running, and waits until the cluster is ready."""
-        for node in [node for node in self.nodes if not node.is_running] if nodes is None else nodes:
+        for node in (
+            [node for node in self.nodes if not node.is_running]
+            if nodes is None
+            else nodes
+        ):
             node.start()
         self.wait_until_ready()
         return self
 
     def kill(self, nodes=None):
         """Kills these nodes at the same moment; by default all that are running."""
-        nodes = [node for node in self.nodes if node.is_running] if nodes is None else nodes
+        nodes = (
+            [node for node in self.nodes if node.is_running] if nodes is None else nodes
+        )
         for node, pid in [(node, node.signal(signal.SIGKILL)) for node in nodes]:
             node.wait(pid=pid)
 
     @property
     def port_options(self):
         """The reserved ports, as options for `kvctl cluster up`, `snapshot restore` and `recover`."""
-        return ["--client-port", self.ports.first, "--peer-port", self.ports.first + STRIDE]
+        return [
+            "--client-port",
+            self.ports.first,
+            "--peer-port",
+            self.ports.first + STRIDE,
+        ]
 
     def up(self, *options):
         """Runs `kvctl cluster up`, which creates the cluster, or moves an existing one to the reserved ports and starts it."""
@@ -166,9 +213,19 @@ class Cluster:
                 words += [f"--{kind}-port", self.ports.first + row * STRIDE]
         kvd_options = list(self.options)
         if not self.is_run_by_kvctl:
-            words += ["--nodes", self.nodes_per_shard, *(["--shards", self.shards] if self.shards > 1 else [])]
+            words += [
+                "--nodes",
+                self.nodes_per_shard,
+                *(["--shards", self.shards] if self.shards > 1 else []),
+            ]
             kvd_options += self.segment_options(*self.options)
-        self.kvctl("cluster", "up", "--detach", *words, *(["--", *kvd_options] if kvd_options else []))
+        self.kvctl(
+            "cluster",
+            "up",
+            "--detach",
+            *words,
+            *(["--", *kvd_options] if kvd_options else []),
+        )
         return self
 
     def down(self):
@@ -179,7 +236,9 @@ class Cluster:
     def kvctl_command(self, *words):
         """For a `Process`. kvctl finds the nodes in the data directory, or at the running nodes' addresses if `start` ran them."""
         servers = ",".join(
-            node.endpoint for node in self._nodes.values() if node.process and node.is_running and not node.is_paused
+            node.endpoint
+            for node in self._nodes.values()
+            if node.process and node.is_running and not node.is_paused
         )
         target = ["--server", servers] if servers else ["--data", self.directory]
         return [*self.wrapper, built("kvctl", self.programs), *target, *words]
@@ -193,7 +252,9 @@ class Cluster:
                 node.check_no_crash()
         result = None
         try:
-            result = run(*self.kvctl_command(*words), env=self.owner.environment(env), **options)
+            result = run(
+                *self.kvctl_command(*words), env=self.owner.environment(env), **options
+            )
             return result
         finally:
             # kvctl has ended the nodes that are down now, or has reported that they don't start.
@@ -204,7 +265,10 @@ class Cluster:
 
     def status(self):
         """The nodes in `kvctl status --json`, by id."""
-        return {node["id"]: node for node in self.kvctl("status", "--json", code=None).json()["nodes"]}
+        return {
+            node["id"]: node
+            for node in self.kvctl("status", "--json", code=None).json()["nodes"]
+        }
 
     # Waiting
 
@@ -212,14 +276,25 @@ class Cluster:
         """Waits until a running node leads the shard. `other_than` is not asked, so it may be unreachable."""
 
         def find():
-            nodes = [node for node in self.running() if node.shard == shard and node is not other_than]
-            return next((node for node in nodes if node.status().get("raft_role") == "leader"), None)
+            nodes = [
+                node
+                for node in self.running()
+                if node.shard == shard and node is not other_than
+            ]
+            return next(
+                (node for node in nodes if node.status().get("raft_role") == "leader"),
+                None,
+            )
 
         return until(f"shard {shard} has a leader", find, seconds)
 
     def followers(self, shard=0):
         leader = self.leader(shard)
-        return [node for node in self.running() if node.shard == shard and node is not leader]
+        return [
+            node
+            for node in self.running()
+            if node.shard == shard and node is not leader
+        ]
 
     def wait_until_ready(self, seconds=60):
         """Waits until each shard's running nodes agree on a leader and have caught up, and every node reaches every shard."""
@@ -228,9 +303,19 @@ class Cluster:
             node.check_no_crash()
         assert shards, "no node is running"
         for shard in shards:
-            self._wait_for_shard([node for node in self.running() if node.shard == shard], seconds)
-        for node in self.running() if len(shards) == len({node.shard for node in self.nodes}) > 1 else []:
-            until(f"{node} reaches every shard", lambda node=node: node.ask("DBSIZE") >= 0, seconds)
+            self._wait_for_shard(
+                [node for node in self.running() if node.shard == shard], seconds
+            )
+        for node in (
+            self.running()
+            if len(shards) == len({node.shard for node in self.nodes}) > 1
+            else []
+        ):
+            until(
+                f"{node} reaches every shard",
+                lambda node=node: node.ask("DBSIZE") >= 0,
+                seconds,
+            )
 
     def _wait_for_shard(self, nodes, seconds):
         goal = None
@@ -245,20 +330,29 @@ class Cluster:
             if leaders or leading.get("raft_role") != "leader":
                 return False
             goal = goal or int(leading["raft_commit_index"])
-            return goal and all(int(status["raft_applied_index"]) >= goal for status in statuses.values())
+            return goal and all(
+                int(status["raft_applied_index"]) >= goal
+                for status in statuses.values()
+            )
 
         until(f"{nodes} agree on a leader and have caught up", has_caught_up, seconds)
 
     # Failures
 
     def logs(self):
-        return "\n".join(f"--- {path}\n{tail(path)}" for path in sorted(self.directory.glob("node-*.log")))
+        return "\n".join(
+            f"--- {path}\n{tail(path)}"
+            for path in sorted(self.directory.glob("node-*.log"))
+        )
 
     def check_serving(self):
         """Every running node must accept a write and read it back."""
         for node in self.running():
             value = secrets.token_hex(8)
-            assert (node.ask("SET", "serving", value), node.ask("GET", "serving")) == ("OK", value), node
+            assert (node.ask("SET", "serving", value), node.ask("GET", "serving")) == (
+                "OK",
+                value,
+            ), node
 
     def _known_nodes(self):
         """With those that kvctl has created or removed. A test may have damaged cluster.json."""
@@ -273,4 +367,6 @@ class Cluster:
         for path in self.directory.glob("node-*.log"):
             with contextlib.suppress(FileNotFoundError):
                 log = path.read_text(errors="replace")
-                assert not any(sign in log for sign in SIGNS_OF_A_CRASH), f"{path.stem} crashed:\n{tail(path, 60)}"
+                assert not any(sign in log for sign in SIGNS_OF_A_CRASH), (
+                    f"{path.stem} crashed:\n{tail(path, 60)}"
+                )

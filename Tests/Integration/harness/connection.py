@@ -10,8 +10,13 @@ class ReplyError(Exception):
 
 def packed(words):
     """One command in RESP."""
-    arguments = [word if isinstance(word, bytes) else str(word).encode(errors="surrogateescape") for word in words]
-    return b"*%d\r\n" % len(arguments) + b"".join(b"$%d\r\n%s\r\n" % (len(argument), argument) for argument in arguments)
+    arguments = [
+        word if isinstance(word, bytes) else str(word).encode(errors="surrogateescape")
+        for word in words
+    ]
+    return b"*%d\r\n" % len(arguments) + b"".join(
+        b"$%d\r\n%s\r\n" % (len(argument), argument) for argument in arguments
+    )
 
 
 class Connection:
@@ -92,13 +97,22 @@ class Connection:
             return [self.read() for _ in range(int(rest))]
         if kind == "%":
             return {self.read(): self.read() for _ in range(int(rest))}
-        return {"+": str, "-": ReplyError, ":": int, "(": int, ",": float, "#": "t".__eq__}[kind](rest)
+        return {
+            "+": str,
+            "-": ReplyError,
+            ":": int,
+            "(": int,
+            ",": float,
+            "#": "t".__eq__,
+        }[kind](rest)
 
     def _take(self, count):
         """Consumes so many bytes and the line ending after them."""
         while len(self.buffer) < count + 2:
             self._receive()
-        assert self.buffer[count : count + 2] == b"\r\n", f"no line ending after {count} bytes"
+        assert self.buffer[count : count + 2] == b"\r\n", (
+            f"no line ending after {count} bytes"
+        )
         data = bytes(self.buffer[:count])
         del self.buffer[: count + 2]
         return data
@@ -145,5 +159,10 @@ class Endpoint:
         from redis.backoff import NoBackoff
         from redis.retry import Retry
 
-        defaults = {"protocol": 2, "socket_timeout": 120, "retry": Retry(NoBackoff(), 0), "password": self.password}
+        defaults = {
+            "protocol": 2,
+            "socket_timeout": 120,
+            "retry": Retry(NoBackoff(), 0),
+            "password": self.password,
+        }
         return redis.Redis(*self.address, **defaults | options)

@@ -34,7 +34,9 @@ class SmallDisk:
     def leave_free(self, megabytes):
         """Changes the free space in one step, which a growing filler file would not."""
         status = os.statvfs(self.path)
-        self.resize((status.f_blocks - status.f_bfree) * status.f_frsize / (1 << 20) + megabytes)
+        self.resize(
+            (status.f_blocks - status.f_bfree) * status.f_frsize / (1 << 20) + megabytes
+        )
 
 
 def preloadable(name, directory):
@@ -42,7 +44,14 @@ def preloadable(name, directory):
     library = directory / f"{name}.so"
     if not library.exists():
         compiler = require("clang", "it is part of the Swift toolchain")
-        run(compiler, "-shared", "-fPIC", Path(__file__).with_name(f"{name}.c"), "-o", library)
+        run(
+            compiler,
+            "-shared",
+            "-fPIC",
+            Path(__file__).with_name(f"{name}.c"),
+            "-o",
+            library,
+        )
     return library
 
 
@@ -51,7 +60,10 @@ class SlowReads:
 
     def __init__(self, directory, milliseconds):
         self.file = directory / "read-delay"
-        self.environment = {"LD_PRELOAD": str(preloadable("slow_reads", directory)), "READ_DELAY": str(self.file)}
+        self.environment = {
+            "LD_PRELOAD": str(preloadable("slow_reads", directory)),
+            "READ_DELAY": str(self.file),
+        }
         self.set_delay(milliseconds)
 
     def set_delay(self, milliseconds):
@@ -59,26 +71,25 @@ class SlowReads:
             file.truncate(milliseconds)
 
 
-class HungDisk:
-    """Lets the log writes of a node hang. Create it before the node starts, with `--disk-mode thread`."""
+class SlowDisk:
+    """Delays each write to the log of a node, and can let them hang. Create it before the node starts."""
 
-    def __init__(self, node):
+    def __init__(self, node, milliseconds=0):
         directory = node.cluster.directory
         self.file = directory / f"disk-{node.id}-hangs"
-        node.environment |= {"LD_PRELOAD": str(preloadable("hung_disk", directory)), "DISK_HANGS": str(self.file)}
+        library = preloadable("slow_disk", directory)
+        node.environment |= {
+            "LD_PRELOAD": str(library),
+            "DISK_HANGS": str(self.file),
+            "WRITE_DELAY": str(milliseconds),
+        }
+        node.options += ["--disk-mode", "thread"]
 
     def hang(self):
         self.file.touch()
 
     def recover(self):
         self.file.unlink(missing_ok=True)
-
-
-def slow_down_log(node, milliseconds):
-    """Delays each write to the log of a node. Call it before the node starts."""
-    library = preloadable("slow_log_writes", node.cluster.directory)
-    node.environment |= {"LD_PRELOAD": str(library), "LOG_WRITE_DELAY": str(milliseconds)}
-    node.options += ["--disk-mode", "thread"]
 
 
 class WrongClock:

@@ -72,7 +72,14 @@ class Namespaces:
                 ]
             ip("-batch", "-", input="\n".join(lines))
             for host in self.hosts:
-                self.configure(host, [f"address add {self.ip(host)}/24 dev eth0", "link set lo up", "link set eth0 up"])
+                self.configure(
+                    host,
+                    [
+                        f"address add {self.ip(host)}/24 dev eth0",
+                        "link set lo up",
+                        "link set eth0 up",
+                    ],
+                )
             self.stack = stack.pop_all()
 
     def __enter__(self):
@@ -104,12 +111,19 @@ class Namespaces:
     @contextlib.contextmanager
     def partition(self, some, others=None):
         """Drops packets between two sets of hosts; `others` defaults to the rest. The test still reaches all of them."""
-        others = [host for host in self.hosts if host not in some] if others is None else others
+        others = (
+            [host for host in self.hosts if host not in some]
+            if others is None
+            else others
+        )
 
         def route(action):
             for near, far in ((some, others), (others, some)):
                 for host in near:
-                    self.configure(host, [f"route {action} blackhole {self.ip(other)}" for other in far])
+                    self.configure(
+                        host,
+                        [f"route {action} blackhole {self.ip(other)}" for other in far],
+                    )
 
         route("add")
         try:
@@ -137,10 +151,16 @@ class Proxy:
     def _accept(self):
         with contextlib.suppress(OSError):
             while True:
-                threading.Thread(target=self._serve, args=[self.listener.accept()[0]], daemon=True).start()
+                threading.Thread(
+                    target=self._serve, args=[self.listener.accept()[0]], daemon=True
+                ).start()
 
     def _serve(self, near):
-        with near, contextlib.suppress(OSError), socket.create_connection(self.target) as far:
+        with (
+            near,
+            contextlib.suppress(OSError),
+            socket.create_connection(self.target) as far,
+        ):
             back = threading.Thread(target=self._pump, args=[far, near], daemon=True)
             back.start()
             self._pump(near, far)

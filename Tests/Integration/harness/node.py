@@ -32,10 +32,17 @@ class Node(Endpoint):
         # Its host in `cluster.network`.
         self.host = place + 1
         self.ip = cluster.network.ip(self.host) if cluster.network else "127.0.0.1"
-        self.port, self.peer_port, self.cluster_port, self.sentinel_port, self.http_port = (
-            cluster.ports.first + row * STRIDE + place for row in range(5)
+        (
+            self.port,
+            self.peer_port,
+            self.cluster_port,
+            self.sentinel_port,
+            self.http_port,
+        ) = (cluster.ports.first + row * STRIDE + place for row in range(5))
+        self.data, self.log_path = (
+            cluster.directory / f"node-{id}",
+            cluster.directory / f"node-{id}.log",
         )
-        self.data, self.log_path = cluster.directory / f"node-{id}", cluster.directory / f"node-{id}.log"
         self.options, self.programs = list(cluster.options), cluster.programs
         # A command prefix, such as valgrind, and additional environment variables.
         self.wrapper, self.environment = [], {}
@@ -64,7 +71,18 @@ class Node(Endpoint):
     def command(self, *options):
         """The command line that `start` runs. Give it to `run` to test a start that must fail."""
         cluster, kvd = self.cluster, built("kvd", self.programs)
-        words = [*self.wrapper, kvd, "--id", self.id, "--cluster-id", cluster.id, "--data", self.data, "--listen", self.endpoint]
+        words = [
+            *self.wrapper,
+            kvd,
+            "--id",
+            self.id,
+            "--cluster-id",
+            cluster.id,
+            "--data",
+            self.data,
+            "--listen",
+            self.endpoint,
+        ]
         words += [
             "--peer-listen",
             self.peer_endpoint,
@@ -74,11 +92,23 @@ class Node(Endpoint):
         if cluster.shards > 1:
             words += ["--shards", cluster.shards]
         for kind in cluster.listeners:
-            words += ["--http" if kind == "http" else f"--{kind}-listen", f"{self.ip}:{getattr(self, f'{kind}_port')}"]
+            words += [
+                "--http" if kind == "http" else f"--{kind}-listen",
+                f"{self.ip}:{getattr(self, f'{kind}_port')}",
+            ]
         if cluster.network:
             # Clients come from other hosts without a password.
-            words = cluster.network.prefix(self.host) + words + (["--protected-mode", "no"] if has_protected_mode(kvd) else [])
-        return [*words, *cluster.segment_options(*self.options, *options), *self.options, *options]
+            words = (
+                cluster.network.prefix(self.host)
+                + words
+                + (["--protected-mode", "no"] if has_protected_mode(kvd) else [])
+            )
+        return [
+            *words,
+            *cluster.segment_options(*self.options, *options),
+            *self.options,
+            *options,
+        ]
 
     def start(self, *options):
         """Starts the process, with `options` for this start only. `Cluster.wait_until_ready` waits for it."""
@@ -88,7 +118,11 @@ class Node(Endpoint):
         if self.cluster.is_run_by_kvctl:
             self.cluster.kvctl("cluster", "start", self.id, *options)
         else:
-            self.process = Process(*self.command(*options), log=self.log_path, env=os.environ | self.environment)
+            self.process = Process(
+                *self.command(*options),
+                log=self.log_path,
+                env=os.environ | self.environment,
+            )
         return self
 
     @property
@@ -99,7 +133,9 @@ class Node(Endpoint):
         # kvctl stores the pid with its start time, because the kernel reuses pids.
         with contextlib.suppress(OSError, ValueError):
             pid, start_time = self.log_path.with_suffix(".pid").read_text().split()
-            if Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[19] == start_time and not has_exited(int(pid)):
+            if Path(f"/proc/{pid}/stat").read_text().rpartition(") ")[2].split()[
+                19
+            ] == start_time and not has_exited(int(pid)):
                 return int(pid)
         return None
 
@@ -135,7 +171,9 @@ class Node(Endpoint):
         if self.process:
             return self.process.wait(seconds)
         pid = pid or self.pid
-        assert not pid or has_exited(pid, seconds), f"{self} did not exit within {seconds} s"
+        assert not pid or has_exited(pid, seconds), (
+            f"{self} did not exit within {seconds} s"
+        )
         return None
 
     def kill(self):
@@ -148,18 +186,26 @@ class Node(Endpoint):
     def pause(self):
         stat = Path(f"/proc/{self.signal(signal.SIGSTOP)}/stat")
         self.is_paused = True
-        until(f"{self} is paused", lambda: stat.read_text().rpartition(") ")[2].startswith("T"), every=0.001)
+        until(
+            f"{self} is paused",
+            lambda: stat.read_text().rpartition(") ")[2].startswith("T"),
+            every=0.001,
+        )
 
     def resume(self):
         self.signal(signal.SIGCONT)
         self.is_paused = False
 
     def resident_bytes(self):
-        return int(Path(f"/proc/{self.pid}/statm").read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE")
+        return int(Path(f"/proc/{self.pid}/statm").read_text().split()[1]) * os.sysconf(
+            "SC_PAGE_SIZE"
+        )
 
     def log(self):
         """Its output across all starts. `process.output()` and `process.wait_for(text)` see only the latest start."""
-        return self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
+        return (
+            self.log_path.read_text(errors="replace") if self.log_path.exists() else ""
+        )
 
     def status(self):
         """INFO's section `coracle`. It is empty if the node doesn't answer promptly, or is loading its data."""
@@ -176,7 +222,11 @@ class Node(Endpoint):
         latest = self.latest_run
         if not latest or latest == self.ended_run or self.is_running:
             return
-        assert not self.process, f"{self} exited with {self.process.returncode}:\n{tail(self.log_path)}"
+        assert not self.process, (
+            f"{self} exited with {self.process.returncode}:\n{tail(self.log_path)}"
+        )
         # The exit code of kvctl's nodes is not known.
         has_stopped = re.search(r": stopped\b.*\n\Z", self.log())
-        assert has_stopped or self.latest_run != latest, f"{self} has vanished:\n{tail(self.log_path)}"
+        assert has_stopped or self.latest_run != latest, (
+            f"{self} has vanished:\n{tail(self.log_path)}"
+        )

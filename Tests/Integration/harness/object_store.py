@@ -17,7 +17,9 @@ class ObjectStore:
     def __init__(self, directory):
         self.directory, self.ports, self.process = directory, Ports(), None
         self.rclone = require("rclone", "run 'Tests/Integration/install --full'")
-        assert " s3 " in run(self.rclone, "serve", "--help").stdout, "these tests need rclone 1.65 or later"
+        assert " s3 " in run(self.rclone, "serve", "--help").stdout, (
+            "these tests need rclone 1.65 or later"
+        )
         # Where the server keeps the files of `remote`.
         self.path = directory / "objects/bucket/coracle"
         self.path.parent.mkdir(parents=True)
@@ -41,9 +43,28 @@ class ObjectStore:
         self.ports.close()
 
     def start(self):
-        words = ["serve", "s3", "--addr", f"127.0.0.1:{self.ports.first}", "--auth-key", "test,secret", self.path.parents[1]]
-        self.process = Process(self.rclone, *words, log=self.directory / "server.log", env=os.environ | self.environment)
-        until("the S3 server listens", lambda: socket.create_connection(("127.0.0.1", self.ports.first)).close() or True)
+        words = [
+            "serve",
+            "s3",
+            "--addr",
+            f"127.0.0.1:{self.ports.first}",
+            "--auth-key",
+            "test,secret",
+            self.path.parents[1],
+        ]
+        self.process = Process(
+            self.rclone,
+            *words,
+            log=self.directory / "server.log",
+            env=os.environ | self.environment,
+        )
+        until(
+            "the S3 server listens",
+            lambda: (
+                socket.create_connection(("127.0.0.1", self.ports.first)).close()
+                or True
+            ),
+        )
 
     def stop(self):
         self.process.close()

@@ -21,7 +21,9 @@ for number in (signal.SIGINT, signal.SIGHUP):
 
 
 def tail(path, lines=30):
-    return "\n".join(Path(path).read_text(errors="replace")[-20_000:].splitlines()[-lines:])
+    return "\n".join(
+        Path(path).read_text(errors="replace")[-20_000:].splitlines()[-lines:]
+    )
 
 
 def has_exited(pid, seconds=0):
@@ -45,7 +47,10 @@ class Owner:
     """
 
     def __init__(self, mark=None):
-        self.mark = mark or f"{os.environ.get(VARIABLE) or watchdog().mark}{secrets.token_hex(4)}/"
+        self.mark = (
+            mark
+            or f"{os.environ.get(VARIABLE) or watchdog().mark}{secrets.token_hex(4)}/"
+        )
 
     def environment(self, base=None):
         return {**(os.environ if base is None else base), VARIABLE: self.mark}
@@ -53,7 +58,10 @@ class Owner:
     def pids(self):
         found = []
         for name in filter(str.isdigit, os.listdir("/proc")):
-            with contextlib.suppress(OSError), open(f"/proc/{name}/environ", "rb") as file:
+            with (
+                contextlib.suppress(OSError),
+                open(f"/proc/{name}/environ", "rb") as file,
+            ):
                 if f"{VARIABLE}={self.mark}".encode() in file.read():
                     found.append(int(name))
         return found
@@ -106,7 +114,11 @@ class Process(subprocess.Popen):
         with open(log, "ab") if log else contextlib.nullcontext() as file:
             self.log_start = file.tell() if log else 0
             defaults = {"stdin": subprocess.DEVNULL, "stdout": file, "stderr": file}
-            super().__init__([str(word) for word in words], env=self.owner.environment(env), **defaults | options)
+            super().__init__(
+                [str(word) for word in words],
+                env=self.owner.environment(env),
+                **defaults | options,
+            )
 
     def __exit__(self, *exception):
         self.close()
@@ -125,7 +137,9 @@ class Process(subprocess.Popen):
         def has_printed():
             code = self.poll()
             found = self.output().count(text) >= count
-            assert found or code is None, f"{self.args[0]} exited with {code} before it printed '{text}':\n{tail(self.log)}"
+            assert found or code is None, (
+                f"{self.args[0]} exited with {code} before it printed '{text}':\n{tail(self.log)}"
+            )
             return found
 
         until(f"{self.log.name} has '{text}'", has_printed, seconds)

@@ -14,7 +14,11 @@ BIN = Path(os.environ.get("BIN") or ROOT / ".build/release").absolute()
 
 def require(program, how="run Tests/Integration/install"):
     """The path of a program. If it is missing, the error says `how` to get it."""
-    folders = [ROOT / ".build/rclone/bin", os.environ["PATH"], ROOT / ".build/prometheus/usr/bin"]
+    folders = [
+        ROOT / ".build/rclone/bin",
+        os.environ["PATH"],
+        ROOT / ".build/prometheus/usr/bin",
+    ]
     path = shutil.which(program, path=os.pathsep.join(map(str, folders)))
     if not path:
         raise RuntimeError(f"{program} is missing: {how}")
@@ -43,11 +47,19 @@ def run(*words, code=0, timeout=300, **options):
     """Runs a program, which must exit with `code`: a number, a tuple of them, or None for any. Options are subprocess.run's."""
     __tracebackhide__ = True
     words = [str(word) for word in words]
-    defaults = {"text": True, "errors": "replace"} | ({} if "input" in options else {"stdin": subprocess.DEVNULL})
-    done = subprocess.run(words, capture_output=True, timeout=timeout, check=False, **defaults | options)
+    defaults = {"text": True, "errors": "replace"} | (
+        {} if "input" in options else {"stdin": subprocess.DEVNULL}
+    )
+    done = subprocess.run(
+        words, capture_output=True, timeout=timeout, check=False, **defaults | options
+    )
     result = Result(done.returncode, done.stdout, done.stderr)
-    if code is not None and result.code not in (code if isinstance(code, tuple) else (code,)):
-        raise AssertionError(f"{shlex.join(words)} exited with {result.code}, not {code}:\n{result.output}")
+    if code is not None and result.code not in (
+        code if isinstance(code, tuple) else (code,)
+    ):
+        raise AssertionError(
+            f"{shlex.join(words)} exited with {result.code}, not {code}:\n{result.output}"
+        )
     return result
 
 

@@ -11,7 +11,16 @@ from .programs import require
 class RedisServer(Endpoint):
     """A running redis-server that saves nothing unless `options` say so. `wrapper` is a command prefix; `popen` goes to Popen."""
 
-    def __init__(self, directory, *options, program="redis-server", ip="127.0.0.1", port=None, wrapper=(), **popen):
+    def __init__(
+        self,
+        directory,
+        *options,
+        program="redis-server",
+        ip="127.0.0.1",
+        port=None,
+        wrapper=(),
+        **popen,
+    ):
         self.directory, self.ports, self.popen = Path(directory), Ports(), popen
         self.directory.mkdir(parents=True, exist_ok=True)
         self.ip, self.port = ip, port or self.ports.first

@@ -16,5 +16,7 @@ def until(what, condition, seconds=60, every=0.02, ignoring=(OSError, ReplyError
         except ignoring as error:
             last = error
         if time.monotonic() > deadline:
-            raise TimeoutError(f"waited {seconds} s until {what}; the last result was {last!r}")
+            raise TimeoutError(
+                f"waited {seconds} s until {what}; the last result was {last!r}"
+            )
         time.sleep(every)

@@ -1,4 +1,5 @@
-// Preloaded into a node: its durable writes wait while the file $DISK_HANGS exists.
+// Preloaded into a node: a synchronous write takes $WRITE_DELAY milliseconds longer, and all writes wait while the file $DISK_HANGS exists.
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
@@ -9,6 +10,7 @@ static void wait_for_disk(void) {
 
 ssize_t pwrite(int descriptor, const void *buffer, size_t count, off_t offset) {
     wait_for_disk();
+    if (fcntl(descriptor, F_GETFL) & O_DSYNC) usleep(1000 * atoi(getenv("WRITE_DELAY")));
     return syscall(SYS_pwrite64, descriptor, buffer, count, offset);
 }
 
