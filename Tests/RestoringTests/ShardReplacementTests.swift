@@ -193,6 +193,15 @@ import Testing
         #expect(!cluster[1].state.isChanging)
     }
 
+    @Test func changeOfTheRulesRaisesDoubtOnlyInShardsThatItCanGiveKeys() throws {
+        let sources: [StateMachine] = try (0..<3).map(backup)
+        for (tag, expected) in [("c", [false, true, false]), ("a", [false, false, true]), (nil, [true, true, true])] {
+            cluster.place("job:*", tag: tag)
+            cluster.changeRules()
+            expectEqual(try (0..<3).map { try plan($0, from: sources[$0]).mayLackPlacedKeys }, expected)
+        }
+    }
+
     @Test func ruleForNewKeysRaisesNoDoubt() throws {
         let source: StateMachine = try backup(of: 0)
         pin("new*", to: "b")

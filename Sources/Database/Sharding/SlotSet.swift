@@ -51,6 +51,8 @@ package struct SlotSet: Equatable, Sendable, CustomStringConvertible {
 
     package func contains(_ key: ByteView, _ rules: PlacementRules) -> Bool { contains(rules.slot(of: key)) }
 
+    func overlaps(_ other: SlotSet) -> Bool { SlotSet(ranges + other.ranges).count < count + other.count }
+
     /// A checksum that adds up: those of several sets have the sum `SlotSet.all.coverage` if they hold each slot exactly once.
     package var coverage: UInt64 {
         func mix(_ slot: Int) -> UInt64 { withUnsafeBytes(of: UInt64(slot).littleEndian) { hash(ByteView($0), seed: 0) } }

@@ -56,8 +56,8 @@ package struct ReplacementPlan {
             // Unless a change moves keys, they change their slots only while one shard owns all.
             let keysHaveMoved: Bool = ![source.execution.rulesGeneration, source.awaitedRuleChange].contains(
                 sponsor.rulesGeneration)
-            let rulesDiffer: Bool = source.execution.rules != sponsor.rules
-            mayLackPlacedKeys = !owned.isEmpty && (keysHaveMoved || rulesDiffer && slots.mayHaveHadOneOwner(since: earlier))
+            let reached: SlotSet = sponsor.rules.slots(reachedFrom: source.execution.rules)
+            mayLackPlacedKeys = owned.overlaps(reached) && (keysHaveMoved || slots.mayHaveHadOneOwner(since: earlier))
         }
         let all: [UnfinishedTransaction] =
             healthy.flatMap(\.unfinished) + (source.map { UnfinishedTransaction.all(in: $0, with: nil) } ?? [])

@@ -47,8 +47,7 @@ final class MoveTarget {
         let record: ShardRecord = execution.shardState.record
         if record.status == .leaving || record.status == .left { return "shard \(record.shard) is being removed" }
         if !record.acceptsSlots { return "shard \(record.shard) is new, and not all other shards have confirmed it yet" }
-        let own: SlotSet = record.slots.slots(of: record.shard)
-        if SlotSet(own.ranges + slots.ranges).count < own.count + slots.count {
+        if record.slots.slots(of: record.shard).overlaps(slots) {
             return "shard \(record.shard) owns some of the slots already"
         }
         return store.obstacle(execution)
