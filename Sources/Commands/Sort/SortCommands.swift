@@ -139,6 +139,11 @@ enum SortCommands {
         if !execution.allowsTemporaryMemory((options.keepsOrder ? range.count : count) * 3 * MemoryLayout<PackedElement>.stride) {
             return
         }
+        if let value, let by = options.by, !options.keepsOrder,
+            refusesKeys(of: [SortPattern(by)], "BY", for: ordered(value, 0..<count, isDescending: false), execution)
+        {
+            return
+        }
         let result: [PackedElement]
         if let value, !range.isEmpty {
             if options.keepsOrder {
@@ -157,11 +162,32 @@ enum SortCommands {
             }
             result = []
         }
+        if refusesKeys(of: options.gets, "GET", for: result, execution) { return }
         if let destination = options.destination {
             store(result, options, destination, execution)
         } else {
             answer(result, options, execution)
         }
+    }
+
+    /// Replies with an error if a pattern names a key that may be in another shard.
+    private static func refusesKeys(
+        of patterns: [SortPattern], _ option: StaticString, for elements: @autoclosure () -> [PackedElement],
+        _ execution: Execution
+    ) -> Bool {
+        guard !patterns.isEmpty, let scope = KeyScope(execution), scope.checksSortKeys else { return false }
+        let name: ByteBuffer = ByteBuffer(capacity: 64)
+        defer { withExtendedLifetime(name) {} }
+        for element in elements() {
+            for pattern in patterns {
+                guard let key = pattern.key(for: element, name), let error = scope.refusal(ofSortKey: key, of: option) else {
+                    continue
+                }
+                execution.reply.error(text: error)
+                return true
+            }
+        }
+        return false
     }
 
     /// The indexes of the sorted elements to return.

@@ -46,16 +46,21 @@ struct SortPattern {
         text.slice(0, text.firstIndex(of: 0) ?? text.count).firstIndex(of: UInt8(ascii: "*")) != nil
     }
 
-    /// The value that the pattern selects for an element; nil if the key or field is absent or has another type. Valid until the
-    /// next change.
-    func value(for element: PackedElement, _ execution: Execution, _ buffer: ByteBuffer) -> PackedElement? {
-        if isElement { return element }
+    /// The key that the pattern names for an element, in `buffer`; nil if it names none.
+    func key(for element: PackedElement, _ buffer: ByteBuffer) -> ByteView? {
         guard let name else { return nil }
         buffer.removeAll()
         buffer.append(name.prefix)
         element.withBytes { buffer.append($0) }
         buffer.append(name.suffix)
-        guard let entry = execution.lookupRead(buffer.view) else { return nil }
+        return buffer.view
+    }
+
+    /// The value that the pattern selects for an element; nil if the key or field is absent or has another type. Valid until the
+    /// next change.
+    func value(for element: PackedElement, _ execution: Execution, _ buffer: ByteBuffer) -> PackedElement? {
+        if isElement { return element }
+        guard let key = key(for: element, buffer), let entry = execution.lookupRead(key) else { return nil }
         guard let field else {
             if let integer = entry.integer { return PackedElement(integer: integer) }
             return entry.isString ? PackedElement(raw: entry.bytes) : nil

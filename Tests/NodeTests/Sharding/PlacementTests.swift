@@ -46,6 +46,13 @@ import Testing
             RPUSH q:list 2 => :1
             SORT q:list GET q:* => [x]
             SORT q:list GET q* => -ERR…pattern of SORT…
+            RPUSH q:list {c} {q:1} => :3
+            SORT q:list BY nosort LIMIT 0 1 GET q:* => [x]
+            SORT q:list BY nosort GET q:* STORE q:out => -ERR…GET pattern of SORT names a key…kvctl shard pin a…
+            EXISTS q:out => :0
+            SORT_RO q:list BY q:* ALPHA => -ERR…BY pattern of SORT names a key…
+            LREM q:list 1 {c} => :1
+            SORT q:list BY q:* ALPHA STORE q:out => :2
             """)
     }
 

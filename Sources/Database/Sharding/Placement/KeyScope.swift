@@ -189,6 +189,17 @@ package struct KeyScope {
         if shard.owns(rules.slot(of: key)) { return nil }
         return "ERR across shards, SORT with a \(option) pattern must sort the first key of its transaction or script"
     }
+
+    /// Whether an accepted pattern may still name a key with another tag: a key's own hash tag wins over a pinned prefix.
+    package var checksSortKeys: Bool { execution.clusterVersion >= .movingRuleChanges && !rules.isEmpty && !hasAllKeys }
+
+    /// The error if SORT must not read a key that one of its patterns has named; otherwise nil.
+    package func refusal(ofSortKey key: ByteView, of option: StaticString) -> String? {
+        let sorted: ByteView = execution.arguments[1]
+        if KeySlot.tag(of: key).count == key.count || rules.tag(of: key).equals(rules.tag(of: sorted)) && owns(key) { return nil }
+        return "ERR in a sharded cluster, the \(option) pattern of SORT names a key with another hash tag; "
+            + advice(toJoin: key, isPrefix: false, with: [sorted.array])
+    }
 }
 
 extension Execution {
