@@ -131,27 +131,30 @@ def test_the_health_finding_of_a_refused_script_repairs_it_under_load(new_cluste
 @pytest.mark.parametrize("is_interrupted", [False, True])
 def test_a_change_that_kvctl_gives_up_is_aborted(new_cluster, tmp_path, is_interrupted):
     cluster = new_cluster(nodes=1, shards=2).up()
-    node = cluster.leader()
+    node = cluster.leader(1)
     # The shards walk their keys at a limited pace.
     for number in range(10):
         node.ask(
             "EVAL",
             "for n = 1, 100000 do redis.call('SET', KEYS[1] .. n, 1) end",
             1,
-            f"{{b}}:{number}:",
+            f"{{a}}:{number}:",
         )
     words = cluster.kvctl_command(
-        "shard", "pin", "--wait", 60 if is_interrupted else 1, "q", "queue:*"
+        "shard", "pin", "--wait", 60 if is_interrupted else 1, "b", "queue:*"
     )
     with Process(*words, log=tmp_path / "pin.log") as process:
+        until(
+            "the change begins",
+            lambda: "checking" in node.ask("KV.SHARD", "RULES"),
+            every=0.005,
+        )
+        # --wait counts from the last progress.
+        node.pause()
         if is_interrupted:
-            until(
-                "the change begins",
-                lambda: "checking" in node.ask("KV.SHARD", "RULES"),
-                every=0.005,
-            )
             process.send_signal(signal.SIGINT)
         assert process.wait(60) == 1
+        node.resume()
         assert ("interrupted" if is_interrupted else "--wait") in process.output()
     state = cluster.kvctl("--json", "shard", "rules").json()
     assert state["rules"] == [] and state["change"]["phase"] == "finished"
