@@ -128,6 +128,12 @@ final class Participant {
         guard let share = encoded.withView(Share.init) else {
             return refuse(name, "ERR shard \(shard) can't read the transaction", execution)
         }
+        // The home may have chosen a key by rules that this shard has replaced.
+        if execution.ruleChange.id != 0 && !record.locks.isWholeShard {
+            let held: Set<UInt64> = Set(record.locks.tags + record.locks.readTags)
+            let tags: [UInt64] = share.gatheredKeys.map { $0.withView { LockSet.tag(of: $0, execution) } }
+            if !held.isSuperset(of: tags) { return vote(.moved, name, execution) }
+        }
         guard let refusal = refusal(of: share, execution) else { return lock(record, share, name, execution) }
         vote(refusal, name, execution)
     }

@@ -18,10 +18,7 @@ struct RuleMove {
     /// The shards that may get keys or KV.ONCE ids, this one included. All shards compute the same ones.
     private var receivers: [ShardID] {
         let reached: SlotSet = placement.change.proposed.slots(reachedFrom: execution.rules)
-        return record.slots.owners.filter { owner in
-            let owned: SlotSet = record.slots.slots(of: owner)
-            return SlotSet(owned.ranges + reached.ranges).count < owned.count + reached.count
-        }
+        return record.slots.owners.filter { record.slots.slots(of: $0).overlaps(reached) }
     }
 
     var targets: [ShardID] { receivers.filter { $0 != record.shard } }
@@ -119,7 +116,12 @@ struct RuleMove {
     ///     Int64 log time, or 0 if nothing was sent | varint length, `PlacementStore.sealPayload` | `MovedSubscribers`
     func seal() -> Bool {
         if !moves.isMovingForRules { return true }
-        if !moves.changed.isEmpty || moves.sender.hasWork { return false }
+        // A script may have written a held key that it has not declared, and that write is staged until its transaction commits.
+        let staging: [Participant.Name] = execution.shardState.transactions.transfers.staged.transactions
+        if moves.sender.hasWork || staging.contains(where: { $0.home == record.shard }) { return false }
+        // KV.ONCE continues on the other keys, so under load no entry would end with all of its replies sent.
+        if moves.changed.hasOnlyReplies { moves.source.step(MoveBudget(), execution) }
+        if !moves.changed.isEmpty || moves.transfer.phase != .frozen { return false }
         moves.sender.verifyOutdated(execution)
         let (leaving, slots, rules): (KeySelection, SlotMap, PlacementRules) = (
             moves.store.leaving, record.slots, placement.change.proposed

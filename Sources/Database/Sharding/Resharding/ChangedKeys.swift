@@ -11,6 +11,8 @@ final class ChangedKeys {
 
     var count: Int { names.count }
     var isEmpty: Bool { names.isEmpty }
+    /// Whether there are names, and all belong to replies of KV.ONCE. Those are ordered last.
+    var hasOnlyReplies: Bool { names.first?.database == Execution.databases }
 
     func insert(_ key: ByteView, in database: Int) {
         let name: KeyName = KeyName(key, in: database)

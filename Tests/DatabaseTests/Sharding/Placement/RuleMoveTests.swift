@@ -132,6 +132,59 @@ import Testing
         expectEqual([failure, cluster[0].run("get c")], ["", "$1|2"])
     }
 
+    private func step(_ shard: Int) { cluster[shard].tell(.moveStep, cluster[shard].state.moves.transfer.id, 1_000, 1 << 20) }
+
+    /// Pins `q:*`, and begins to give `q:2` another tag.
+    private func beginSeparating(from tag: String, to other: String, home: Int) {
+        cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited, home: ShardID(home), allowsFragments: true)
+        cluster.place("q:*", tag: tag)
+        cluster.changeRules()
+        cluster.run("set q:2 1")
+        cluster.place("q:2", tag: other)
+    }
+
+    @Test func stagedWriteToAnUndeclaredKeyTravels() {
+        cluster.set("cross-shard-max-bytes", 200)
+        beginSeparating(from: "b", to: "a", home: 0)
+        cluster.settle()
+        step(0)
+        // Shard 0 keeps draining until its next step.
+        cluster.run("incr q:2")
+        step(1)
+        cluster.settle()
+        cluster.start("eval redis.call('setrange','c',900,1)redis.call('incr','q:2') 2 q:1 c")
+        cluster.deliver(from: 0, to: 1)
+        cluster.deliver(from: 1, to: 0)
+        #expect(cluster[0].machine.stagedBytes > 0)
+        step(0)
+        expectEqual(phases[0], .draining)
+        cluster.changeRules()
+        expectEqual([failure, cluster[2].run("get q:2"), cluster[1].run("strlen c")], ["", "$1|3", ":901"])
+    }
+
+    @Test func scriptGetsNoKeyThatHasLeftItsLockedTag() {
+        beginSeparating(from: "a", to: "d", home: 1)
+        let generation = cluster[0].execution.rulesGeneration
+        cluster.changeRules { cluster[0].execution.rulesGeneration == generation }
+        while cluster.deliver(from: 0, to: 2) {}
+        cluster.start("eval return(redis.call('incr','q:2')) 2 c q:1")
+        while cluster.deliver(from: 1, to: 2) || cluster.deliver(from: 2, to: 1) {}
+        expectEqual(phases[1], .holding)
+        #expect(cluster.isIdle)
+        expectEqual(cluster[2].run("get q:2"), "$1|1")
+    }
+
+    @Test func onceRepliesOfOtherKeysDoNotDelayTheSwitch() {
+        cluster.run("set c 1")
+        cluster.place("c", tag: "a")
+        cluster.settle()
+        step(1)
+        expectEqual(cluster[1].run("kv.once id incr g"), ":1")
+        step(0)
+        cluster.settle()
+        expectEqual([failure, cluster[2].run("get c")], ["", "$1|1"])
+    }
+
     @Test func pauseEndsIfAShardDoesNotAnswer() {
         cluster.run("set c 1")
         cluster.place("c", tag: "a")
