@@ -26,11 +26,13 @@ package final class ScriptCalls {
 
     private var wants: [NodeID: Wants] = [:]
     private var calls: [(client: ClientReference, call: Call)] = []
+    /// How many calls at the end are those of gathered commands, which may still be undone.
+    private var tentativeCount: Int = 0
     private var byteCount: Int = 0
     private var overflowed: Set<NodeID> = []
 
     @inline(__always) var isWanted: Bool { !wants.isEmpty }
-    @inline(__always) package var count: Int { calls.count }
+    @inline(__always) package var hasCalls: Bool { calls.count > tentativeCount }
 
     package func set(_ wanted: Wants, for node: NodeID) { wants[node] = wanted.isEmpty ? nil : wanted }
 
@@ -40,6 +42,8 @@ package final class ScriptCalls {
         guard !execution.isRead, let wanted = wants[client.owner],
             execution.deliveries.isGuest(client.owner) || execution.shardState.isRunningShare
         else { return }
+        let before: Int = calls.count
+        defer { if execution.shardState.gathering != nil { tentativeCount += calls.count - before } }
         if byteCount > ScriptCalls.bytesMax {
             if overflowed.insert(client.owner).inserted { calls.append((client, .overflow)) }
             return
@@ -60,24 +64,21 @@ package final class ScriptCalls {
         byteCount += bytes + 96
     }
 
-    /// Forgets the calls of a script that was undone.
-    func truncate(to count: Int) {
-        for (client, call) in calls.dropFirst(count) {
+    /// - Parameter runsAgain: the gathered commands were undone, and will repeat their calls.
+    func endGathering(runsAgain: Bool) {
+        let count: Int = exchange(&tentativeCount, with: 0)
+        if !runsAgain { return }
+        for (client, call) in calls.suffix(count) {
             if case .overflow = call { overflowed.remove(client.owner) }
         }
-        calls.removeLast(max(0, calls.count - count))
+        calls.removeLast(count)
     }
 
-    fileprivate func take() -> [(client: ClientReference, call: Call)] {
+    /// The calls since the last time. Tentative ones stay, but must not hold back those whose replies are about to be sent.
+    package func take() -> [(client: ClientReference, call: Call)] {
         byteCount = 0
         overflowed = []
-        return exchange(&calls, with: [])
-    }
-}
-
-extension ShardState {
-    /// The calls since the last time. Those of gathered commands wait until it is known whether they are undone.
-    package func takeScriptCalls() -> [(client: ClientReference, call: ScriptCalls.Call)] {
-        gathering == nil ? scriptCalls.take() : []
+        defer { calls = Array(calls.suffix(tentativeCount)) }
+        return Array(calls.dropLast(tentativeCount))
     }
 }

@@ -28,6 +28,7 @@ final class LogDriver {
     /// The number of instructions after which a script is suspended. The driver resumes it at once.
     var scriptSlice: Int = .max
     private(set) var suspensions: Int = 0
+    var didSuspend: () -> Void = {}
     /// Every payload that the driver has applied.
     private(set) var log: [[UInt8]] = []
     /// The ids of all deliveries of popped elements to clients of node 1.
@@ -179,6 +180,7 @@ final class LogDriver {
         start()
         while machine.isSuspended {
             suspensions += 1
+            didSuspend()
             machine.scriptSlice = scriptSlice
             resume()
         }

@@ -194,12 +194,12 @@ final class Gathering {
         before = (execution.changes, execution.budget.charged)
         execution.shard?.gathering = self
         execution.changeTracker.set(.gathering, isActive: execution.clusterVersion >= .gatheredKeyChanges)
-        let reportedCalls: Int = execution.shardState.scriptCalls.count
         ShareRun(share, replyBytesMax: (ownLimit ?? limit).bytes, execution).start(at: time) { [self] replies in
             execution.changeTracker.set(.gathering, isActive: false)
             let outcome: Outcome = collect(replies, at: time)
             execution.shard?.gathering = nil
-            if hasUsedHeldKey || !missing.isEmpty { execution.shardState.scriptCalls.truncate(to: reportedCalls) }
+            let runsAgain: Bool = hasUsedHeldKey || !missing.isEmpty
+            execution.shardState.scriptCalls.endGathering(runsAgain: runsAgain)
             finish(outcome, for: share.client)
             completion(outcome)
         }

@@ -108,9 +108,9 @@ final class GuestInterests: NodeComponent {
     /// Turns the keys that guests' scripts have read into interests, and sends the guests their reports. That must precede both the
     /// scripts' replies and the next change. A change that a script makes before it reads the key causes an extra invalidation.
     func reportScriptCalls() {
-        guard let shard = replica.machine.shard, shard.scriptCalls.count > 0 else { return }
+        guard let shard = replica.machine.shard, shard.scriptCalls.hasCalls else { return }
         var reported: [Guest] = []
-        for (client, call) in shard.takeScriptCalls() {
+        for (client, call) in shard.scriptCalls.take() {
             if client.owner == context.id, case .line(let line, let database) = call {
                 line.withView { monitors.showScriptCall($0, database: database) }
             }
