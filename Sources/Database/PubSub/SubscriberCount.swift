@@ -46,10 +46,11 @@ extension Execution {
     /// Tells a client's node how many subscribers it has now.
     func reportSubscriberCount(_ kind: TopicKind, _ name: ByteView, to client: ClientReference) {
         guard kind != .shard, shard?.record.shard == .first, clusterVersion >= .pubSubInAllShards else { return }
+        let topic: Topic? = pubSub.subscriptions.find(kind, name)
         let count: SubscriberCount = SubscriberCount(
-            SubscriberCount.Name(kind: kind, bytes: name.array),
-            pubSub.subscriptions.find(kind, name)?.count(of: client.owner) ?? 0)
-        deliveries.notify(client, of: SubscriptionEvent(kind: .counted, number: 0, bytes: count.encoded))
+            SubscriberCount.Name(kind: kind, bytes: name.array), topic?.count(of: client.owner) ?? 0)
+        deliveries.notify(
+            client, of: SubscriptionEvent(kind: .counted, number: topic?.has(client) == true ? 1 : 0, bytes: count.encoded))
     }
 
     /// Call when the cluster version begins to allow it. The nodes of shard 0 read their own state.

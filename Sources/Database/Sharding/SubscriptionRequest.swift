@@ -58,7 +58,8 @@ package struct SubscriptionEvent {
 
         // Since cluster version 7.
 
-        /// The client has changed its subscriptions in shard 0. `bytes` is its node's new `SubscriberCount`.
+        /// The client has changed its subscriptions in shard 0. `bytes` is its node's new `SubscriberCount`, and `number` is 1
+        /// if the client is subscribed now.
         case counted = 5
         /// The client has published a message, which has this `number` in the outbox for shard 0.
         case relayed = 6

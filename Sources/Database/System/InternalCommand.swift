@@ -97,6 +97,7 @@ package enum InternalCommand: UInt8, Sendable {
     /// Since cluster version 7, like the next case.
     case subscriberCounts = 224
     /// Asks shard 0 how many messages of a shard it has applied, and changes nothing. Argument: the shard's number.
+    /// Without an argument, any shard takes it and doesn't answer.
     case relayQuery = 225
     /// Starts a client's command or transaction across shards (`TransactionRequest`).
     case transactionRequested = 198

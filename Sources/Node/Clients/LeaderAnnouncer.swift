@@ -4,6 +4,8 @@ import Database
 
 /// Publishes Sentinel's `+switch-master` when the leader changes, to this node's subscribers that may be Sentinel clients.
 final class LeaderAnnouncer: NodeComponent {
+    private static let channel: StaticString = "+switch-master"
+
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
@@ -41,9 +43,20 @@ final class LeaderAnnouncer: NodeComponent {
         if !replica.machine.topicCounts.isEmpty { deliveries.deliver() }
     }
 
+    /// Outside shard 0 the state machine has no subscriptions, so the connection keeps those that match the channel.
+    static func noteSubscription(to name: SubscriberCount.Name, exists: Bool, of connection: ClientConnection) {
+        guard name.bytes.withView({ name.kind == .pattern ? globMatch($0, ByteView(channel)) : $0.equals(ByteView(channel)) })
+        else { return }
+        if !exists {
+            connection.sentinelSubscriptions.remove(name.kind, name.bytes)
+        } else if connection.sentinelSubscriptions.hasCapacity(for: [name.bytes], name.kind) {
+            connection.sentinelSubscriptions.add(name.kind, name.bytes)
+        }
+    }
+
     private func send(_ message: String, to connection: ClientConnection) {
-        let channel: StaticString = "+switch-master"
-        if connection.listener == .sentinel {
+        let channel: StaticString = LeaderAnnouncer.channel
+        if connection.listener == .sentinel || context.id.shard != .first {
             let subscriptions: SentinelSubscriptions = connection.sentinelSubscriptions
             return subscriptions.forEachMessage(on: channel, message) { subscribers.push($0, to: connection.id.rawValue) }
         }

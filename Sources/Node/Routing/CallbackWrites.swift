@@ -16,6 +16,12 @@ enum ItemClient {
         self = id.rawValue == rawValue ? .connection(id) : .callback(id)
     }
 
+    var id: ConnectionID {
+        switch self {
+        case .connection(let id), .callback(let id): id
+        }
+    }
+
     var rawValue: UInt64 {
         switch self {
         case .connection(let id): id.rawValue

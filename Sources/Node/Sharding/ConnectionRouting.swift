@@ -18,6 +18,8 @@ final class ConnectionRouting {
     var subscribesThrough: UInt64 = 0
     /// For each shard outside shard 0 in which it has published: its last message that shard 0 may not have yet.
     var relayed: [(relays: RelayBarrier.Relays, number: UInt64)] = []
+    /// How many shards may still report a message of its last transaction (`RelayBarrier.awaitReports`).
+    var probeCount: Int = 0
     /// When another shard last answered a transaction with a part in this node's shard, which the node may not have applied yet.
     var transactionEndedAt: Instant?
     /// The other shards whose logs have commands of the connection.

@@ -20,6 +20,7 @@ final class CrossShardCommands {
     private let homes: HomeChooser
     private let sender: TransactionSender
     private let groups: WriteGroups
+    private let relays: RelayBarrier
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, sources: ScriptSources,
@@ -34,6 +35,7 @@ final class CrossShardCommands {
         blocked = clients.blocked
         shards = clients.endpoints
         bounced = clients.bounced
+        relays = clients.channelEvents.relays
         self.sources = sources
         self.watches = watches
         self.reads = reads
@@ -147,6 +149,7 @@ final class CrossShardCommands {
         // The home passes the mark of CLIENT NO-TOUCH on to the other shards.
         if !item.tracksAccess && !hasOptions { item.tracksAccess = true }
         let isAdmitted: Bool = commonVersion(of: plan.shards) >= .wholeReplies
+        let publishers: [ShardID] = commonVersion(of: plan.shards) >= .pubSubInAllShards ? plan.shardsThatMayPublishLate : []
         sender.send(
             Request(command: command, arguments: arguments, item: item), to: plan.home, among: plan.shards, for: connection
         ) {
@@ -155,6 +158,9 @@ final class CrossShardCommands {
             if case .reply(let error, nil) = outcome, ErrorText.isOtherReplies(error) {
                 request.awaitsMemory = true
                 return bounced.retry(request, of: id)
+            }
+            if !publishers.isEmpty, case .reply(_, .some) = outcome, let client = clients.open(id.rawValue) {
+                relays.awaitReports(of: publishers, for: client)
             }
             finish(request, outcome, isAdmitted: isAdmitted, of: id)
         }

@@ -3,7 +3,7 @@ import Database
 import RESP
 
 /// The subscriptions of a client of the Sentinel port. They are not in the state machine, so the client receives only the node's own
-/// events, and PUBLISH and PUBSUB don't count it.
+/// events, and PUBLISH and PUBSUB don't count it. `LeaderAnnouncer` also uses it for other clients outside shard 0.
 struct SentinelSubscriptions {
     static let countMax: Int = 128
     static let nameBytesMax: Int = 256

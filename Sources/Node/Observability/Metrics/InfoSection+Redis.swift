@@ -197,11 +197,11 @@ extension InfoSection {
             .constant("current_eviction_exceeded_time", "0"),
             .counter("keyspace_hits", "Key lookups that found the key.") { $0.dataStatistics.hits },
             .counter("keyspace_misses", "Key lookups that did not find the key.") { $0.dataStatistics.misses },
-            .gauge("pubsub_channels", "Pub/sub channels with subscribers. In a sharded cluster, only shard 0 has them.") {
-                $0.machine.topicCounts.channels
+            .gauge("pubsub_channels", "Pub/sub channels with subscribers, in the whole cluster.") {
+                $0.machine.execution.topics(.channel).topicCounts.channels
             },
-            .gauge("pubsub_patterns", "Pub/sub patterns with subscribers. In a sharded cluster, only shard 0 has them.") {
-                $0.machine.topicCounts.patterns
+            .gauge("pubsub_patterns", "Pub/sub patterns with subscribers, in the whole cluster.") {
+                $0.machine.execution.topics(.pattern).topicCounts.patterns
             },
             .gauge("pubsubshard_channels", "Shard channels (SSUBSCRIBE) with subscribers, in this shard.") {
                 $0.machine.topicCounts.shards

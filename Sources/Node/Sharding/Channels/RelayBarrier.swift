@@ -24,12 +24,22 @@ final class RelayBarrier: NodeComponent {
         }
     }
 
+    /// A command that changes nothing. Once a shard has applied it, this node has had that shard's earlier reports.
+    private struct Probe {
+        let routing: ConnectionRouting
+        let endpoint: any ShardEndpoint
+        let number: UInt64
+        let deadline: Instant
+    }
+
     private let context: NodeContext
     private let replica: Replica
     private let clients: ClientTable
     private let shards: ShardEndpoints
     /// By shard.
     private var all: NumberMap<Relays> = NumberMap()
+    /// Oldest first.
+    private var probes: [Probe] = []
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ shards: ShardEndpoints) {
         self.context = context
@@ -52,6 +62,21 @@ final class RelayBarrier: NodeComponent {
         connection.shardRouting.relayed.append((relays, number))
     }
 
+    /// Call when a transaction has run scripts in these shards. Its reply comes from the home, and may overtake their reports.
+    func awaitReports(of others: [ShardID], for connection: ClientConnection) {
+        if context.lifecycle.hasEndedIncarnation { return }
+        for shard in others {
+            let endpoint: any ShardEndpoint = shards[shard]
+            endpoint.propose(.relayQuery, [])
+            probes.append(
+                Probe(
+                    routing: connection.shardRouting, endpoint: endpoint, number: endpoint.lastNumber,
+                    deadline: context.now.instant + context.options.noLeaderGrace))
+            connection.shardRouting.probeCount += 1
+            context.isTurnWanted = true
+        }
+    }
+
     func noteApplied(through number: UInt64, of shard: ShardID) {
         guard let relays = all[UInt64(shard.rawValue)] else { return }
         if number >= relays.published { return end(relays) }
@@ -71,19 +96,43 @@ final class RelayBarrier: NodeComponent {
     // MARK: requests
 
     func holds(_ request: Request, to destination: Destination, of connection: ClientConnection) -> Bool {
-        guard let routing = connection.routing, !routing.relayed.isEmpty else { return false }
+        guard let routing = routing(ofPublisher: connection), request.isBlock || request.command.mayPublish else { return false }
+        return mayOvertake(in: destination, routing)
+    }
+
+    /// The scripts within one run are not ordered, because only per-slot order has runs with scripts.
+    func holds(_ run: CommandRun, of connection: ClientConnection) -> Bool {
+        guard let routing = routing(ofPublisher: connection) else { return false }
+        return run.entries.contains { $0.command.mayPublish && mayOvertake(in: .shard($0.shard), routing) }
+    }
+
+    /// Nil if shard 0 has all of the connection's messages.
+    private func routing(ofPublisher connection: ClientConnection) -> ConnectionRouting? {
+        guard let routing = connection.routing, routing.probeCount > 0 || !routing.relayed.isEmpty else { return nil }
         routing.relayed.removeAll { $0.number <= $0.relays.applied || $0.relays.isOverdue }
-        let command: Command = request.command
-        guard request.isBlock || command.runsScript || command.kind == .once || command.flags.contains(.pubsub) else {
-            return false
-        }
-        return routing.relayed.contains { destination != .shard($0.relays.shard) }
+        return routing
+    }
+
+    private func mayOvertake(in destination: Destination, _ routing: ConnectionRouting) -> Bool {
+        routing.probeCount > 0 || routing.relayed.contains { destination != .shard($0.relays.shard) }
     }
 
     // MARK: the end of a turn
 
     /// Runs before `Forwarder` sends the commands.
-    func afterProposing() { if !all.isEmpty { for relays in all.values { advance(relays) } } }
+    func afterProposing() {
+        if !probes.isEmpty { endProbes() }
+        if !all.isEmpty { for relays in all.values { advance(relays) } }
+    }
+
+    private func endProbes() {
+        probes.removeAll { probe in
+            if probe.endpoint.appliedThrough < probe.number && context.now.instant < probe.deadline { return false }
+            probe.routing.probeCount -= 1
+            clients.capacityIsFree()
+            return true
+        }
+    }
 
     private func advance(_ relays: Relays) {
         let (first, now): (any ShardEndpoint, Instant) = (shards[.first], context.now.instant)
@@ -106,9 +155,13 @@ final class RelayBarrier: NodeComponent {
     }
 
     var activeDeadline: Instant {
-        all.values.reduce(.never) { deadline, relays in
+        all.values.reduce(probes.first?.deadline ?? Instant.never) { deadline, relays in
             let timeout: Instant = relays.isOverdue ? .never : relays.since + context.options.noLeaderGrace
             return min(deadline, timeout, relays.query == nil ? relays.queryDue : .never)
         }
     }
+}
+
+extension Command {
+    fileprivate var mayPublish: Bool { runsScript || kind == .once || flags.contains(.pubsub) }
 }

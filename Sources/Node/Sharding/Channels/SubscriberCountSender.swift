@@ -158,13 +158,14 @@ final class SubscriberCountSender: NodeComponent {
     private func release(through complete: UInt64) {
         while let (id, first) = held.first, first <= complete {
             _ = held.popFirst()
+            // A connection that has closed meanwhile may still be listed as waiting.
+            clients.capacityIsFree()
             guard let connection = clients[id], let last = connection.heldForVersion else { continue }
             if last > complete {
                 held.append((id, last))
             } else {
                 connection.heldForVersion = nil
                 clients.didReply(connection)
-                clients.capacityIsFree()
                 if connection.flow.isSlowReader || connection.flow.awaitsReader || !connection.deliveries.isEmpty {
                     clients.awaitOutput(of: id)
                 }

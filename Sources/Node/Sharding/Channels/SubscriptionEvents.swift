@@ -35,8 +35,16 @@ final class SubscriptionEvents {
         guard let event = SubscriptionEvent(encoded) else { return }
         let connection: ClientConnection? = clients.open(number)
         switch event.kind {
-        case .counted: if let count = event.bytes.withView(SubscriberCount.init) { counts.take(count, by: number) }
-        case .relayed: if let connection { relays.noteRelayed(event.number, in: shard, by: connection) }
+        case .counted:
+            guard let count = event.bytes.withView(SubscriberCount.init) else { return }
+            counts.take(count, by: number)
+            if let connection, shard != context.id.shard {
+                LeaderAnnouncer.noteSubscription(to: count.name, exists: event.number == 1, of: connection)
+            }
+        case .relayed:
+            // A script of a run has a completion.
+            guard let publisher = clients.open(ItemClient(rawValue: number).id.rawValue) else { return }
+            relays.noteRelayed(event.number, in: shard, by: publisher)
         case .relaysApplied:
             if event.count < ShardID.countMax { relays.noteApplied(through: event.number, of: ShardID(event.count)) }
         case .position: shards.session(of: shard)?.subscribers.advance(to: event.number)
@@ -48,9 +56,10 @@ final class SubscriptionEvents {
     /// Whether a request must wait for other shards. `ClientTable.capacityIsFree` follows a change.
     @inline(never)
     func holds(_ request: Request, along route: Route, of connection: ClientConnection) -> Bool {
-        if !request.isNew { return false }
         // A client that kept changing its subscriptions would never get its output.
-        if connection.heldForVersion != nil && (route.subscribes || request.command.changesSubscriptions) { return true }
+        if request.isNew && connection.heldForVersion != nil && (route.subscribes || request.command.changesSubscriptions) {
+            return true
+        }
         return relays.holds(request, to: route.destination, of: connection)
     }
 

@@ -22,6 +22,7 @@ final class PipelineRuns {
     private let rounds: ReadRounds
     private let crossShard: CrossShardCommands
     private let sources: ScriptSources
+    private let relays: RelayBarrier
     private let arguments: Arguments = Arguments()
     private var backoff: RunBackoff = RunBackoff()
 
@@ -36,6 +37,7 @@ final class PipelineRuns {
         responder = clients.responder
         shards = clients.endpoints
         bounced = clients.bounced
+        relays = clients.channelEvents.relays
         collector = RunCollector(context, replication, clients, destinations)
         self.destinations = destinations
         self.rounds = rounds
@@ -43,13 +45,17 @@ final class PipelineRuns {
         self.sources = sources
     }
 
-    /// Returns whether a run has begun. The caller must then keep all of `input`, and stall the connection.
+    /// Returns whether a run has begun, or waits for an earlier message. The caller must then keep all of `input`, and stall the connection.
     @inline(never)
     func begin(in input: ByteView, of connection: ClientConnection) -> Bool {
         let order: PipelineOrder = connection.runs.order ?? replica.crossShard.pipelineOrder
         guard !input.isEmpty, connection.bytesIn - UInt64(input.count) >= connection.runs.resumesAt,
             collector.allowsRun(of: connection), let run = collector.collect(from: input, of: connection, order)
         else { return false }
+        if relays.holds(run, of: connection) {
+            clients.waitForCapacity(connection.id)
+            return true
+        }
         if order == .strict && !run.isRead && !backoff.admitRun(at: context.now.instant) {
             connection.runs.giveUp(run, at: connection.bytesIn - UInt64(input.count))
             return false

@@ -65,3 +65,22 @@ import Testing
         expectEqual(old("CLIENT SETNAME n", "SUBSCRIBE a"), "+OK *3 subscribe a :1")
     }
 }
+
+@Suite struct GuestSentinelClientTests {
+    @Test(.long) func subscriberOutsideShard0LearnsOfItsShardsNewLeader() throws {
+        let cluster: MiniCluster = try .serving(shards: 2, nodes: 3) { options in
+            options.server.clientAddress = "127.0.0.1"
+            options.server.clientPort = 7000
+        }
+        cluster.skip(milliseconds: 1_500)
+        let subscribers: [ShardedClient] = (3..<6).map { ShardedClient(cluster, on: $0) }
+        for subscriber in subscribers {
+            subscriber("SUBSCRIBE +switch-master other", "PSUBSCRIBE +* +s* x*", "PUNSUBSCRIBE +s*")
+        }
+        try cluster.failOver(shard: 1)
+        let leader: Int = try #require(cluster.indexOfLeader(in: 1))
+        let heard: String = subscribers[leader - 3]()
+        expectLines([heard], "*3 message +switch-master mymaster … *4 pmessage +* +switch-master mymaster …")
+        expectEqual(heard.ranges(of: "mymaster").count, 2)
+    }
+}

@@ -21,12 +21,26 @@ import Testing
         }.joined(separator: " ")
     }
 
+    private func sever(_ first: Int, _ second: Int) {
+        cluster.severed = [(first, second)]
+        cluster.disconnect(first, second)
+    }
+
+    /// The second message must have waited for the first.
+    private func expectBothMessagesAfterHealing(at subscriber: ShardedClient) {
+        expectEqual(subscriber(), "")
+        cluster.severed = []
+        cluster.skip(milliseconds: 3_000)
+        expectEqual(subscriber(), "*3 message news 1 *3 message news 2")
+    }
+
     @Test(arguments: [0, 1]) func everyShardCountsTheSubscribers(node: Int) {
         let (one, two): (ShardedClient, ShardedClient) = (ShardedClient(cluster, on: node), ShardedClient(cluster, on: 2))
         one("SUBSCRIBE news", "PSUBSCRIBE n* x*")
         two("HELLO 3", "MULTI", "SUBSCRIBE news", "EXEC")
         expectEqual(counts, ":3 :3 :3 :3")
         expectEqual(cluster.call("EVAL \"return redis.call('pubsub', 'numsub', 'news')[2]\" 1 c"), ":2")
+        #expect(cluster.call("INFO stats", on: 2).contains("pubsub_channels:1 pubsub_patterns:2 "))
         one("PUNSUBSCRIBE")
         two("RESET")
         expectEqual(counts, ":1 :1 :1 :1")
@@ -78,11 +92,44 @@ import Testing
     @Test func messageThatCannotReachShard0HoldsUpOnlyOtherMessagesAndOnlyForAWhile() {
         let (subscriber, client): (ShardedClient, ShardedClient) = (ShardedClient(cluster), ShardedClient(cluster, on: 2))
         subscriber("SUBSCRIBE news")
-        cluster.severed = [(0, 1)]
-        cluster.disconnect(0, 1)
+        sever(0, 1)
         expectEqual(client(publish("1", keys: "c"), "INCR a", publish("2", keys: "c"), "PUBLISH news 3"), ":1 :1 :1")
         expectEqual(subscriber(), "")
         cluster.skip(milliseconds: 5_000)
         expectEqual(client(), ":1")
+    }
+
+    @Test(arguments: [1, 2]) func perSlotRunWaitsForTheMessagesOfTheLastRun(node: Int) {
+        cluster.skip(milliseconds: 1_500)
+        let (subscriber, client): (ShardedClient, ShardedClient) = (ShardedClient(cluster), ShardedClient(cluster, on: node))
+        subscriber("SUBSCRIBE news")
+        client("KV.PIPELINE PER-SLOT")
+        client.machine.node?.components.clients.table[client.id]?.runs.isExpected = true
+        sever(0, 1)
+        expectEqual(client(publish("1", keys: "c"), "INCR a"), ":1 :1")
+        expectEqual(client("INCR c", publish("2", keys: "a")), "")
+        expectBothMessagesAfterHealing(at: subscriber)
+        expectEqual(client(), ":1 :1")
+        #expect(client.machine.node?.context.statistics.pipelineRuns == 2)
+    }
+
+    @Test func scriptThatStartsAgainInAnotherShardWaitsToo() {
+        let (subscriber, client): (ShardedClient, ShardedClient) = (ShardedClient(cluster), ShardedClient(cluster, on: 1))
+        subscriber("SUBSCRIBE news")
+        sever(0, 1)
+        expectEqual(client(publish("1", keys: "c")), ":1")
+        expectEqual(client(#"EVAL "redis.call('incr', 'a') return redis.call('publish', 'news', 2)" 0"#), "")
+        expectBothMessagesAfterHealing(at: subscriber)
+    }
+
+    @Test func nextMessageWaitsForAScriptOutsideTheHomeOfItsTransaction() {
+        let (subscriber, client): (ShardedClient, ShardedClient) = (ShardedClient(cluster), ShardedClient(cluster))
+        subscriber("SUBSCRIBE news")
+        cluster.paused = [1]
+        expectEqual(client("MULTI", "INCR c", publish("1", keys: "a"), "EXEC", "PUBLISH news 2"), "+OK +QUEUED +QUEUED")
+        sever(0, 2)
+        cluster.paused = []
+        expectEqual(client(), "*2 :1 :1")
+        expectBothMessagesAfterHealing(at: subscriber)
     }
 }
