@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// Describes a connection as CLIENT LIST and ACL LOG show it.
+/// Describes a connection as CLIENT LIST, CLIENT INFO and ACL LOG show it.
 final class ClientDescriber {
     private let context: NodeContext
     private let replica: Replica
@@ -30,6 +30,12 @@ final class ClientDescriber {
         return "ERR client \(id) is a connection of node \(owner), and this is node \(context.id); send the command to that node"
     }
 
+    /// Only CLIENT LIST has the counts: go-redis before 9.11 rejects them in CLIENT INFO and ACL LOG.
+    func describeWithCounts(_ connection: ClientConnection) -> String {
+        let counts: LoadSampler.Counts = connection.counts
+        return describe(connection) + " tot-net-in=\(counts.bytesIn) tot-net-out=\(counts.bytesOut) tot-cmds=\(counts.commands)"
+    }
+
     func describe(_ connection: ClientConnection) -> String {
         let age = (context.now.instant - connection.openedAt).rawValue / 1_000_000_000
         let idle = (context.now.instant - connection.activity.lastCommandAt).rawValue / 1_000_000_000
@@ -42,7 +48,6 @@ final class ClientDescriber {
             + (connection.requests.wait?.isBlocking == true ? "b" : "") + (connection.tracking?.marks ?? "")
             + (watched == nil ? "d" : "")
             + (connection.listener == .unix ? "U" : "") + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
-        let counts: LoadSampler.Counts = connection.counts
         let flags = marks.isEmpty ? "N" : marks
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
             + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"
@@ -53,6 +58,5 @@ final class ClientDescriber {
             + " cmd=\(connection.activity.lastCommand?.takeUnretainedValue().fullName ?? "NULL") user=\(user) redir=\(connection.trackingRedirection) resp=\(connection.version == .three ? 3 : 2)"
             + " lib-name=\(String(decoding: connection.libraryName, as: UTF8.self))"
             + " lib-ver=\(String(decoding: connection.libraryVersion, as: UTF8.self))"
-            + " tot-net-in=\(counts.bytesIn) tot-net-out=\(counts.bytesOut) tot-cmds=\(counts.commands)"
     }
 }

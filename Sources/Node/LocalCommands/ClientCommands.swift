@@ -151,7 +151,7 @@ struct ClientCommands: LocalCommandFamily {
         } else if arguments.count != 2 {
             return replyError("ERR syntax error")
         }
-        let text = wanted.map { node.describer.describe($0) + "\n" }.joined()
+        let text = wanted.map { node.describer.describeWithCounts($0) + "\n" }.joined()
         var copy = text
         copy.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
     }

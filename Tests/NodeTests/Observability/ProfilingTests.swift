@@ -201,7 +201,15 @@ import Testing
 
     @Test func clientListCountsCommandsAndBytes() throws {
         try Console().expect(
-            "PING => +PONG\nSET k v => +OK\nGET k => v\nCLIENT INFO => … tot-net-in=35 tot-net-out=19 tot-cmds=3…")
+            "PING => +PONG\nSET k v => +OK\nGET k => v\nCLIENT LIST => … tot-net-in=35 tot-net-out=19 tot-cmds=3…")
+    }
+
+    @Test func clientInfoAndTheACLLogHaveNoCounts() throws {
+        let client = ShardedClient(try MiniCluster.serving(shards: 2))
+        client("AUTH nobody wrong")
+        for reply in [client("CLIENT INFO"), client("ACL LOG")] {
+            #expect(reply.contains(" lib-ver=") && !reply.contains("tot-net") && !reply.contains("tot-cmds"), "\(reply)")
+        }
     }
 
     @Test func topSamplesOnlyDuringItsLease() throws {
