@@ -2,7 +2,8 @@ import Base
 import Database
 
 /// Lets an operator into a node that has reached `maxclients`. A few further connections are accepted, and may send only
-/// administrative commands. An application's connection gets the usual error at its first other command.
+/// administrative commands. An application's connection gets the usual error at its first other command, unless a place has
+/// become free by then.
 final class ClientReserve {
     /// How `NodeReport` names this kind of refusal.
     static let reason: String = "the client limit"
@@ -58,6 +59,7 @@ final class ClientReserve {
         if isAdministrative || local?.isStatus == true || local == .auth || local == .quit || command.kind == .keyCount {
             return nil
         }
+        if admitIfBelowLimit(connection) { return nil }
         if !connection.isIdle { return .mustWait }
         refuse(connection)
         return .taken
@@ -66,8 +68,17 @@ final class ClientReserve {
     func closeIdle() {
         for connection in members where !connection.isClosing && connection.isIdle && !connection.flow.isStalled {
             let limit: Nanoseconds = connection.bytesIn == 0 ? ClientReserve.silenceMax : ClientReserve.idleMax
-            if context.now.instant - connection.activity.lastCommandAt >= limit { refuse(connection) }
+            if context.now.instant - connection.activity.lastCommandAt < limit { continue }
+            if !admitIfBelowLimit(connection) { refuse(connection) }
         }
+    }
+
+    /// A library takes a successful handshake for a working connection, and may use it long after the node was full.
+    private func admitIfBelowLimit(_ connection: ClientConnection) -> Bool {
+        if isAtLimit { return false }
+        ids.removeAll { $0 == connection.id }
+        connection.login.isOverLimit = false
+        return true
     }
 
     private func refuse(_ connection: ClientConnection) {

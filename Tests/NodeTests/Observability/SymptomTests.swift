@@ -249,6 +249,20 @@ import Testing
         expectEqual(admin("GET a"), Self.full)
     }
 
+    @Test func aConnectionAboveTheLimitTakesAFreePlace() throws {
+        let cluster = try start(1, reserve: 4)
+        let first = ShardedClient(cluster)
+        expectEqual(first("CONFIG SET maxclients 1"), "+OK")
+        let (active, silent) = (ShardedClient(cluster), ShardedClient(cluster))
+        expectEqual(active("CLIENT KILL ID \(first.id.rawValue)"), ":1")
+        expectEqual(active("SET a 1"), "+OK")
+        expectEqual(findings(cluster), ["client-limit"])
+        expectEqual(active("CONFIG SET maxclients 2"), "+OK")
+        cluster.skip(milliseconds: 2_000)
+        expectEqual(silent("GET a"), "1")
+        expectEqual(ShardedClient(cluster)("GET a"), Self.full)
+    }
+
     @Test func connectionsCannotHoldTheReserve() throws {
         let cluster = try start(1, reserve: 4)
         expectEqual(ShardedClient(cluster)("CONFIG SET maxclients 1"), "+OK")
