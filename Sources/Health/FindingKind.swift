@@ -88,7 +88,9 @@ package struct FindingKind: Equatable, Sendable {
         advice: "Bring back the shards that are unavailable, and check the links between shards.")
     package static let scriptBusy: FindingKind = FindingKind(
         "script-busy", .critical, impact: "Commands get BUSY until the script ends.",
-        advice: "Wait, or stop it with SCRIPT KILL or FUNCTION KILL.")
+        advice:
+            "Stop it with SCRIPT KILL or FUNCTION KILL. If it has written, wait until it ends or reaches script-max-instructions."
+    )
     package static let requestsStuck: FindingKind = FindingKind(
         "requests-stuck", .critical, impact: "Clients get no reply, and time out.",
         advice: "Resolve its cause. If none is known, read the logs of these nodes and of the leader.")

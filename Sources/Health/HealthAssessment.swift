@@ -83,15 +83,15 @@ package struct HealthAssessment: Sendable {
         if shard.state == .unavailable { return add(.noQuorum, shard, [], "\(name(shard)) has no leader") }
         if shard.nodes.isEmpty { return add(.notVisible, shard, [], "the nodes of \(name(shard)) are not known") }
         if assessWriteQuorum(of: shard) { return }
-        if shard.leader != nil && shard.nodes.allSatisfy({ $0.state == .refusing || $0.state == .down }) {
+        let runsScript: Bool = shard.nodes.contains { $0.report?.busyScriptSeconds ?? 0 > 0 }
+        if shard.leader != nil && !runsScript && shard.nodes.allSatisfy({ $0.state == .refusing || $0.state == .down }) {
             return add(.noNodeServing, shard, [], "no node of \(name(shard)) serves commands")
         }
         guard let voters = shard.best?.voters, !voters.isEmpty else { return }
         if voters.count < 3 {
             return add(.fewVoters, shard, [], "\(name(shard)) has \(voters.count == 1 ? "one voter" : "two voters")")
         }
-        let missing: [Int] = shard.nodes.filter { voters.contains($0.id) && ($0.state == .down || $0.state == .refusing) }.map(
-            \.id)
+        let missing: [Int] = shard.nodes.filter { voters.contains($0.id) && $0.isMissing }.map(\.id)
         if voters.count - missing.count == voters.count / 2 + 1 {
             add(.noRedundancy, shard, missing, "\(name(shard)) has \(voters.count - missing.count) of its \(voters.count) voters")
         }

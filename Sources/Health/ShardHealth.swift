@@ -43,6 +43,13 @@ package struct ShardHealth: Sendable {
         package fileprivate(set) var reason: String = ""
         /// How long ago its peers lost their links to it, if it is down and they know.
         package fileprivate(set) var downSeconds: Int?
+
+        /// Whether a quorum can't count on it. A long script or CLIENT PAUSE keeps out only its clients.
+        var isMissing: Bool {
+            guard state == .refusing, let report else { return state == .down }
+            let votes: Bool = report.outOfService.isEmpty && !report.isDiskStalled && ShardHealth.hasWorkingLeader(report)
+            return !votes || report.busyScriptSeconds == 0 && report.pauseSeconds == 0
+        }
     }
 
     package let id: Int

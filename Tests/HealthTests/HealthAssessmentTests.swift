@@ -256,6 +256,15 @@ import Testing
 
     @Test func whatKeepsClientsOutIsAFinding() {
         check("critical script-busy@1,2,3") { $0.set([1, 2, 3], \.busyScriptSeconds, 6) }
+        // A node that fails the observer's read only because of a script or a pause still votes.
+        check("critical script-busy@1,2,3 node-not-serving@1 node-not-serving@2 node-not-serving@3") {
+            $0.set([1, 2, 3], \.busyScriptSeconds, 6)
+            for index in 0..<3 { $0.nodes[index].problem = "BUSY" }
+        }
+        check("degraded node-not-serving@1 clients-paused@1") {
+            $0.set([1], \.pauseSeconds, 9)
+            $0.nodes[0].problem = "CLIENT PAUSE holds its commands"
+        }
         check("degraded client-limit@1,3") { $0.set([1, 3], \.reachedClientLimit, 50) }
         check("degraded clients-paused@10002") { $0.set([10002], \.pauseSeconds, 1) }
         check("degraded certificate-expiring@1") { $0.set([1], \.authorityExpiry, Self.now + 86_400_000) }

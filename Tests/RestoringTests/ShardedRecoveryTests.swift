@@ -172,10 +172,11 @@ import Testing
         let states = try recover(stopped(cluster))
         let transaction = try #require(states[0].shard?.transactions.coordinator.store.all.first)
         let box = try #require(states[0].shard?.outboxes[ShardID(1)])
-        let other = try #require(TransactionSummary(states[1]))
+        let other = try #require(ShardOutline(states[1])).transactions
         let result = TransactionVerification(
-            home: .init(try #require(TransactionSummary(states[0])), received: [0, 0, 0]),
-            participant: .init(other, received: [box.last, 0, 0]))
+            home: try #require(ShardOutline(states[0])).transactions,
+            participant: .init(
+                id: other.id, coordinated: other.coordinated, shares: other.shares, sent: other.sent, received: [box.last, 0, 0]))
         expectEqual(result.problems, ["transaction \(transaction.id) of shard 0 waits for a vote that shard 1 will never send"])
     }
 

@@ -233,6 +233,9 @@ struct ClusterUp {
             let advice = status.nodes.compactMap { NodeStatus.accessAdvice($0.reason) }
             if let first = advice.first, advice.count >= processes.count {
                 Console.error("the nodes are running but denied access to their status. \(first)\n")
+                if cluster.options.contains(where: { $0.hasPrefix("--reset-user") }) {
+                    Console.error("a reset takes effect only if the cluster has run without the option since the last one\n")
+                }
                 return status
             }
             let loading: [String] = status.nodes.compactMap { node in node.loadingProgress.map { "\(node.id) \($0)" } }

@@ -47,7 +47,8 @@ struct HealthCommand {
         let serving: [Int] = reported.nodes.filter { $0.state == .serving }.map(\.id)
         var failures: [Int: String] = proof.failures
         for node in status.nodes where outage == nil && serving.contains(node.id) && failures[node.id] == nil {
-            failures[node.id] = try HealthCommand.probe(node)
+            let isPaused: Bool = reported.nodes.contains { $0.id == node.id && $0.report?.pauseSeconds ?? 0 > 0 }
+            failures[node.id] = try HealthCommand.probe(node, isPaused: isPaused)
         }
         assessment = status.assessment(failedProbes: failures)
         for node in assessment.nodes {
@@ -62,11 +63,12 @@ struct HealthCommand {
     /// Why a node does not serve a read; nil if it does.
     ///
     /// - Throws: if the user may not read, because that says nothing about the cluster.
-    private static func probe(_ node: NodeStatus) throws(Failure) -> String? {
+    private static func probe(_ node: NodeStatus, isPaused: Bool) throws(Failure) -> String? {
         let reply: Reply
         do throws(Failure) {
             reply = try Connection(to: node.client).ask(["DBSIZE"], deadline: monotonicNow() + readTimeout)
         } catch {
+            if error.isTimeout && isPaused { return "CLIENT PAUSE holds its commands" }
             return error.isTimeout ? "no quorum confirmed a read within \(readTimeout.rawValue / 1_000_000) ms" : error.message
         }
         guard reply.isError, let text = reply.text else { return nil }

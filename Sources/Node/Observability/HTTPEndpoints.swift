@@ -89,6 +89,7 @@ final class HTTPEndpoints: NodeComponent {
         if status == .candidate { return "its shard has not been added" }
         if view.shardLinks?.isOwnShardRefused == true { return "the other shards refuse its shard" }
         if view.users.awaitsOtherShards { return "its shard has not reached all other shards yet" }
+        if view.scripts.isOverdue { return "it is running a long script" }
         if disk.isStuck { return "its disk is full" }
         if view.diskWatch.waitSeconds >= NodeReport.stallSeconds { return "it is stalled: its disk finishes no write" }
         return view.requests.commitWaitSeconds >= NodeReport.stallSeconds ? "it is stalled: its writes don't commit" : nil
