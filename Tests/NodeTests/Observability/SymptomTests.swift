@@ -116,7 +116,7 @@ import Testing
         let cluster = ThreeShards.upgraded(reloads: false)
         func waiting() -> StateMachine? { cluster.shards.map(\.machine).first { $0.shard?.moves.move.phase == .catchingUp } }
         cluster.place("job:*", tag: "a")
-        for _ in 0..<20 { for pair in 0..<9 where waiting() == nil { _ = cluster.deliver(from: pair / 3, to: pair % 3) } }
+        cluster.changeRules { waiting() == nil }
         let (machine, watch) = (try #require(waiting()), MoveWatch())
         watch.stalledSeconds(of: machine, at: Instant(nanoseconds: 0))
         expectEqual(watch.stalledSeconds(of: machine, at: Instant(nanoseconds: 100_000_000_000)), 0)

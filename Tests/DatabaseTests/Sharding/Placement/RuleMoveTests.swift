@@ -143,7 +143,7 @@ import Testing
         cluster.place("q:2", tag: other)
     }
 
-    @Test func stagedWriteToAnUndeclaredKeyTravels() {
+    @Test func scriptWithALargeResultIsUndoneAtAHeldKey() {
         cluster.set("cross-shard-max-bytes", 200)
         beginSeparating(from: "b", to: "a", home: 0)
         cluster.settle()
@@ -155,11 +155,9 @@ import Testing
         cluster.start("eval redis.call('setrange','c',900,1)redis.call('incr','q:2') 2 q:1 c")
         cluster.deliver(from: 0, to: 1)
         cluster.deliver(from: 1, to: 0)
-        #expect(cluster[0].machine.stagedBytes > 0)
-        step(0)
-        expectEqual(phases[0], .draining)
+        expectEqual(cluster[0].machine.stagedBytes, 0)
         cluster.changeRules()
-        expectEqual([failure, cluster[2].run("get q:2"), cluster[1].run("strlen c")], ["", "$1|3", ":901"])
+        expectEqual([failure, cluster[2].run("get q:2"), cluster[1].run("strlen c")], ["", "$1|2", ":0"])
     }
 
     @Test func scriptGetsNoKeyThatHasLeftItsLockedTag() {
