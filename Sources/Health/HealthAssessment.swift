@@ -167,10 +167,7 @@ package struct HealthAssessment: Sendable {
         }
         if report.movePhase.isEmpty { return }
         let peer: Int = report.moveSource == shard.id ? report.moveTarget : report.moveSource
-        let move: String =
-            peer == shard.id
-            ? "the change of the placement rules in shard \(peer)"
-            : "the move from shard \(report.moveSource) to shard \(report.moveTarget)"
+        let move: String = "the move from shard \(report.moveSource) to shard \(report.moveTarget)"
         if shard.state == .available && peer < shards.count && shards[peer].state == .unavailable {
             add(.moveStuck, shard, [], "\(move) waits for shard \(peer)")
         } else if report.moveStalledSeconds >= Self.moveStallSeconds {

@@ -280,8 +280,7 @@ extension DashboardPage {
           const blocks = (style, ranges, top, height) => shape("path", {
             class: style, d: ranges.map(([first, last]) => `M${first} ${top}H${last + 1}v${height}H${first}z`).join("") });
           const lanes = all.health.shards.flatMap((shard) => {
-            const ofSlots = running.filter((move) => move.from !== move.to);
-            const leaving = ofSlots.filter((move) => move.from === shard.id), arriving = ofSlots.filter((move) => move.to === shard.id);
+            const leaving = running.filter((move) => move.from === shard.id), arriving = running.filter((move) => move.to === shard.id);
             const note = leaving.length ? `to ${leaving[0].to} · ` : arriving.length ? `from ${arriving[0].from} · ` : "";
             return [make("span", "quiet", `Shard ${shard.id}`),
               shape("svg", { class: "lane", viewBox: "0 0 16384 10", preserveAspectRatio: "none", "aria-hidden": true },
@@ -290,8 +289,7 @@ extension DashboardPage {
               make("span", "quiet", note && make("b", "moving", note), plural(slotCount(shard.slots), "slot"))];
           });
           const describe = (move) => make("p", "moving",
-            (move.from === move.to ? `Changing the placement rules in shard ${move.from}: ${move.phase}`
-              : `Moving ${/\D/.test(move.slots) ? "slots" : "slot"} ${move.slots.replace(/^(.{40}[^,]*),.*/, "$1,…").replaceAll(",", ", ")} from shard ${move.from} to shard ${move.to}: ${move.phase}`)
+            `Moving ${/\D/.test(move.slots) ? "slots" : "slot"} ${move.slots.replace(/^(.{40}[^,]*),.*/, "$1,…").replaceAll(",", ", ")} from shard ${move.from} to shard ${move.to}: ${move.phase}`
               + (move.phase === "copying" ? `, ${Math.floor(move.permille / 10)} %` : "")
               + (move.keys === undefined ? "." : `, ${plural(move.keys, "key")}, ${bytes(move.bytes)}.`),
             move.failure && [" ", state("warning", `Aborted: ${move.failure}`)]);

@@ -1,5 +1,4 @@
 import Base
-import Database
 import Health
 import Storage
 import Testing
@@ -110,16 +109,6 @@ import Testing
         cluster.skip(milliseconds: 35_000)
         expectEqual(findings(cluster), [])
         #expect(!clients.contains(where: isClosed))
-    }
-
-    @Test func waitingForTheOtherShardsInAChangeOfTheRulesIsNoStall() throws {
-        let cluster = ThreeShards.upgraded(reloads: false)
-        func waiting() -> StateMachine? { cluster.shards.map(\.machine).first { $0.shard?.moves.move.phase == .catchingUp } }
-        cluster.place("job:*", tag: "a")
-        cluster.changeRules { waiting() == nil }
-        let (machine, watch) = (try #require(waiting()), MoveWatch())
-        watch.stalledSeconds(of: machine, at: Instant(nanoseconds: 0))
-        expectEqual(watch.stalledSeconds(of: machine, at: Instant(nanoseconds: 100_000_000_000)), 0)
     }
 
     @Test func aSuspensionOfTheProcessIsNoStall() throws {

@@ -9,11 +9,8 @@ final class MoveWatch {
     private var last: (move: SlotMove, since: Instant)?
 
     /// Takes a sample. A target that is receiving can't tell, because the source may be walking over other keys.
-    /// In a change of the rules, neither can a shard that has finished its own walk.
     @discardableResult func stalledSeconds(of machine: StateMachine, at now: Instant) -> Int {
-        guard let moves = machine.shard?.moves, moves.move.phase != .finished, moves.move.phase != .receiving,
-            !moves.move.isForRules || moves.move.phase != .catchingUp
-        else {
+        guard let moves = machine.shard?.moves, moves.move.phase != .finished, moves.move.phase != .receiving else {
             last = nil
             return 0
         }
