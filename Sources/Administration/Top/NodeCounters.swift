@@ -63,7 +63,7 @@ package struct NodeCounters {
         }
     }
 
-    /// - Parameter samplingSeconds: how long the node goes on sampling keys without another call.
+    /// - Parameter samplingSeconds: how long the node keeps sampling keys without another call.
     init(of address: Address, samplingSeconds: Int) throws(Failure) {
         let deadline = monotonicNow() + .milliseconds(2000)
         let connection: Connection = try Connection(to: address)

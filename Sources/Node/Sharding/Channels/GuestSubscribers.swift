@@ -19,7 +19,7 @@ final class GuestSubscribers {
     }
 
     private let context: NodeContext
-    /// By connection. A closed one stays until the shard is told.
+    /// By connection. A closed one stays until the shard is notified.
     private var subscribers: NumberMap<Subscriber> = NumberMap()
     /// All messages up to this position have been written to the connections.
     private var position: UInt64 = 0
