@@ -57,6 +57,9 @@ struct HotKeyCommands: LocalCommandFamily {
             }
         }
         if !options.tracksTime && !options.tracksBytes { throw Invalid("METRICS no valid metrics passed. Supported: CPU|NET") }
+        if next == 6 && !(options.tracksTime && options.tracksBytes) {
+            throw Invalid("METRICS has an unknown metric. Supported: CPU|NET")
+        }
         while next < arguments.count {
             let (name, value): (ByteView, Int) = (arguments[next], next + 1)
             if value == arguments.count { throw Invalid("syntax error") }

@@ -168,6 +168,7 @@ import Testing
             HOTKEYS START METRICS 2 CPU => -ERR METRICS count does not match number of metric types provided
             HOTKEYS START METRICS 2 CPU CPU => -ERR METRICS CPU defined more than once!
             HOTKEYS START METRICS 1 x => -ERR METRICS no valid metrics passed. Supported: CPU|NET
+            HOTKEYS START METRICS 2 CUP NET => -ERR METRICS has an unknown metric. Supported: CPU|NET
             HOTKEYS START METRICS 1 CPU COUNT 0 => -ERR COUNT must be between 1 and 64
             HOTKEYS START METRICS 1 CPU SAMPLE 0 => -ERR SAMPLE ratio must be positive
             HOTKEYS START METRICS 1 CPU SLOTS 2 1 => -ERR not enough slot numbers provided
