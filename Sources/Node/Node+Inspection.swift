@@ -51,6 +51,13 @@ extension Node {
         return first.leak
     }
 
+    /// Names the components that want another turn at once. It is empty if only `NodeContext.isTurnWanted` is set.
+    package var dueComponents: [String] {
+        var due: DueComponents = DueComponents(isActive: context.lifecycle.isActive, now: context.now.instant)
+        components.forEach(&due)
+        return due.names
+    }
+
     /// What `kvctl health` would get. Unlike KV.STATUS, it does not probe the disk.
     package var healthReport: NodeReport { components.view.report }
 

@@ -103,6 +103,17 @@ struct DiskResult: ComponentVisitor {
     }
 }
 
+/// Finds the components whose deadline has passed.
+struct DueComponents: ComponentVisitor {
+    let isActive: Bool
+    let now: Instant
+    var names: [String] = []
+
+    mutating func apply(to component: some NodeComponent) {
+        if component.deadline <= now || isActive && component.activeDeadline <= now { names.append("\(type(of: component))") }
+    }
+}
+
 /// Finds the first component that reports a leak.
 struct FirstLeak: ComponentVisitor {
     var leak: String?

@@ -274,13 +274,11 @@ final class NodeDriver: Component {
         if machine.turnsWithoutInput > most, machine.disk.isBusy == false {
             let span = time - machine.withoutInputSince
             if span < .milliseconds(UInt64(most / 4)) {
-                let now = machine.clock.now(at: time).instant.nanoseconds
-                let deadline = machine.node?.nextDeadline.nanoseconds ?? 0
-                let raft = machine.node?.raft.nextDeadline.nanoseconds ?? 0
+                let due: [String] = machine.node?.dueComponents ?? []
                 throw Violation(
                     .driverContract,
-                    "node \(machine.id) took \(most) turns in \(span.rawValue / 1000) µs without input: at \(now) its deadline is \(deadline), and Raft's is "
-                        + "\(raft)")
+                    "node \(machine.id) took \(most) turns in \(span.rawValue / 1000) µs without input; these components are due: \(due)"
+                )
             }
             machine.turnsWithoutInput = 0
         }

@@ -141,8 +141,8 @@ final class ConnectionEvents: NodeComponent {
     func outputSent(_ id: ConnectionID) {
         guard let connection = clients.open(id.rawValue) else { return }
         blocked.confirmSent(connection)
-        // `SubscriberCountSender` asks again when it releases the output.
-        if connection.heldForVersion != nil { return }
+        // `SubscriberCountSender` asks again when it releases the output. An abandoned connection's output is discarded, not held.
+        if connection.heldForVersion != nil && !connection.flow.isAbandoned { return }
         // More output is unsent, or `ReplyGate` holds replies that the driver has not seen.
         if !connection.output.isEmpty { return clients.awaitOutput(of: id) }
         if connection.flow.awaitsReader {

@@ -57,6 +57,20 @@ import Testing
         expectEqual(cluster.call("GET b"), "6")
     }
 
+    @Test func outputThatWaitsForAShardCausesNoBusyLoop() throws {
+        let cluster = try start(shards: 3)
+        let client = ShardedClient(cluster)
+        client("HELLO 3", "SETRANGE b 600000 x")
+        cluster.paused = [2]
+        expectEqual(client("SUBSCRIBE news"), "")
+        for _ in 0..<6 { client("GETEX b PERSIST", "GET b", "INCR n{b}") }
+        #expect(cluster.call("GET n{b}") != "6")
+        client.close()
+        cluster.run(milliseconds: 50)
+        expectEqual(client.machine.node?.dueComponents, [])
+        expectEqual(cluster.call("GET n{b}"), "6")
+    }
+
     @Test func aScriptThatIsTriedAsAReadStillWrites() throws {
         let cluster = try start(shards: 1)
         let script = "if ARGV[1] then redis.call('memory', 'usage', 'a') end return redis.call('incr', 'a')"
