@@ -129,6 +129,8 @@ extension ClusterVersion {
     @inlinable package static var earlyCatchUp: Self { seventh }
     /// A new placement rule applies to a key's hash tag, and a change of the rules moves keys.
     @inlinable package static var movingRuleChanges: Self { seventh }
+    /// In a transaction across shards, TIME is the time of the execution and not of the lock.
+    @inlinable package static var currentTimeInShares: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }

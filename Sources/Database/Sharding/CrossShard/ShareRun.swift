@@ -37,6 +37,9 @@ final class ShareRun {
             StateMachine.Item(
                 kind: .transaction, owner: share.client.owner, incarnation: share.client.incarnation,
                 connection: share.client.connection, user: share.user, tracksAccess: share.tracksAccess))
+        // TIME must not precede the writes that other shards made before they locked. And a state file has no clock value
+        // from before its own time, so an earlier TIME would differ between replicas.
+        if execution.clusterVersion >= .currentTimeInShares { execution.origin.clock.raise(to: UInt64(now.microseconds)) }
         execution.origin.setTime(time)
         execution.shard?.isRunningShare = true
         execution.origin.isRun = share.isRun
