@@ -17,6 +17,8 @@ final class ReplacementChecker: Component {
     private var count: Int = 0
     /// A shard's state in an earlier cut, as a backup would have it.
     private var backup: StateMachine?
+    /// The applied index of each shard in that cut.
+    private var backupIndexes: [LogIndex] = []
 
     override init(_ world: World) {
         random = world.randomness.generator(for: .snapshots, of: 72)
@@ -29,6 +31,8 @@ final class ReplacementChecker: Component {
             cut.allSatisfy({ $0.clusterVersion >= .shardReplacement && $0.shard?.knowsAllShards == true }),
             random.chance(1, in: 3)
         else { return }
+        // Snapshots may complete out of order, but a real backup is never newer than the healthy shards.
+        if backup != nil && zip(backupIndexes, cut).contains(where: { $0 > $1.appliedIndex }) { return }
         count += 1
         let lost: ShardID = backup?.shard?.record.shard ?? random.choice(of: options.shards)
         var states: [StateMachine] = []
@@ -36,6 +40,7 @@ final class ReplacementChecker: Component {
         let isCurrent: Bool = backup == nil && random.chance(2, in: 3)
         let source: StateMachine? = isCurrent ? states[lost.rawValue] : backup.take()
         if random.chance(1, in: 2) { backup = try copy(random.choice(of: cut)) }
+        backupIndexes = cut.map(\.appliedIndex)
         let origin: String = isCurrent ? "its own state" : source == nil ? "nothing" : "an earlier snapshot"
         note("shard \(lost) of snapshot \(id) is replaced from \(origin)")
         do throws(Violation) {
