@@ -20,7 +20,7 @@ package final class TLSStream {
     private var checkedPosition: Int = 0
 
     /// The most plaintext that is encrypted ahead of the socket. With the records' overhead it fits a 64 KiB buffer.
-    private static let sealedBytesMax = 3 * tlsRecordBytesMax
+    package static let sealedBytesMax: Int = 3 * tlsRecordBytesMax
 
     package init(_ session: any TLSSession, output: ByteBuffer) {
         self.session = session

@@ -48,6 +48,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     var streams: [(socket: SocketID, stream: TLSStream)?] = []
     /// Streams that have sent their share of a turn and continue in the next.
     private var unfinished: [SocketID] = []
+    /// The streams whose records wait for `sendQueued`, and the buffers that hold their plaintext.
+    private var queuedSends: [(stream: TLSStream, buffer: ByteBuffer)] = []
     /// Decrypted input; one buffer serves all connections.
     private let plaintext = ByteBuffer()
 
@@ -170,11 +172,27 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         }
     }
 
+    /// Only output that is sealed in one step is queued, so that its records are sent completely exactly if the output is.
     package func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {
-        if stream(of: socket) == nil { lower.queueSend(socket, from: buffer) }
+        guard let stream = stream(of: socket) else { return lower.queueSend(socket, from: buffer) }
+        guard !buffer.isEmpty, buffer.count <= TLSStream.sealedBytesMax, !stream.isBlocked, stream.sealedBytes == 0,
+            (try? stream.seal(buffer.count, { buffer.view(at: $0) })) != nil
+        else { return }
+        lower.queueSend(socket, from: stream.output)
+        queuedSends.append((stream, buffer))
     }
 
-    package func sendQueued() -> Int { lower.sendQueued() }
+    package func sendQueued() -> Int {
+        let complete: Int = lower.sendQueued()
+        if !queuedSends.isEmpty { consumeQueued() }
+        return complete
+    }
+
+    @inline(never)
+    private func consumeQueued() {
+        for (stream, buffer) in queuedSends { buffer.consume(stream.takeSentBytes()) }
+        queuedSends.clear()
+    }
 
     package func hasEnded(_ socket: SocketID) -> Bool {
         stream(of: socket)?.session.hasInputEnded == true || lower.hasEnded(socket)

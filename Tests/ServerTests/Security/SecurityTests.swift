@@ -24,6 +24,7 @@ import Testing
     /// A mock socket. The test sets how many bytes it accepts and how many have arrived.
     final class Wire: NetworkBackend {
         var (room, taken, arrived) = (0, 0, 0)
+        var queued: [ByteBuffer] = []
         func send(_ socket: SocketID, from buffer: ByteBuffer) -> SendOutcome {
             let count = min(room - taken, buffer.count)
             buffer.consume(count)
@@ -37,8 +38,8 @@ import Testing
         func listen(on socket: BoundSocket, purpose: SocketPurpose) {}
         func watch(_ descriptor: Int32, purpose: SocketPurpose) {}
         func dial(_ address: SocketAddress, deadline: Instant) -> SocketID { SocketID(packed: 0) }
-        func queueSend(_ socket: SocketID, from buffer: ByteBuffer) {}
-        func sendQueued() -> Int { 0 }
+        func queueSend(_ socket: SocketID, from buffer: ByteBuffer) { queued.append(buffer) }
+        func sendQueued() -> Int { exchange(&queued, with: []).count { send(SocketID(packed: 0), from: $0) == .sent } }
         func hasEnded(_ socket: SocketID) -> Bool { false }
         func setReading(_ socket: SocketID, enabled: Bool) {}
         func setKeepalive(_ socket: SocketID, seconds: Int32) {}
@@ -88,6 +89,21 @@ import Testing
             expectEqual(send(replies, room: room), .blocked)
             #expect(replies.passed == room / record * tlsRecordBytesMax && wire.taken == room)
         }
+    }
+
+    @Test(arguments: [0, 1, 2]) func queuedOutputIsSentOnceAndConsumedByRecords(records: Int) {
+        replies.truncate(to: 2 * tlsRecordBytesMax)
+        wire.room = records * record + 1
+        for _ in 0..<2 { layer.queueSend(socket, from: replies) }
+        expectEqual([layer.sendQueued(), replies.passed], [records / 2, records * tlsRecordBytesMax])
+        expectEqual(send(replies, room: .max), .sent)
+        #expect(replies.isEmpty && wire.taken == 2 * record)
+    }
+
+    @Test func longOrHeldOutputIsNotQueued() {
+        wire.room = .max
+        for buffer in [replies, ByteBuffer()] { layer.queueSend(socket, from: buffer) }
+        expectEqual([layer.sendQueued(), wire.taken], [0, 0])
     }
 
     @Test func bytesCountAsArrivedWhenTheirWholeRecordHasArrived() {
