@@ -67,6 +67,7 @@ final class DiskSpace: NodeComponent {
         if lacksSegment && free > own.needed + UInt64(segmentBytes) { checkAt = context.now.instant }
         dropSnapshotPartsForReserve()
         store.logAllowance = logAllowance
+        store.logSpaceBytes = spareBytes + disk.log.diskBytes - replica.usedMemory
         evaluate()
     }
 

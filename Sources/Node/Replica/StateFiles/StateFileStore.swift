@@ -6,6 +6,9 @@ import Storage
 /// The state files on this node's disk, and any known damage to the log. The saver, sender, fetcher, verifier and compactor share
 /// this state.
 final class StateFileStore {
+    /// The most that `roomyLogBytes` can be. Two such intervals and the growth during a save fit into the GiB of docs/guides/sizing.md.
+    private static let roomyLogBytesMax: Int = 256 << 20
+
     private let context: NodeContext
     private let disk: Disk
     private let replica: Replica
@@ -35,6 +38,8 @@ final class StateFileStore {
     private(set) var replay: ReplayCost
     /// The log that one file's interval may take on top of a fixed amount. `DiskSpace` sets it with each measurement.
     var logAllowance: Int?
+    /// The disk space that the log has, or could take without touching any reserve; set with `logAllowance`.
+    var logSpaceBytes: Int = 0
     /// The size of the data in the last two files that this incarnation has written.
     private var savedDataBytes: [Int] = []
     /// The file that the newest one has displaced, until its removal has completed.
@@ -94,7 +99,14 @@ final class StateFileStore {
     var logBytesMax: Int {
         let scaled: Int = min(newest?.byteCount ?? 0, (logAllowance ?? .max) / 11 * 8)
         let usual: Int = max(context.options.stateFiles.logBytesMin, scaled)
-        return usual + usual / 8 * Int(context.id.rawValue % 4)
+        return max(usual, roomyLogBytes) + usual / 8 * Int(context.id.rawValue % 4)
+    }
+
+    /// Saving a small state after each `logBytesMin` takes up to a quarter of the CPU time under large writes. So the log may grow to
+    /// 16 times the file where the disk has much room, unless the operator has asked for a short log.
+    private var roomyLogBytes: Int {
+        if context.options.stateFiles.logBytesMin < StateFileOptions().logBytesMin { return 0 }
+        return min(16 * (newest?.byteCount ?? 0), logSpaceBytes / 8, StateFileStore.roomyLogBytesMax)
     }
 
     /// How much the log may grow while a file is written and verified.

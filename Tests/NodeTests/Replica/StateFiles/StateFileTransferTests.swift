@@ -275,6 +275,21 @@ import Testing
         expectEqual(sizes, [[72, 90], [80, 100], [88, 110]])
     }
 
+    /// All sizes are in MiB. The node with id 1 adds an eighth of the configured size.
+    @Test(arguments: [
+        (file: 32, free: 9_000, configured: 64, log: 264), (file: 8, free: 9_000, configured: 64, log: 136),
+        (file: 1, free: 9_000, configured: 64, log: 72), (file: 32, free: 400, configured: 64, log: 72),
+        (file: 32, free: 9_000, configured: 8, log: 9),
+    ])
+    func aSmallStateIsSavedLessOftenOnALargeDisk(_ row: (file: Int, free: Int, configured: Int, log: Int)) throws {
+        let bench: Bench = try Bench(id: 1) { $0.stateFiles.logBytesMin = row.configured << 20 }
+        let parts: ReplicaComponents = bench.components.replication
+        parts.store.replaceAll(
+            with: StateFile(name: FileName("a"), fileID: 1, index: LogIndex(1), term: Term(1), byteCount: row.file << 20))
+        parts.space.measured(free: UInt64(row.free) << 20, fileSystem: 1)
+        expectEqual(parts.store.logBytesMax >> 20, row.log)
+    }
+
     @Test func aFileWaits100MillisecondsForAFreeView() throws {
         let bench = try Bench()
         let (store, saver) = (bench.components.replication.store, bench.components.files.saver)
