@@ -140,6 +140,16 @@ final class ClientConnection {
         if input.isEmpty { _ = input.reserve(min(bytes, 64 << 10)) }
     }
 
+    /// Grows `input` towards the size of its incomplete command in few steps, because each step copies what has arrived. The
+    /// announced size alone earns no memory: a step is in proportion to the bytes received.
+    @inline(never)
+    func growInput(adding bytes: Int, account: MemoryAccount) {
+        let received: Int = input.count + bytes
+        if received <= input.capacity || account.isTight { return }
+        let wanted: Int = min(neededInputBytes, 16 * received, account.shareBytes / 8)
+        if wanted > received { _ = input.reserve(wanted - input.count) }
+    }
+
     /// How many of `bytes` the incomplete command in `input` needs, if much more follows. The dispatcher takes them first, so
     /// that it can parse the rest in place instead of copying it to `input`.
     @inline(__always)

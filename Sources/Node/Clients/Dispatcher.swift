@@ -85,6 +85,7 @@ final class Dispatcher {
             let consumed: Int = dispatchCommands(connection, bytes)
             if !connection.isClosing { connection.input.append(bytes.dropFirst(consumed)) }
         } else {
+            connection.growInput(adding: bytes.count, account: context.account)
             connection.input.append(bytes)
             dispatchBufferedCommands(connection)
         }

@@ -110,6 +110,25 @@ import Testing
         }
     }
 
+    @Test func theInputOfALongCommandGrowsInFewStepsAndIsGivenBack() throws {
+        let cluster: MiniCluster = try MiniCluster(1)
+        let machine: MiniCluster.Machine = cluster.machines[cluster.elect()]
+        let client: ConnectionID = cluster.connect(machine)
+        let input: ByteBuffer = try #require(machine.node?.components.clients.table[client]).input
+        let part: String = String(repeating: "v", count: 32 << 10)
+        cluster.send("*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$\(3 << 20)\r\n", client, machine)
+        var capacities: Set<Int> = []
+        for _ in 0..<96 {
+            cluster.send(part, client, machine)
+            capacities.insert(input.capacity)
+            #expect(input.capacity <= 32 * input.count)
+        }
+        cluster.send("\r\n", client, machine)
+        cluster.run(milliseconds: 5)
+        expectEqual(cluster.take(client, machine), "+OK\r\n")
+        #expect(capacities.count <= 3 && input.capacity <= 1024)
+    }
+
     @Test(arguments: [5000, 16_400, 40_000, 64 << 10]) func pipelinedCommandsMayBeSplitAnywhere(readBytes: Int) throws {
         let cluster = try MiniCluster(1)
         let machine = cluster.machines[cluster.elect()]
