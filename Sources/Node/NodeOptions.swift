@@ -115,9 +115,9 @@ package struct NodeLimits: Sendable {
     package var commandBytesMax = 576 << 20
     /// Commands queued between MULTI and EXEC, summed over all clients of the node.
     package var queuedBytesMax = 1 << 30
-    /// A command with more argument bytes than this goes through the log in fragments.
+    /// A command with more argument bytes than this goes through the log in fragments (`LargeCommands`).
     package var unfragmentedBytesMax = 1 << 20
-    /// The size of a fragment. Other clients' commands wait for the disks to write one or two fragments.
+    /// The size of a fragment while other clients are active. Their commands wait for the disks to write one or two fragments.
     package var fragmentBytesMax = 256 << 10
     /// No further fragment is proposed while this many bytes are in flight.
     package var fragmentWindowBytes = 512 << 10

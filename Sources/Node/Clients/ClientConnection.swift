@@ -42,6 +42,8 @@ final class ClientConnection {
     var activity: CommandActivity
     var idleTimer: IdleTimer = IdleTimer()
     var waitMark: WaitMark?
+    /// Equals `activity.lastCommandAt` while its last command is a large one (`LargeCommands`).
+    var largeCommandAt: Instant?
     var login: Login = Login()
     var reads: HeldReads = HeldReads()
     var runs: RunState = RunState()

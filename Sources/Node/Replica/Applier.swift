@@ -92,7 +92,11 @@ final class Applier: NodeComponent {
         var count: Int = 0
         let (sessionCount, version): (Int, ClusterVersion) = (machine.sessionCount, machine.clusterVersion)
         for entry in batch {
+            let before: UInt64 = context.statistics.clientCommandsApplied
             if !apply(entry, to: machine, sink) { break }
+            if machine.current.owner != context.id && context.statistics.clientCommandsApplied != before {
+                proposer.remoteWriteAt = context.now.instant
+            }
             if case .empty = entry.kind { upgrader.raiseVersionIfSupported() }
             if case .command = entry.kind { replica.stampedTerm = entry.term }
             count += 1

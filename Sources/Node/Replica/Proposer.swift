@@ -16,6 +16,8 @@ final class Proposer: NodeComponent {
     /// The last term in which this node sent its commands to itself.
     private var ledTerm: Term?
     private(set) var lease: DeliveryLease = DeliveryLease()
+    /// When an applied entry last ended with a command of another node's client (`LargeCommands`).
+    var remoteWriteAt: Instant?
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder) {
         self.context = context
