@@ -30,6 +30,9 @@ package struct Model: Sendable {
     package private(set) var parameters: [String: String] = [:]
     package internal(set) var data: Databases = Databases()
     package internal(set) var watches: Watches = Watches()
+    package internal(set) var writes: KeyWrites = KeyWrites()
+    /// The clients whose operations go back to their nodes.
+    var bounced: Set<ClientID> = []
     var onceReplies: [Once.ID: Once.Stored] = [:]
     var scripts: Scripts = Scripts()
     package private(set) var users: Users = Users()
@@ -66,6 +69,8 @@ package struct Model: Sendable {
         for item in entry.items {
             blocking.lastItems[item.client.node] = (item.client.incarnation, item.number)
             switch item.content {
+            case .operation where bounced.contains(item.client): continue
+            case .internalCommand(35, let arguments): takeWatches(arguments, from: item)
             case .operation(let operation, let userID):
                 let answer: Answer? = execute(operation, by: item.client, userID: userID)
                 outputs.append((item.client, .executed(operation, answer)))
@@ -102,7 +107,7 @@ package struct Model: Sendable {
             case .command(let words): [words]
             case .transaction(let commands, let watches, let onceID): watches || onceID != nil ? [["EXEC"]] : commands
             }
-        guard commands.allSatisfy(isReadOnly) else { return nil }
+        guard commands.allSatisfy(isReadOnly) || isLocalWatch(operation) else { return nil }
         var copy: Model = self
         copy.data.bypassesLog = true
         // DISCARD and EXECABORT end a connection's watches at once, but the log removes them later.
@@ -179,7 +184,10 @@ package struct Model: Sendable {
         case 18: markAbsent(arguments.map(\.number))
         case 19: markPresent(sender.node)
         case 20: endIncarnations(of: sender.node, before: sender.incarnation + 1)
+        case 21: if blocking.waiters.contains(where: { $0.client == client(0) }) { bounced.insert(client(0)) }
+        case 32 where arguments.count == 2 || bounced.contains(client(0)): watches.break(client(0))
         case 32: watches.remove { $0 == client(0) }
+        case 203: bounced.remove(client(0))
         case 79: scripts.cache(arguments[0].text)
         case 96: clusterVersion = max(clusterVersion, arguments[0].number)
         case 97: endIncarnations(of: arguments[0].number, before: .max)
@@ -191,6 +199,7 @@ package struct Model: Sendable {
     private mutating func disconnect(_ client: ClientID) {
         removeSubscribers { $0 == client }
         removeBlockedClients(as: .requeued) { $0 == client }
+        bounced.remove(client)
         watches.remove { $0 == client }
     }
 
@@ -210,6 +219,7 @@ package struct Model: Sendable {
     mutating func takeChanges(by writer: ClientID? = nil) {
         for change in data.changes {
             watches.note(change, data)
+            writes.note(change, data, at: index)
             blocking.note(change)
             announce(change, by: writer)
         }

@@ -13,8 +13,9 @@ package struct Blocking: Sendable {
     /// Elements that were popped for a client, until its node confirms that it has sent them.
     package struct Delivery: Sendable {
         package var client: ClientID
-        /// The entry that popped them. An entry pops at most once for a client.
+        /// The entry that popped them, and how many deliveries came before.
         package var entry: UInt64
+        package var ordinal: Int
         package var answer: Answer
         /// The number by which its node confirms it. The log doesn't say which number a delivery gets.
         package var id: UInt64?
@@ -43,6 +44,7 @@ package struct Blocking: Sendable {
     package internal(set) var waiters: [Waiter] = []
     /// Oldest first.
     package internal(set) var deliveries: [Delivery] = []
+    var deliveryCount: Int = 0
     package internal(set) var absentNodes: Set<UInt64> = []
     /// What the last entry did to deliveries.
     package internal(set) var events: [(event: Event, delivery: Delivery)] = []

@@ -7,7 +7,9 @@ extension Model {
             // KV.ONCE keeps the reply for the client's retry, so its elements are never requeued.
             if caller.once == nil, let undo = Model.undo(words, answer) {
                 let delivery: Blocking.Delivery = Blocking.Delivery(
-                    client: caller.client, entry: index, answer: answer, database: caller.database, undo: undo)
+                    client: caller.client, entry: index, ordinal: blocking.deliveryCount, answer: answer,
+                    database: caller.database, undo: undo)
+                blocking.deliveryCount += 1
                 blocking.deliveries.append(delivery)
                 blocking.events.append((.popped, delivery))
             }
@@ -102,10 +104,12 @@ extension Model {
 
     // MARK: deliveries and absent nodes
 
-    /// Tells the model which number the product has given to a delivery.
-    package mutating func identifyDelivery(of entry: UInt64, to client: ClientID, as id: UInt64) {
-        guard let place = blocking.deliveries.firstIndex(where: { $0.entry == entry && $0.client == client }) else { return }
+    /// Tells the model which number the product has given to the next delivery of an entry. Returns false if it has no such delivery.
+    @discardableResult package mutating func identifyDelivery(of entry: UInt64, to client: ClientID, as id: UInt64) -> Bool {
+        guard let place = blocking.deliveries.firstIndex(where: { $0.entry == entry && $0.client == client && $0.id == nil })
+        else { return false }
         blocking.deliveries[place].id = id
+        return true
     }
 
     /// Removes the blocked commands of clients that are gone, and requeues what was popped for them.

@@ -27,11 +27,14 @@ package struct LogDecoder: Sendable {
         _ = try reader.fixed(1)
         var entry: LogEntry = LogEntry(index: index, term: term, time: Int(truncatingIfNeeded: try reader.fixed(8)), items: [])
         _ = try reader.fixed(8)
-        while !reader.rest.isEmpty { try decodeBatch(&reader, into: &entry.items) }
+        var decodedCount: Int = 0
+        while !reader.rest.isEmpty { try decodeBatch(&reader, into: &entry.items, &decodedCount) }
         return entry
     }
 
-    private mutating func decodeBatch(_ reader: inout Reader, into items: inout [LogEntry.Item]) throws(Malformed) {
+    private mutating func decodeBatch(_ reader: inout Reader, into items: inout [LogEntry.Item], _ decodedCount: inout Int)
+        throws(Malformed)
+    {
         var client: ClientID = ClientID(node: try reader.fixed(4), incarnation: try reader.fixed(8), connection: 0)
         let (first, count): (UInt64, UInt64) = (try reader.fixed(8), try reader.fixed(4))
         var batch: Reader = Reader(rest: try reader.take(try reader.fixed(4)))
@@ -45,6 +48,7 @@ package struct LogDecoder: Sendable {
         }
         for number in first..<first + count {
             var item: RawItem = try batch.item()
+            decodedCount += 1
             if number != sender.lastNumber + 1 { continue }
             sender.lastNumber = number
             if item.kind == 1 { sender.fragments = [] }
@@ -54,7 +58,9 @@ package struct LogDecoder: Sendable {
                 item = try whole.item()
             }
             client.connection = item.connection
-            items.append(LogEntry.Item(client: client, number: number, content: try LogDecoder.content(of: item)))
+            items.append(
+                LogEntry.Item(
+                    client: client, number: number, content: try LogDecoder.content(of: item), isFirst: decodedCount == 1))
         }
         senders[client.node] = sender
     }

@@ -17,6 +17,8 @@ package struct LogEntry: Sendable {
         /// Its number within the node's incarnation.
         package var number: UInt64
         package var content: Content
+        /// No other item precedes it in its entry, not even a repeated one.
+        package var isFirst: Bool = false
     }
 
     package var index: UInt64

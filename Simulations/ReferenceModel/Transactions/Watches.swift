@@ -47,6 +47,12 @@ package struct Watches: Sendable {
 
     func exist(of client: ClientID) -> Bool { intact[client] != nil || broken.contains(client) }
 
+    mutating func `break`(_ client: ClientID) {
+        intact[client] = nil
+        broken.insert(client)
+        changeCount += 1
+    }
+
     mutating func remove(where isGone: (ClientID) -> Bool) {
         for client in clients where isGone(client) {
             intact[client] = nil

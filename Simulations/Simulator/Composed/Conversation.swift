@@ -104,6 +104,7 @@ final class Conversation {
     /// Returns what the store has executed for the command, if anything.
     private func compareWithModel(_ received: TypedReply?, for request: Request) throws(Violation) -> (StoreOperation, Bool)? {
         guard let client = link.clientID else { unreachable("a node has accepted a connection that it answers") }
+        defer { if !session.isWatching { timeline.inbox(of: client).localWatches = [] } }
         switch session.route(request.words) {
         case .local(let answer):
             try compare(received, with: answer, request)
@@ -113,15 +114,18 @@ final class Conversation {
             if received != nil && request.words.last != "KILL" { login.isConfirmed = true }
             let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
             guard case (.executed(operation, let answer), let version)? = inbox.outputs.first else {
+                if try takeLocalAbort(received, operation, request, inbox) { return nil }
                 if let received {
                     try compareRead(received, operation, request, by: client, before: inbox.outputs.first)
                 } else {
                     try checkUnlogged(request)
                 }
+                noteLocalWatches(operation, request, isCertain: received != nil, inbox)
                 return (operation, false)
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
+            try checkLocalWatches(operation, answer, at: version, request, inbox)
             session.noteExecuted(operation, answer)
             if let answer {
                 try compare(received, with: firstReply(of: answer, to: request.words), request)

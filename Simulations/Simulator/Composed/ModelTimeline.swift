@@ -23,6 +23,8 @@ final class ModelTimeline: Component {
     private(set) var hasLostContact: Bool = false
 
     var users: UserHistory = UserHistory()
+    /// The delivery ids that the model has been told.
+    private var identified: Set<UInt64> = []
 
     /// What the model has produced for one connection and its client has not received yet.
     final class Inbox {
@@ -33,6 +35,8 @@ final class ModelTimeline: Component {
         var remainder: ArraySlice<Words>?
         /// The number of the last link that a node has accepted with this id.
         var linkNumber: Int?
+        /// The watches that its node keeps outside the log.
+        var localWatches: [LocalWatch] = []
     }
 
     override init(_ world: World) {
@@ -51,8 +55,14 @@ final class ModelTimeline: Component {
         return inbox
     }
 
+    /// The keys that any client watches outside the log, in ascending order.
+    func locallyWatchedKeys(in database: Int) -> [String] {
+        inboxes.values.flatMap(\.localWatches).filter { $0.latest.database == database }.map(\.latest.name).sorted()
+    }
+
+    /// Call with the ids of one entry and client in ascending order.
     func identifyDelivery(of entry: UInt64, to client: ClientID, as id: UInt64) {
-        latest.identifyDelivery(of: entry, to: client, as: id)
+        if !identified.contains(id) && latest.identifyDelivery(of: entry, to: client, as: id) { identified.insert(id) }
     }
 
     /// The state as of an entry; nil if the model has forgotten it or not reached it.

@@ -5,7 +5,10 @@ final class TransactionFeature: Component, Feature {
     static let name: String = "multi"
 
     func drawStep(_ draw: Draw) -> [Words] {
-        if draw.conversation.session.isWatching && draw.oneIn(3) { return Self.block(draw) + [["EXEC"]] }
+        if draw.conversation.session.isWatching && draw.oneIn(3) {
+            // The node can't have seen a change that is pipelined with EXEC.
+            return (draw.oneIn(3) ? change(watchedKey(draw) ?? draw.anyKey(), draw) : []) + Self.block(draw) + [["EXEC"]]
+        }
         switch draw.number(0...13) {
         case 0...2: return [watch(draw)]
         case 3: return [watch(draw)] + Self.block(draw) + [["EXEC"]]
@@ -29,12 +32,16 @@ final class TransactionFeature: Component, Feature {
         let watches: Watches = draw.model.watches
         guard let client = draw.conversation.link.clientID, draw.oneIn(2) else { return nil }
         if draw.conversation.session.isWatching {
-            let mayExpire: Bool = watches.mayExpire(of: client) && !draw.isReaction
-            return mayExpire || !watches.areIntact(of: client, draw.model.data) ? [["MULTI"], ["EXEC"]] : nil
+            let local: [WatchStart] = draw.conversation.timeline.inbox(of: client).localWatches.map(\.latest)
+            let mayExpire: Bool = (watches.mayExpire(of: client) || local.contains(where: \.mayExpire)) && !draw.isReaction
+            let areIntact: Bool =
+                local.isEmpty
+                ? watches.areIntact(of: client, draw.model.data) : !local.contains(where: draw.model.hasChanged)
+            return mayExpire || !areIntact ? [["MULTI"], ["EXEC"]] : nil
         }
         if !draw.isReaction { return phase == .safety && options.planted == nil && draw.oneIn(10) ? [watch(draw)] : nil }
         guard let key = watchedKey(draw) else { return nil }
-        let isShared: Bool = watches.keys(in: draw.conversation.session.database).count { $0 == key } > 1
+        let isShared: Bool = watchedKeys(draw).count { $0 == key } > 1
         return draw.oneIn(4) == isShared ? [["WATCH", key]] : change(key, draw)
     }
 
@@ -44,8 +51,13 @@ final class TransactionFeature: Component, Feature {
         if reply == .null { world.statistics.lostWatches += 1 }
     }
 
+    private func watchedKeys(_ draw: Draw) -> [String] {
+        let database: Int = draw.conversation.session.database
+        return draw.model.watches.keys(in: database) + draw.conversation.timeline.locallyWatchedKeys(in: database)
+    }
+
     private func watchedKey(_ draw: Draw) -> String? {
-        let keys: [String] = draw.model.watches.keys(in: draw.conversation.session.database)
+        let keys: [String] = watchedKeys(draw)
         return keys.isEmpty ? nil : draw.choice(keys)
     }
 

@@ -77,6 +77,7 @@ extension ListCommands {
         execution.notify(.list, "ltrim", key)
         if range.count == list.count {
             // Nothing is removed, but watches on the key are still invalidated, as in Redis.
+            if execution.clusterVersion >= .localWatches { return execution.changed(list, at: key) }
             if execution.clusterVersion >= .exactKeyEvents { execution.noteChange(key) }
             return
         }

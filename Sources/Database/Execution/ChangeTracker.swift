@@ -3,6 +3,7 @@ struct ChangeTracker {
     private(set) var count: UInt64 = 0
     private(set) var observers: Observers = []
     private(set) var audit: ChangeAudit?
+    var barriers: VersionBarriers = VersionBarriers()
 
     @inline(__always)
     mutating func countChange() { count += 1 }

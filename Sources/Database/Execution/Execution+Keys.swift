@@ -71,6 +71,7 @@ extension Execution {
         noteChange(ofAll: keyspaces[first])
         noteChange(ofAll: keyspaces[second])
         databaseSet.swap(first, second)
+        for number in [first, second] { raiseVersionBarrier(of: number, to: changes) }
         swapPendingDeliveries(first, second)
     }
 

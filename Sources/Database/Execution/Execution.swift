@@ -449,7 +449,11 @@ import Structures
         _ key: ByteView, entry: StoredKey?, byteCount: Int, writing range: Range<Int>, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
         if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: range, self) }
-        if isChange || clusterVersion < .exactKeyEvents { noteChange(key) }
+        if isChange || clusterVersion < .exactKeyEvents {
+            noteChange(key)
+        } else {
+            raiseVersionBarrier(of: database, to: changes + 1)
+        }
         if entry == nil { notify(.new, "new", key) }
         if let entry {
             let stamp = stamp()

@@ -161,6 +161,7 @@ extension StateMachine {
         }
         if let next = execution.origin.clock.serializedValue(at: time) { recorded.append((CommandClock.serializedName, next)) }
         if causalMark > time { recorded.append((CausalMark.serializedName, Int(causalMark.microseconds))) }
+        recorded += execution.changeTracker.barriers.serialized
         return recorded
     }
 
@@ -201,6 +202,7 @@ extension StateMachine {
             if name.equals(ByteView(CommandClock.serializedName)), execution.origin.clock.raise(to: UInt64(bitPattern: value)) {
                 continue
             }
+            if execution.changeTracker.barriers.restore(name, value) { continue }
             guard let parameter = ClusterParameter.named(name), parameter.range.contains(value) else {
                 throw .bad("a parameter is unknown, or its value is out of range")
             }

@@ -5,7 +5,7 @@ struct ExpiryQuota {
     private static let chargedBytesPerStep: Int = 128
 
     /// `Execution.changes` and `MemoryBudget.charged` before the entry's commands.
-    private var changes: UInt64
+    private(set) var changes: UInt64
     private var charged: Int
     /// From `InternalCommand.expiryStep`.
     var requestedSteps: Int = 0

@@ -214,7 +214,7 @@ extension StateMachine {
         if command.runsScript || command.work == .sort { return true }
         switch command.placement {
         case .firstKey: return isDue(arguments[1], database, by: wall)
-        case .keys: return (command.keys(in: arguments) ?? []).contains { isDue(arguments[$0.index], database, by: wall) }
+        case .keys, .watch: return (command.keys(in: arguments) ?? []).contains { isDue(arguments[$0.index], database, by: wall) }
         case .slot, .allShards, .ownerOfAllKeys, .namedShard: return true
         default: return false
         }

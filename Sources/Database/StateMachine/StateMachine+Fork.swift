@@ -8,6 +8,10 @@ package struct ItemReferences {
     fileprivate var user: [UInt8]?
     /// For `InternalCommand.deliveriesConfirmed`: the client of each delivery.
     fileprivate var confirmed: [ClientReference]?
+    /// For `InternalCommand.watchesHandedOver`.
+    fileprivate var verdict: WatchHandover.Verdict?
+    /// For `InternalCommand.popFollows`: whether the next command is bounced.
+    fileprivate var bouncesPop: Bool?
 }
 
 /// For a restore that applies a log to a second state, without some of its commands. A node never uses this.
@@ -22,6 +26,10 @@ extension StateMachine {
                     ? execution.pendingDeliveryClient(arguments[index].integer(at: 0, as: UInt64.self)) : nil
             }
         }
+        if current.kind == .internalCommand && InternalCommand.watchesHandedOver.isNamed(by: arguments[0]) {
+            references.verdict = WatchHandover(arguments).map(verdict(on:))
+        }
+        references.bouncesPop = poppingClient.map(isWaiting)
         return references
     }
 
@@ -36,11 +44,25 @@ extension StateMachine {
             }
             return
         }
+        if let verdict = references.verdict {
+            skipItem()
+            return applyWatchHandover(verdict: verdict)
+        }
+        if references.bouncesPop == true, let client = poppingClient { execution.indexes.bounces.add(client, execution) }
         if item.user != 0 {
             item.user = references.user.flatMap { users[name: $0]?.id } ?? .max
             execution.origin.setItem(item)
         }
         executeForOtherNode(discarding: reply)
+    }
+
+    /// Nil unless the current item is an `InternalCommand.popFollows`.
+    private var poppingClient: ClientReference? {
+        guard current.kind == .internalCommand, InternalCommand.popFollows.isNamed(by: arguments[0]), arguments.count == 2,
+            arguments[1].count == 8
+        else { return nil }
+        return ClientReference(
+            owner: current.owner, incarnation: current.incarnation, connection: arguments[1].integer(at: 0, as: UInt64.self))
     }
 
     /// Passes over the current item. Its number counts as applied, so its node's later items still execute.

@@ -14,8 +14,8 @@ extension StateMachine {
     /// The number of hashes with field TTLs in a database.
     package func expiringHashCount(_ database: Int) -> Int { execution.keyspaces[database].fieldExpiries?.count ?? 0 }
 
-    /// The number of keys that clients watch, in the whole cluster.
-    package var watchedKeyCount: Int { execution.indexes.watches.keyCount }
+    /// The number of keys with a replicated watch, plus those with a local one.
+    package var watchedKeyCount: Int { execution.indexes.watches.keyCount + execution.indexes.localWatches.keyCount }
 
     /// The average TTL, in milliseconds, of a database's keys that have one.
     package func averageTTL(_ database: Int) -> Int64 {
@@ -60,6 +60,7 @@ extension StateMachine {
     package func checkAccounting() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }
         execution.indexes.watches.checkInvariants()
+        execution.indexes.localWatches.checkInvariants()
         execution.indexes.sizes.checkInvariants(execution.system)
     }
 

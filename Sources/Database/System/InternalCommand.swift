@@ -18,6 +18,9 @@ package enum InternalCommand: UInt8, Sendable {
     case nodeReturned = 19
     /// The sender is shutting down, and all its connections are closed.
     case incarnationEnds = 20
+    /// Stands between two pipelined blocking commands, and has the second bounced if the first has blocked. Argument: the
+    /// connection's id (UInt64). Since version 7.
+    case popFollows = 21
     /// A connection of the sender's current incarnation dropped its watches. Argument: its id (UInt64). In a shard, a second
     /// argument makes its next transaction abort instead.
     case unwatched = 32
@@ -25,6 +28,8 @@ package enum InternalCommand: UInt8, Sendable {
     case expiryStep = 33
     /// The sender's reads use keys that are due, so the leader must not batch expiries for a while.
     case expiryObserved = 34
+    /// Makes the watches that the sender has kept for a connection replicated (`WatchHandover`). Since version 7.
+    case watchesHandedOver = 35
     /// Reads missed some keys (for `keymiss` events). Arguments: the database (one byte) and the keys.
     case keysMissed = 48
     /// Whether the sender has clients with client-side caching (1 or 0), and so must learn of every commit at once.
@@ -151,6 +156,7 @@ extension StateMachine {
         if internalCommand == .scriptUsed { return takeScriptUse() }
         if internalCommand == .evict { return applyEvictions() }
         if internalCommand == .keysMissed { return applyMissedKeys() }
+        if internalCommand == .watchesHandedOver { return applyWatchHandover() }
         if internalCommand == .subscriberNamed { return applySubscriberName() }
         if internalCommand == .firstUsers || internalCommand == .usersLoaded {
             return applyUsers(arguments, areInitial: internalCommand == .firstUsers, reply)
@@ -204,6 +210,11 @@ extension StateMachine {
             budget.wholeBytesMax = numbers.count >= 4 ? Int(min(numbers[3], 16 << 20)) : nil
             budget.checkBytes = numbers.count == 5 ? Int(min(numbers[4], 16 << 20)) : nil
             shard?.moves.step(of: numbers[0], budget, execution)
+        case .popFollows:
+            // In a shard, the first may be waiting for a lock, and block later.
+            if numbers.count == 1 && clusterVersion >= .pipelinedPops && (shard != nil || isWaiting(client(numbers[0]))) {
+                execution.indexes.bounces.add(client(numbers[0]), execution)
+            }
         case .relayQuery: answerRelayQuery(numbers)
         case .ruleStep where numbers.count == 2:
             RuleChanger(execution).step(of: numbers[0], visits: Int(min(numbers[1], 1 << 20)))
@@ -254,7 +265,7 @@ extension StateMachine {
             if numbers.count == 1 && clusterVersion >= .distinctCommandTimes { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
         case .extendScriptQuota, .killScript: return
-        case .resetUsers, .subscriberCounts: return
+        case .resetUsers, .subscriberCounts, .watchesHandedOver: return
         // The node handles these itself: digests are not part of the replicated state.
         case .digestRequested, .digestComputed: return
         case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,

@@ -6,6 +6,8 @@ struct SystemIndexes {
     let waiters: WaiterIndex
     let pendingDeliveries: PendingDeliveries = PendingDeliveries()
     let watches: WatchTable
+    /// The watches that only this node has. They have no system keys.
+    let localWatches: WatchTable
     let onceReplies: OnceReplyStore = OnceReplyStore()
     let placement: PlacementStore = PlacementStore()
     let namedSubscribers: NamedSubscribers = NamedSubscribers()
@@ -21,6 +23,7 @@ struct SystemIndexes {
     init(seed: UInt64) {
         waiters = WaiterIndex(seed: seed)
         watches = WatchTable(seed: seed)
+        localWatches = WatchTable(seed: seed)
     }
 }
 

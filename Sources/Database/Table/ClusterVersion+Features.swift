@@ -115,6 +115,10 @@ extension ClusterVersion {
     // MARK: Version 7
 
     @inlinable package static var logPositionTransactionIDs: Self { seventh }
+    /// A node keeps its clients' watches itself, and hands them over with EXEC.
+    @inlinable package static var localWatches: Self { seventh }
+    /// A connection's blocking commands may follow each other in one entry.
+    @inlinable package static var pipelinedPops: Self { seventh }
     /// Reads share their locks.
     @inlinable package static var sharedLocks: Self { seventh }
     /// A run in strict order may have both reads and writes.

@@ -2,8 +2,8 @@ import Base
 import RESP
 import Structures
 
-/// WATCH. Watches are replicated, keyed by `ClientReference`, and change only through log entries. So a watch survives leader
-/// changes and restarts of other nodes, and sees every change of its key.
+/// Replicated watches. They are keyed by `ClientReference`, and change only through log entries. So a watch survives leader
+/// changes and restarts of other nodes, and sees every change of its key. It comes from a logged WATCH or a `WatchHandover`.
 ///
 /// While its watches are intact, a client has one system key (`WatchSystemTable`) per watched key. It is named by client,
 /// database and key, and holds the key's state at WATCH. After a change, a single system key named by the client alone replaces
@@ -32,7 +32,7 @@ extension Execution {
             if let watcher { indexes.watches.break(watcher) }
             return reply.error(text: rejectionReason)
         }
-        for index in 1..<arguments.count { watch(arguments[index], client) }
+        for index in 1..<arguments.count { watch(watchedState(of: arguments[index]), client) }
         changeTracker.set(.watches, isActive: true)
         reply.ok()
     }
@@ -47,20 +47,38 @@ extension Execution {
         return refusal(ofStoring: .watches, keys: keys, bytes: bytes)
     }
 
-    private func watch(_ name: ByteView, _ client: ClientReference) {
-        let watchKey = systemKeys.watch(client, database, name)
-        if systemValue(.watch, watchKey) != nil { return }
+    /// A key of the selected database as it is now.
+    func watchedState(of name: ByteView) -> WatchTable.Key {
         let entry = peek(name)
         let fields = entry.map { $0.hasFieldExpiries ? visibleFields($0) : -1 } ?? -1
-        let value = ByteBuffer(capacity: 16)
-        value.append(byte: entry == nil ? 0 : 1)
-        value.append(integer: Int64(fields))
-        setSystemKey(.watch, watchKey, value.view)
-        indexes.watches.add(
-            WatchTable.Key(
-                database: database, name: name.array, wasAlive: entry != nil, fields: fields),
-            of: client)
+        return WatchTable.Key(database: database, name: name.array, wasAlive: entry != nil, fields: fields)
     }
+
+    private func watch(_ key: WatchTable.Key, _ client: ClientReference) {
+        let watchKey = key.name.withView { systemKeys.watch(client, key.database, $0) }
+        if systemValue(.watch, watchKey) != nil { return }
+        let value = ByteBuffer(capacity: 16)
+        value.append(byte: key.wasAlive ? 1 : 0)
+        value.append(integer: Int64(key.fields))
+        setSystemKey(.watch, watchKey, value.view)
+        indexes.watches.add(key, of: client)
+    }
+
+    /// Adds watches that began earlier.
+    func adoptWatches(_ keys: [WatchTable.Key], of client: ClientReference) {
+        if indexes.watches.watcher(client)?.isBroken == true { return }
+        for key in keys { watch(key, client) }
+        watchersChanged()
+    }
+
+    /// Whether a key exists if and only if it did at WATCH, and a hash with field TTLs has as many fields.
+    func looksUnchanged(_ key: WatchTable.Key) -> Bool {
+        guard let entry = key.name.withView({ keyspaces[key.database].find($0) }), isAlive(entry) else { return !key.wasAlive }
+        return key.wasAlive && (key.fields < 0 || entry.type == .hash && visibleFields(entry) == key.fields)
+    }
+
+    /// Enables key change reports while any client watches keys.
+    func watchersChanged() { changeTracker.set(.watches, isActive: !indexes.watches.isEmpty || !indexes.localWatches.isEmpty) }
 
     /// The number of unexpired fields of a hash.
     private func visibleFields(_ entry: StoredKey) -> Int {
@@ -83,7 +101,7 @@ extension Execution {
             removeWatchKeys(watcher)
         }
         indexes.watches.remove(watcher)
-        if indexes.watches.isEmpty { changeTracker.set(.watches, isActive: false) }
+        watchersChanged()
         return isIntact
     }
 
@@ -126,23 +144,27 @@ extension Execution {
 
     /// Notes that a key was changed or created, or is about to be deleted.
     func breakWatches(_ name: ByteView, _ database: Int) {
-        indexes.watches.changed(name, database) { key in
+        func isChange(_ key: WatchTable.Key) -> Bool {
             // Deleting a key that had already expired at WATCH, or swapping in an expired one with SWAPDB, is not a change.
             if key.wasAlive { return true }
             guard let entry = keyspaces[database].find(name) else { return true }
             return isAlive(entry)
         }
+        if !indexes.watches.isEmpty { indexes.watches.changed(name, database, isChange) }
+        if !indexes.localWatches.isEmpty { indexes.localWatches.changed(name, database, isChange) }
     }
 
     /// Notes that a database is about to be flushed, or swapped with `other`.
     func breakWatches(ofAll database: Int, replacedBy other: Int? = nil) {
-        indexes.watches.changedAny { key in
+        func isChange(_ key: WatchTable.Key) -> Bool {
             if key.database != database { return false }
             return key.name.withView { name in
                 if key.wasAlive || exists(name, database) { return true }
                 return other.map { exists(name, $0) } ?? false
             }
         }
+        indexes.watches.changedAny(isChange)
+        indexes.localWatches.changedAny(isChange)
     }
 
     private func exists(_ name: ByteView, _ database: Int) -> Bool {
@@ -151,6 +173,7 @@ extension Execution {
 
     /// At the end of an item, stores which watches it broke.
     func storeBrokenWatches() {
+        for watcher in indexes.localWatches.takeBroken() { indexes.localWatches.removeWatchedKeys(watcher) }
         let broken = indexes.watches.takeBroken()
         if broken.isEmpty { return }
         for watcher in broken {
@@ -165,7 +188,7 @@ extension Execution {
 
     /// The number of keys that a client watches; nil if one of them has changed.
     package func watchedKeys(of client: ClientReference) -> Int? {
-        guard let watcher = indexes.watches.watcher(client) else { return 0 }
+        guard let watcher = indexes.localWatches.watcher(client) ?? indexes.watches.watcher(client) else { return 0 }
         return watcher.isBroken ? nil : watcher.keys.count
     }
 }

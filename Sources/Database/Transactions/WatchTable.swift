@@ -1,6 +1,6 @@
 import Base
 
-/// The in-memory index of the system keys of kind `watch`. A change looks up only the watchers of its key.
+/// The in-memory index of the system keys of kind `watch`, or of a node's local watches. A change looks up only the watchers of its key.
 ///
 /// A client's watch is *broken* once one of its keys has changed. Its next EXEC aborts, so its keys are no longer tracked.
 final class WatchTable {
@@ -44,6 +44,8 @@ final class WatchTable {
     private var broken: [Watcher] = []
     /// The total size of all watched keys' names.
     private(set) var byteCount = 0
+    /// The number of watched keys, counted for each watcher.
+    private(set) var linkCount: Int = 0
 
     init(seed: UInt64) { self.seed = seed }
 
@@ -64,6 +66,7 @@ final class WatchTable {
         }
         watcher.keys.append(key)
         byteCount += key.name.count
+        linkCount += 1
         let link = Link(watcher: watcher, index: watcher.keys.count - 1)
         byKey[key.name.withView { slot($0, key.database) }, default: OrderedSet()].insert(link)
     }
@@ -80,6 +83,7 @@ final class WatchTable {
     func removeWatchedKeys(_ watcher: Watcher) {
         if !watcher.isBroken { unlink(watcher) }
         for key in watcher.keys { byteCount -= key.name.count }
+        linkCount -= watcher.keys.count
         watcher.keys.removeAll()
     }
 

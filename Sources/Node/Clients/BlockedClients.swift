@@ -8,6 +8,8 @@ struct UnconfirmedDeliveries {
     fileprivate var pending: [(number: UInt64, end: Int, shard: any ShardEndpoint)] = []
     /// A reply that is held until it is known whether its popped element still belongs to this client.
     fileprivate(set) var claimed: (delivery: UInt64, reply: [UInt8])?
+    /// The outcomes of the pipelined commands after that reply, in order. Each is handled once no reply is held.
+    var postponed: [(ClientConnection) -> Void] = []
 
     var isEmpty: Bool { pending.isEmpty }
     var firstEnd: Int? { pending.first?.end }
@@ -50,11 +52,48 @@ final class BlockedClients {
         return replica.table.wrappedCommand(arguments, into: innerArguments)?.mayWait(innerArguments) ?? false
     }
 
+    // MARK: sending
+
+    /// Sends a command that may block. The connection's later commands wait for it, unless `mayFollowPop` admits them.
+    func send(_ request: Request, to shard: some ShardEndpoint, of connection: ClientConnection) -> Dispatch {
+        // After a bounce they go one by one, or each that blocks would send all the others back again.
+        if !request.isNew && connection.requests.count(.logged) > 0 { return .mustWait }
+        let follows: Bool = connection.requests.lastPop != nil
+        let mayLead: Bool = request.isNew && (follows || !connection.requests.isHeld) && isPipelinable(request.command)
+        if follows { shard.propose(.popFollows, [connection.id.rawValue]) }
+        connection.requests.hold()
+        shard.noteState(of: connection)
+        let outcome: Dispatch = shard.write(request, of: connection, then: nil)
+        if mayLead && outcome == .taken { connection.requests.hold(behindPop: shard.lastNumber) }
+        return outcome
+    }
+
+    /// Whether a command may share the entry of the connection's last blocking command. It must follow that one directly, so
+    /// that `InternalCommand.popFollows` sees its outcome before anything can wake it.
+    @inline(never)
+    func mayFollowPop(_ found: Unmanaged<Command>?, _ arguments: Arguments, of connection: ClientConnection) -> Bool {
+        guard let command = found?.takeUnretainedValue(), let last = connection.requests.lastPop else { return false }
+        return shards.own.endsOpenBatch(last) && connection.tracking == nil && isPipelinable(command)
+            && command.mayWait(arguments)
+    }
+
+    private func isPipelinable(_ command: Command) -> Bool {
+        command.flags.contains(.blocking) && command.flags.contains(.write) && command.kind != .once
+            && !context.topology.isSharded && replica.clusterVersion >= .pipelinedPops
+    }
+
+    // MARK: blocking
+
     /// The shard that has the connection's blocking command.
     private func host(of connection: ClientConnection) -> any ShardEndpoint { shards[connection.requests.shard] }
 
     /// Makes the connection's first request wait, because it has found no data.
     func block(_ connection: ClientConnection, _ commandIndex: Int?, _ arguments: Arguments) {
+        if connection.deliveries.claimed != nil {
+            let copy: Arguments = Arguments()
+            copy.replace(with: arguments.copies)
+            return connection.deliveries.postponed.append { [unowned self] in block($0, commandIndex, copy) }
+        }
         connection.requests.beginWait(for: .data, after: .logged)
         if let commandIndex { responder.remember(commandIndex, arguments, of: connection) }
         if connection.flow.hasInputEnded { closeHalfClosed(connection) }
@@ -68,7 +107,7 @@ final class BlockedClients {
 
     /// Whether the connection has exactly one unanswered command, and that command is blocked in the state machine.
     func isBlockedInState(_ connection: ClientConnection) -> Bool {
-        (connection.isBlocked || connection.requests.count(.logged) == 1) && connection.deliveries.claimed == nil
+        connection.requests.count(.logged) == (connection.isBlocked ? 0 : 1) && connection.deliveries.claimed == nil
             && replica.machine.isWaiting(context.reference(to: connection))
     }
 
@@ -87,6 +126,11 @@ final class BlockedClients {
     /// - Parameter delivery: the number of the pending delivery in the reply; 0 for none.
     func answer(_ number: UInt64, _ reply: ByteView, delivery: UInt64) {
         guard let connection = clients.open(number) else { return }
+        if connection.deliveries.claimed != nil {
+            return connection.deliveries.postponed.append { [unowned self, bytes = reply.array] _ in
+                bytes.withView { answer(number, $0, delivery: delivery) }
+            }
+        }
         check(connection.isBlocked, "a command is answered once")
         if delivery == 0 && interceptsReply(reply, connection) { return }
         if delivery != 0 && context.lifecycle.hasEndedIncarnation { return closeUnanswered(connection) }
@@ -101,9 +145,15 @@ final class BlockedClients {
         }
     }
 
-    /// Call when a command has popped an element without blocking, and its reply begins at `start` in the output. If the reply
-    /// must not be sent yet, removes it from the output and returns false.
-    func mayDeliver(_ delivery: UInt64, _ connection: ClientConnection, from start: Int) -> Bool {
+    /// Call when a command has popped an element without blocking, or follows one that still waits. Its reply begins at `start` in
+    /// the output. If the reply must not be sent yet, removes it from the output and returns false.
+    @inline(never)
+    func mayDeliver(_ delivery: UInt64, _ connection: ClientConnection, from start: Int, commandIndex: Int? = nil) -> Bool {
+        if connection.requests.wait != nil {
+            postponeReply(delivery, connection, from: start, commandIndex: commandIndex)
+            return false
+        }
+        if delivery == 0 { return true }
         // The reply was discarded. The element is put back when the connection has closed.
         if connection.hasOutputGap { return false }
         if context.lifecycle.hasEndedIncarnation {
@@ -120,6 +170,19 @@ final class BlockedClients {
         connection.requests.beginWait(for: .claim, after: .logged)
         reply.withView { claim(delivery, connection, $0) }
         return false
+    }
+
+    private func postponeReply(_ delivery: UInt64, _ connection: ClientConnection, from start: Int, commandIndex: Int?) {
+        check(connection.deliveries.claimed != nil || connection.isClosing, "only a claim precedes an executed command")
+        let reply: [UInt8] = connection.output.view.dropFirst(start).array
+        connection.output.truncate(to: start)
+        connection.deliveries.postponed.append { [unowned self] connection in
+            let start: Int = connection.output.count
+            connection.output.append(reply)
+            if mayDeliver(delivery, connection, from: start, commandIndex: commandIndex) {
+                responder.complete(.logged, of: connection, from: start, commandIndex: commandIndex)
+            }
+        }
     }
 
     // MARK: pending deliveries
@@ -141,7 +204,7 @@ final class BlockedClients {
         var rest = sent
         while let host = rest.first?.shard {
             let confirmed: [UInt64] = rest.prefix { $0.shard === host }.map(\.number)
-            host.propose(.deliveriesConfirmed, confirmed)
+            host.confirm(deliveries: confirmed)
             rest = rest.dropFirst(confirmed.count)
         }
         connection.deliveries.pending.removeFirst(sent.count)
@@ -167,6 +230,10 @@ final class BlockedClients {
                 claim(delivery, connection, reply)
             }
         }
+        while connection.deliveries.claimed == nil && !connection.isClosing && !connection.deliveries.postponed.isEmpty {
+            let next: (ClientConnection) -> Void = connection.deliveries.postponed.removeFirst()
+            next(connection)
+        }
     }
 
     /// Closes the connection without a reply. The element that was popped for it has been or will be requeued.
@@ -175,6 +242,8 @@ final class BlockedClients {
             .notice,
             "closed client \(connection.address): the element popped for it is put back, because this node is stopping or was unreachable"
         )
+        // The client would take the reply to a later command for this one's.
+        if connection.requests.count > 1 { return clients.closeForUnknownOutcome(connection) }
         clients.close(connection, .afterOutput)
     }
 }

@@ -32,6 +32,7 @@ struct ClientComponents {
     let outage: OutageDisconnects
     let reserve: ClientReserve
     let watch: RequestWatch
+    let localWatches: LocalWatches
 
     init(_ context: NodeContext, _ replication: ReplicaComponents) {
         table = ClientTable(context)
@@ -65,6 +66,8 @@ struct ClientComponents {
             context, replication, clients: table, recorder: recorder, subscribers: subscribers, blocked: blocked,
             tracker: tracker, denials: denials, authenticator: authenticator, bounced: bounced, channels: channelEvents)
         volatileChannels = VolatileChannels(context, replication, recorder, deliveries, responder)
+        localWatches = LocalWatches(
+            context, replication, recorder: recorder, responder: responder, deliveries: deliveries, own: own)
         announcer = LeaderAnnouncer(context, replication, table, subscribers, deliveries)
         outage = OutageDisconnects(context, replication.replica, table, subscribers)
         reserve = ClientReserve(context, table)

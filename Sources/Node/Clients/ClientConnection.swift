@@ -68,6 +68,7 @@ final class ClientConnection {
     var hasReplicatedState: Bool = false
     /// A WATCH is in effect.
     var isWatching: Bool = false
+    var watchPlace: WatchPlace = .log
     /// It has sent a command that can subscribe it to channels.
     var maySubscribe: Bool = false
 
@@ -118,9 +119,11 @@ final class ClientConnection {
     }
 
     /// Returns false if the next command must wait, because its meaning or its place among the replies depends on an unanswered one.
+    ///
+    /// - Parameter passesHold: called only if the queue is held.
     @inline(__always)
-    func prepareForNextCommand() -> Bool {
-        if !requests.admitsNext() { return false }
+    func prepareForNextCommand(passesHold: @autoclosure () -> Bool = false) -> Bool {
+        if !requests.admitsNext() && !passesHold() { return false }
         if replyMode.skipsCurrent { requests.hold() }
         if let tracking, transaction == nil, tracking.caching == .present {
             tracking.endCaching(nextPosition: requests.nextPosition)

@@ -111,7 +111,11 @@ final class ClientReplies: ReplySink {
             recorder.noteAnswered(
                 index, machine.arguments, connection, taken: taken, replyBytes: connection.output.count &- start)
         }
-        if machine.pendingDelivery != 0 && !blocked.mayDeliver(machine.pendingDelivery, connection, from: start) { return }
+        if machine.pendingDelivery != 0 || connection.requests.wait != nil,
+            !blocked.mayDeliver(machine.pendingDelivery, connection, from: start, commandIndex: index)
+        {
+            return
+        }
         responder.complete(.logged, of: connection, from: start, commandIndex: index)
     }
 

@@ -25,6 +25,7 @@ final class ConnectionEvents: NodeComponent {
     private let monitors: MonitorFeed
     private let subscribers: Subscribers
     private let blocked: BlockedClients
+    private let localWatches: LocalWatches
     private let tracker: KeyTracker
     private let authenticator: Authenticator
     private let transactions: Transactions
@@ -43,6 +44,7 @@ final class ConnectionEvents: NodeComponent {
         monitors = clients.monitors
         subscribers = clients.subscribers
         blocked = clients.blocked
+        localWatches = clients.localWatches
         tracker = clients.tracker
         authenticator = clients.authenticator
         self.transactions = transactions
@@ -116,6 +118,7 @@ final class ConnectionEvents: NodeComponent {
         monitors.remove(connection)
         tracker.stop(connection)
         transactions.drop(connection)
+        localWatches.drop(connection)
         // A command that is going into the log in fragments is executed first.
         if large.isSending(for: connection) { return subscribers.deferReport(of: connection) }
         subscribers.reportClosed(connection)

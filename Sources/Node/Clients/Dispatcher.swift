@@ -35,6 +35,10 @@ final class Dispatcher {
     private let router: Router
     private let runs: PipelineRuns
     private let watches: ShardWatches
+    private let localWatches: LocalWatches
+    private let blocked: BlockedClients
+    /// The input after the command that takes the general path.
+    private var following: ByteView = .empty
     /// The command that is being dispatched.
     private let arguments: Arguments = Arguments()
 
@@ -66,6 +70,8 @@ final class Dispatcher {
         router = sharding.router
         runs = sharding.runs
         watches = sharding.watches
+        localWatches = clients.localWatches
+        blocked = clients.blocked
     }
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
@@ -133,6 +139,7 @@ final class Dispatcher {
                 {
                     outcome = taken
                 } else {
+                    following = input.dropFirst(offset &+ consumed)
                     outcome =
                         isLarge
                         ? dispatchLarge(command, connection, bytes: consumed, rest: input.count &- offset)
@@ -164,7 +171,9 @@ final class Dispatcher {
     /// The general path for the command in `arguments`, which begins `rest` bytes before the end of the input.
     @inline(never)
     private func dispatch(_ found: Unmanaged<Command>?, _ connection: ClientConnection, rest: Int) -> Dispatch {
-        if !connection.prepareForNextCommand() { return .mustWait }
+        if !connection.prepareForNextCommand(passesHold: blocked.mayFollowPop(found, arguments, of: connection)) {
+            return .mustWait
+        }
         guard let command = found?.takeUnretainedValue() else {
             return dispatchMalformed(replica.table.resolve(arguments), connection, rest: rest)
         }
@@ -188,6 +197,11 @@ final class Dispatcher {
         if pause.holds(command, arguments) { return pause.wait(connection) }
         if command.scope == .local { return dispatchLocal(command, connection, rest: rest) }
         if command.flags.contains(.pubsub) || command.flags.contains(.admin), let outcome = takeOutsideLog(command, connection) {
+            return outcome
+        }
+        if command.categories.contains(.transaction),
+            let outcome = localWatches.take(command, arguments, from: connection, following: following)
+        {
             return outcome
         }
         do throws(Refusal) {

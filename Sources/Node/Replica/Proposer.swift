@@ -18,6 +18,7 @@ final class Proposer: NodeComponent {
     private(set) var lease: DeliveryLease = DeliveryLease()
     /// When an applied entry last ended with a command of another node's client (`LargeCommands`).
     var remoteWriteAt: Instant?
+    private var confirmations: DeferredConfirmations = DeferredConfirmations()
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder) {
         self.context = context
@@ -61,6 +62,7 @@ final class Proposer: NodeComponent {
 
     /// Proposes the internal command in `bytes`, whose first argument is the `InternalCommand`, and empties `bytes`.
     func propose(_ bytes: ByteBuffer, argumentEnds: [Int]) {
+        if confirmations.mustPrecede(bytes.view[0]) { proposeConfirmations() }
         let arguments = Arguments()
         arguments.removeAll(over: bytes.view)
         var start: Int = 0
@@ -72,6 +74,21 @@ final class Proposer: NodeComponent {
         itemAdded()
         bytes.removeAll()
     }
+
+    func confirm(deliveries: [UInt64]) {
+        confirmations.add(deliveries, now: context.now.instant)
+        if confirmations.isFull || context.lifecycle.hasEndedIncarnation { proposeConfirmations() }
+    }
+
+    private func proposeConfirmations() { propose(.deliveriesConfirmed, confirmations.take()) }
+
+    @inline(never)
+    private func proposeConfirmationsIfDue() {
+        let isFree: Bool = queue.hasOpenBatch || sendsToItself && entries.isEntryDue
+        if isFree || confirmations.due <= context.now.instant || context.lifecycle.hasEndedIncarnation { proposeConfirmations() }
+    }
+
+    var activeDeadline: Instant { confirmations.due }
 
     /// Lets the commands added so far be sent even if the window to the leader is full.
     func bypassWindow() { queue.bypassWindow() }
@@ -96,6 +113,7 @@ final class Proposer: NodeComponent {
 
     /// Closes this turn's batch and sends the unsent batches.
     func sendToLeader() {
+        if !confirmations.isEmpty { proposeConfirmationsIfDue() }
         queue.seal(now: context.now.instant)
         if replica.leader != context.id { entries.ownBuffer.finishCurrent() }
         let term: Term = replica.raft.term

@@ -52,6 +52,9 @@ final class BouncedCommands {
 
     func take(_ bounce: Bounce, of id: ConnectionID, from shard: any ShardEndpoint) {
         guard let connection = clients.open(id.rawValue) else { return shard.propose(.clientResumed, [id.rawValue]) }
+        if connection.deliveries.claimed != nil {
+            return connection.deliveries.postponed.append { [unowned self] _ in take(bounce, of: id, from: shard) }
+        }
         var item: CommandBatch.Item = bounce.item
         item.connection = id.rawValue
         let watches: Bool = item.kind == .transaction && (bounce.words.last?.first ?? 0) & TransactionItem.watches != 0
@@ -65,7 +68,8 @@ final class BouncedCommands {
         request.exceedsAllowance = bounce.exceedsAllowance
         if let slot = bounce.slot { connection.shardRouting.scriptSlot = slot }
         let attempts: Attempts = takeBack(request, from: bounce.wasBlocked ? .waiting : .logged, of: connection)
-        attempts.hasFailed = true
+        // One that has only followed a blocked command or a handover of watches needs no pause.
+        if context.topology.isSharded || bounce.awaitsMemory || bounce.wasBlocked { attempts.hasFailed = true }
         if bounce.wasBlocked { attempts.position = nil } else { attempts.bouncingShard = shard }
     }
 

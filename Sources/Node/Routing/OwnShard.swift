@@ -48,6 +48,9 @@ final class OwnShard: ShardEndpoint {
     var holdsDeliveryLease: Bool { proposer.holdsDeliveryLease }
 
     func propose(words: [[UInt8]]) { proposer.propose(words: words) }
+    func confirm(deliveries: [UInt64]) { proposer.confirm(deliveries: deliveries) }
+    /// Whether the next item would directly follow the one with this number, in the same batch.
+    func endsOpenBatch(_ number: UInt64) -> Bool { proposer.queue.hasOpenBatch && number == lastNumber }
     func noteState(of connection: ClientConnection) { connection.hasReplicatedState = true }
     func noteSubscriber(_ connection: ClientConnection) { subscribers.noteSubscriber(connection) }
 

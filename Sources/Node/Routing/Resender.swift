@@ -21,6 +21,7 @@ final class Resender: NodeComponent {
     private let responder: Responder
     private let bounced: BouncedCommands
     private let watches: ShardWatches
+    private let localWatches: LocalWatches
     private let router: Router
     private let arguments: Arguments = Arguments()
     /// When `ClientTable.isBacklogged` was first and last seen without interruption.
@@ -35,6 +36,7 @@ final class Resender: NodeComponent {
         self.clients = clients.table
         responder = clients.responder
         bounced = clients.bounced
+        localWatches = clients.localWatches
         self.watches = watches
         self.router = router
     }
@@ -77,6 +79,11 @@ final class Resender: NodeComponent {
     }
 
     private func attempt(_ attempts: Attempts, of connection: ClientConnection) {
+        // The state machine has dropped this node's watches, and must not store another blocked command for it.
+        if context.lifecycle.hasEndedIncarnation && !context.topology.isSharded && connection.hasReplicatedState {
+            return clients.close(connection, .afterOutput)
+        }
+        localWatches.decide(for: connection)
         attempts.bouncingShard.take()?.propose(.clientResumed, [connection.id.rawValue])
         if attempts.position != connection.requests.answeredCount {
             attempts.position = connection.requests.answeredCount

@@ -19,6 +19,7 @@ final class Router {
     private let kills: ScriptKillSender
     private let waits: CrossShardWaits
     private let watches: ShardWatches
+    private let localWatches: LocalWatches
     private let sources: ScriptSources
     private let interests: RemoteInterests
     private let monitors: MonitorFeed
@@ -34,6 +35,7 @@ final class Router {
         space = replication.space
         recorder = clients.recorder
         blocked = clients.blocked
+        localWatches = clients.localWatches
         shards = clients.endpoints
         own = clients.own
         monitors = clients.monitors
@@ -122,8 +124,11 @@ final class Router {
         }
         let command: Command = request.command
         let mayBlock: Bool = command.flags.contains(.blocking) && !request.isBlock && blocked.mayBlock(command, request.arguments)
-        if mayBlock { connection.requests.hold() }
-        if mayBlock || !request.isNew { shard.noteState(of: connection) }
+        if mayBlock { return blocked.send(request, to: shard, of: connection) }
+        if connection.watchPlace == .node && request.isNew && (request.isBlock || command.kind == .watch) {
+            localWatches.handOver(connection)
+        }
+        if !request.isNew { shard.noteState(of: connection) }
         if subscribes || command.changesSubscriptions { shard.noteSubscriber(connection) }
         return shard.write(request, of: connection, then: nil)
     }

@@ -28,6 +28,8 @@ protocol ShardEndpoint: AnyObject {
     func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?)
     /// Proposes an internal command that no client waits for.
     func propose(words: [[UInt8]])
+    /// Reports that the replies of pending deliveries are sent (`DeferredConfirmations`).
+    func confirm(deliveries: [UInt64])
 
     /// Call when the shard may store something for a connection, so that it is told when the connection closes.
     func noteState(of connection: ClientConnection)

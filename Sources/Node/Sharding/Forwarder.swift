@@ -84,6 +84,7 @@ final class Forwarder: NodeComponent {
         if state?.record.status == .left && clients.count > 0 { closeClientsOfRemovedShard() }
         if timersDue <= context.now.instant { runTimers() }
         if context.lifecycle.hasEndedIncarnation && !hasEndedIncarnation { endIncarnation() }
+        for session in shards.unflushed { timersDue = min(timersDue, session.sentDeliveries.due) }
         shards.flush()
     }
 
@@ -94,7 +95,8 @@ final class Forwarder: NodeComponent {
         for session in shards.sessions {
             if session.confirmationDue <= context.now.instant { session.confirmFeed(isBacklogged: clients.isBacklogged) }
             if session.subscribers.reportDue <= context.now.instant { session.reportSubscriberProgress(clients) }
-            timersDue = min(timersDue, session.confirmationDue, session.subscribers.reportDue)
+            if session.sentDeliveries.due <= context.now.instant { session.confirmSentDeliveries() }
+            timersDue = min(timersDue, session.confirmationDue, session.subscribers.reportDue, session.sentDeliveries.due)
             guard let since = session.unavailableSince, session.handledOutage != since else { continue }
             if session.isRefusingCommands {
                 session.handledOutage = since

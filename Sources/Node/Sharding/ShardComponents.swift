@@ -53,7 +53,7 @@ final class ShardComponents {
         clusterWide = ClusterWideCommands(context, replication, clients, rounds)
         channels = SubscriptionRequests(context, replication, clients)
         sources = ScriptSources(context, replication.replica, clients.own)
-        watches = ShardWatches(context, clients.table, clients.responder, clients.endpoints, rounds)
+        watches = ShardWatches(context, clients, rounds)
         guestInterests = GuestInterests(context, replication.replica, replication.shardLinks, clients.tracker, clients.monitors)
         scriptCalls = ScriptCallReporter(context, replication.replica, clients.monitors, guestInterests)
         subscriberCounts = clients.channelEvents.counts

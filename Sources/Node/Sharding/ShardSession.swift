@@ -73,6 +73,7 @@ final class ShardSession {
     /// The shard has applied the messages from this node's shard up to this number.
     private(set) var appliedMessages: UInt64 = 0
     private var lease: DeliveryLease = DeliveryLease()
+    private(set) var sentDeliveries: DeferredConfirmations = DeferredConfirmations()
     /// The shard's identity, once it is known.
     var identity: UInt64?
     /// The start of the outage for which clients were disconnected.
@@ -102,7 +103,7 @@ final class ShardSession {
 
     /// The bytes of the commands that are not answered.
     var bytes: Int { queue.bytes + readItems.count }
-    var isIdle: Bool { queue.isEmpty && reads.isEmpty }
+    var isIdle: Bool { queue.isEmpty && reads.isEmpty && sentDeliveries.isEmpty }
     var quorumReplicas: Int { links[shard].quorumReplicas }
 
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
@@ -198,7 +199,17 @@ final class ShardSession {
         requestFlush()
     }
 
+    func confirm(deliveries: [UInt64]) {
+        sentDeliveries.add(deliveries, now: context.now.instant)
+        if sentDeliveries.isFull || context.lifecycle.hasEndedIncarnation { return confirmSentDeliveries() }
+        // `Forwarder` takes the deadline from the sessions that it flushes.
+        requestFlush()
+    }
+
+    func confirmSentDeliveries() { propose(.deliveriesConfirmed, sentDeliveries.take()) }
+
     func propose(words: [[UInt8]]) {
+        if let code = words.first?.first, sentDeliveries.mustPrecede(code) { confirmSentDeliveries() }
         let arguments: Arguments = Arguments()
         arguments.replace(with: words)
         CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: queue.openBuffer)
@@ -261,6 +272,7 @@ final class ShardSession {
 
     /// Closes this turn's batch, and sends what the leader has not been sent.
     func flush() {
+        if !sentDeliveries.isEmpty && queue.hasOpenBatch { confirmSentDeliveries() }
         isFlushWanted = false
         queue.seal(now: context.now.instant)
         buffer.finishCurrent()

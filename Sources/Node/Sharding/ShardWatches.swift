@@ -9,13 +9,14 @@ final class ShardWatches {
     private let responder: Responder
     private let shards: ShardEndpoints
     private let rounds: ShardRounds
+    private let local: LocalWatches
 
-    init(_ context: NodeContext, _ clients: ClientTable, _ responder: Responder, _ shards: ShardEndpoints, _ rounds: ShardRounds)
-    {
+    init(_ context: NodeContext, _ clients: ClientComponents, _ rounds: ShardRounds) {
         self.context = context
-        self.clients = clients
-        self.responder = responder
-        self.shards = shards
+        self.clients = clients.table
+        responder = clients.responder
+        shards = clients.endpoints
+        local = clients.localWatches
         self.rounds = rounds
     }
 
@@ -75,6 +76,7 @@ final class ShardWatches {
 
     /// Also for an unsharded cluster.
     func unwatch(_ connection: ClientConnection) {
+        if connection.watchPlace == .node { return local.drop(connection) }
         if !exchange(&connection.isWatching, with: false) { return }
         if context.topology.isSharded { return release(connection.routing?.watched ?? [], of: connection.id) }
         shards.own.propose(.unwatched, [connection.id.rawValue])

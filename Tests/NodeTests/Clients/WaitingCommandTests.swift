@@ -57,8 +57,9 @@ import Testing
         expectEqual(node.table.leak, "a client that is owed something")
         connection.output.consume(1)
         guest.components.commands.connections.closed(connection.id)
+        for session in node.endpoints.sessions { session.confirmSentDeliveries() }
         node.endpoints.flush()
-        expectEqual(node.endpoints.sessions[0].queue.integers(of: .deliveriesConfirmed), [[11, 12], [14]])
+        expectEqual(node.endpoints.sessions[0].queue.integers(of: .deliveriesConfirmed), [[11, 12, 14]])
         expectEqual(node.endpoints.sessions[1].queue.integers(of: .deliveriesConfirmed), [[13]])
         expectEqual(connection.deliveries.isEmpty, true)
     }

@@ -29,6 +29,14 @@ extension MiniCluster {
         return cluster
     }
 
+    /// How many log entries a leader applies during `body` and the 20 ms after it.
+    func entries(on index: Int, during body: () -> Void) -> Int {
+        let before: UInt64 = machines[index].node?.machine.appliedIndex.rawValue ?? 0
+        body()
+        run(milliseconds: 20)
+        return Int((machines[index].node?.machine.appliedIndex.rawValue ?? 0) - before)
+    }
+
     /// Advances time in steps of 10 ms, which is cheaper than `run`.
     func skip(milliseconds: Int) {
         for _ in 0..<milliseconds / 10 {

@@ -52,7 +52,7 @@ final class BlockingChecker: Component {
             version += 1
             for (event, delivery) in timeline[version].blocking.events {
                 if event == .popped { tracked[delivery.client, default: []].append(Tracked(delivery: delivery, poppedAt: now)) }
-                guard let place = tracked[delivery.client]?.firstIndex(where: { $0.delivery.entry == delivery.entry }) else {
+                guard let place = tracked[delivery.client]?.firstIndex(where: { $0.delivery.ordinal == delivery.ordinal }) else {
                     continue
                 }
                 tracked[delivery.client]?[place].event = event
@@ -96,13 +96,16 @@ final class BlockingChecker: Component {
         guard
             timeline.latest.blocking.deliveries.contains(where: { $0.id == nil && $0.entry <= state.appliedIndex.next.rawValue })
         else { return }
+        var found: [(id: UInt64, entry: UInt64, client: ClientID)] = []
         state.execution.forEachSystemKey(.pendingDelivery) { key, value, _ in
             let client: ClientID = ClientID(
                 node: UInt64(value.integer(at: 0, as: UInt32.self).bigEndian),
                 incarnation: value.integer(at: 4, as: UInt64.self).bigEndian,
                 connection: value.integer(at: 12, as: UInt64.self).bigEndian)
-            timeline.identifyDelivery(
-                of: value.integer(at: 20, as: UInt64.self), to: client, as: key.integer(at: 0, as: UInt64.self).bigEndian)
+            found.append((key.integer(at: 0, as: UInt64.self).bigEndian, value.integer(at: 20, as: UInt64.self), client))
+        }
+        for (id, entry, client) in found.sorted(by: { $0.id < $1.id }) {
+            timeline.identifyDelivery(of: entry, to: client, as: id)
         }
     }
 

@@ -100,6 +100,7 @@ extension Conversation {
         guard let client = link.clientID, timeline.inbox(of: client).linkNumber == link.number else { return }
         let sent: [Words] = session.isClosed ? [] : (session.queued ?? []) + pending.map(Users.loggedForm)
         let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
+        inbox.localWatches = []
         inbox.remainder = sent.prefix { !Session.closingRequests.contains($0) }
         for (output, _) in inbox.outputs { try inbox.checkAfterEnd(output, of: client) }
     }

@@ -42,6 +42,8 @@ final class NodeConditions: Component {
     private var installCount: UInt64 = 0
     /// The entries of each turn in which the node has installed a state file.
     private var skipped: [ClosedRange<UInt64>] = []
+    /// Its applied index when it had last diverged.
+    private var distrustedAt: LogIndex?
     /// Whether it has been without a leader for so long that it flushes its clients' caches.
     private(set) var wasLeaderlessForCaches: Bool = false
     private var trackedKeysMax: Int?
@@ -81,6 +83,7 @@ final class NodeConditions: Component {
         if !isHealthy { noteConditions() }
         isLoading =
             node.isRaftResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
+        if node.isDiverged { distrustedAt = applied }
         let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
         leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
         if !node.isActive || wasInactive { inactiveAt = now }
@@ -113,6 +116,11 @@ final class NodeConditions: Component {
     var mayEvictTrackedKeys: Bool { trackedKeysMax != nil || options.limits.trackedKeyBytesMax < 1 << 16 }
 
     var hasInstalled: Bool { !skipped.isEmpty }
+
+    /// Whether the node has replaced or distrusted its state at this entry or later.
+    func hasReplacedState(since index: UInt64) -> Bool {
+        skipped.contains { $0.upperBound >= index } || distrustedAt.map { $0.rawValue >= index } == true
+    }
 
     /// Whether a state file may have taken the place of this entry.
     func mayHaveSkipped(_ index: UInt64) -> Bool { skipped.contains { $0.contains(index) } }

@@ -1,7 +1,8 @@
 import Base
 import RESP
 
-/// Sends commands back to their node if their slots have moved or are frozen, or if their replies must wait for memory.
+/// Sends commands back to their node if their slots have moved or are frozen, or if their replies must wait for memory. It also
+/// returns those that follow a blocked command or an undecided `WatchHandover`.
 ///
 /// The connection's later commands must not pass them, so they are bounced too, until the node proposes
 /// `InternalCommand.clientResumed`. Meanwhile the connection has a system key of kind `bouncedClient`.
@@ -32,7 +33,8 @@ final class Bounces {
         send(item, arguments, reason: reason, error: "", execution)
     }
 
-    private func add(_ client: ClientReference, _ execution: Execution) {
+    /// Bounces the client's next commands.
+    func add(_ client: ClientReference, _ execution: Execution) {
         clients.insert(client)
         execution.hasBouncedClients = true
         execution.setSystemKey(.bouncedClient, execution.systemKeys.client(client), .empty)

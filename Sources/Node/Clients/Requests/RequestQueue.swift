@@ -51,6 +51,8 @@ final class RequestQueue {
     private(set) var replyBytes: Int = 0
     /// No command is dispatched until the queue is empty.
     private(set) var isHeld: Bool = false
+    /// While only blocking commands hold the queue: the proposal number of the last one, which another may follow.
+    private(set) var lastPop: UInt64?
     /// A request has come back since the queue was last empty. The read index of the reads after it is too old.
     private(set) var hasBounced: Bool = false
 
@@ -83,7 +85,16 @@ final class RequestQueue {
     // MARK: entering
 
     /// Makes later commands wait for the requests so far and the next one, whose outcome may change their meaning.
-    func hold() { isHeld = true }
+    func hold() {
+        isHeld = true
+        lastPop = nil
+    }
+
+    /// The same, except for further blocking commands (`BlockedClients.mayFollowPop`).
+    func hold(behindPop number: UInt64) {
+        isHeld = true
+        lastPop = number
+    }
 
     /// Returns whether the next command may be dispatched.
     @inline(__always)
@@ -91,6 +102,7 @@ final class RequestQueue {
         if !isHeld { return true }
         if !isEmpty { return false }
         isHeld = false
+        lastPop = nil
         hasBounced = false
         return true
     }

@@ -16,6 +16,7 @@ final class Transactions: NodeComponent {
     private let own: OwnShard
     private let large: LargeCommands
     private let watches: ShardWatches
+    private let localWatches: LocalWatches
     private let router: Router
     /// Bytes of all queued commands.
     private(set) var queuedBytes: Int = 0
@@ -32,6 +33,7 @@ final class Transactions: NodeComponent {
         own = clients.own
         large = clients.large
         watches = sharding.watches
+        localWatches = clients.localWatches
         router = sharding.router
     }
 
@@ -266,6 +268,12 @@ final class Transactions: NodeComponent {
             drop(connection)
             return responder.reply(to: connection) { $0.array(0) }
         }
+        if id == nil && localWatches.isBroken(connection) {
+            recorder.noteDispatched(command, arguments, from: connection)
+            drop(connection)
+            localWatches.drop(connection)
+            return responder.reply(to: connection) { $0.nullArray() }
+        }
         let isFirstAttempt: Bool = transaction.execArguments == nil
         transaction.close(of: connection, by: arguments, once: id)
         if isFirstAttempt { replica.noteKeys(ofTransaction: transaction.commandArguments) }
@@ -276,6 +284,7 @@ final class Transactions: NodeComponent {
             let outcome: Dispatch = try router.submit(request, of: connection)
             if outcome != .taken && outcome != .inFragments { return outcome }
             drop(connection)
+            if connection.watchPlace == .node { localWatches.drop(connection) }
             connection.isWatching = false
             if transaction.changesConnection { connection.requests.hold() }
             return outcome

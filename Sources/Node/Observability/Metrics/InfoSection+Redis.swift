@@ -64,7 +64,7 @@ extension InfoSection {
             .gauge("watching_clients", "Clients of this node that watch keys.") {
                 $0.node.clients.all.count(where: \.isWatching)
             },
-            .gauge("total_watched_keys", "Keys that clients of any node watch, in this shard.") { $0.machine.watchedKeyCount },
+            .gauge("total_watched_keys", "Watched keys that this node knows of, in this shard.") { $0.machine.watchedKeyCount },
             .gauge("clients_in_timeout_table", "Clients of this node that are blocked in this shard with a timeout.") {
                 $0.node.pause.sleeping.count + $0.node.replicaWaits.countWithTimeout
                     + $0.machine.blockedWithTimeoutCount(at: $0.node.id)

@@ -192,6 +192,7 @@ final class StateInstaller: NodeComponent {
         verifier.abort(error)
         saver.stateWasReplaced(error: error)
         context.statistics.keepCounts(ofReplaced: old)
+        machine.takeLocalWatches(of: old, isTrusted: !replica.isDiverged)
         replica.replaceMachine(with: machine)
         adoptStateMachine()
         entries.stateFileInstalled(through: machine.appliedIndex)
