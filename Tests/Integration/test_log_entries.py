@@ -1,0 +1,95 @@
+"""How many log entries, and so fsyncs, one client waits for. The limits come from a Valkey that syncs every write."""
+
+import sys
+from pathlib import Path
+
+import pytest
+from harness import run
+
+RUNS = 40
+# On a busy machine, a client sometimes misses the few milliseconds in which a confirmation waits for its next command.
+SLACK = 0.3
+LIMITER = "if tonumber(redis.call('GET', KEYS[1])) >= 10 then return 0 end return redis.call('INCR', KEYS[1])"
+UNCHANGING = {
+    "empty pop": ["RPOP", "jobs"],
+    "held lock": ["SET", "lock", "me", "NX", "PX", 30_000],
+    "refusing limiter": ["EVAL", LIMITER, 1, "used"],
+    "reading script": ["EVAL", "return redis.call('GET', KEYS[1])", 1, "used"],
+    "stream with data": ["XREAD", "BLOCK", 100, "STREAMS", "events", 0],
+}
+# Valkey's syncs for one job.
+JOBS = {"rq": 15, "celery": 4.4, "bullmq": 4}
+BLOCKING_ADDS_ONE = pytest.mark.xfail(
+    reason="a worker that blocks takes an entry, which makes 5 for a job",
+    raises=AssertionError,
+)
+
+
+def per_run(leader, action, field="raft_last_index", runs=RUNS):
+    """How much a counter of the leader grows with each call of `action`, after a few that teach the node what to expect."""
+    for _ in range(3):
+        action()
+    before = int(leader.info()[field])
+    for _ in range(runs):
+        action()
+    return (int(leader.info()[field]) - before) / runs
+
+
+@pytest.fixture(params=["leader", "follower"])
+def connection(request, cluster):
+    node = cluster.leader() if request.param == "leader" else cluster.followers()[0]
+    with node.connect() as connection:
+        yield connection
+
+
+def test_commands_that_change_nothing_take_no_entry(cluster, connection):
+    connection.ask("MSET", "lock", "other", "used", 10)
+    connection.ask("XADD", "events", "1-1", "field", "value")
+    counts = {
+        name: per_run(cluster.leader(), lambda words=words: connection.ask(*words))
+        for name, words in UNCHANGING.items()
+    }
+    assert max(counts.values()) <= SLACK, counts
+
+
+def test_a_check_and_set_takes_one_entry(cluster, connection):
+    def check_and_set(write):
+        for words in (["WATCH", "key"], ["GET", "key"], ["MULTI"], [write, "key"]):
+            connection.ask(*words)
+        assert connection.ask("EXEC") is not None
+
+    def give_up():
+        for words in (["WATCH", "key"], ["GET", "key"], ["UNWATCH"]):
+            connection.ask(*words)
+
+    leader = cluster.leader()
+    assert per_run(leader, lambda: check_and_set("INCR")) <= 1 + SLACK
+    assert per_run(leader, lambda: check_and_set("DEL")) <= 1 + SLACK
+    assert per_run(leader, give_up) <= SLACK
+
+
+def test_pops_from_a_backlog_take_one_entry(cluster, connection):
+    connection.ask("RPUSH", "jobs", *range(20 * RUNS))
+    pop, leader = ["BRPOP", "jobs", 1], cluster.leader()
+    assert per_run(leader, lambda: connection.ask(*pop)) <= 1 + SLACK
+    assert per_run(leader, lambda: connection.ask_all([pop] * 16)) <= 1 + SLACK
+
+
+def test_a_large_value_takes_three_syncs(cluster):
+    leader, value = cluster.leader(), b"v" * (4 << 20)
+    with leader.connect() as connection:
+        syncs = per_run(
+            leader, lambda: connection.ask("SET", "key", value), "disk_writes", runs=10
+        )
+    assert syncs <= 3 + SLACK
+
+
+@pytest.mark.full
+@pytest.mark.parametrize(
+    "library", ["rq", "celery", pytest.param("bullmq", marks=BLOCKING_ADDS_ONE)]
+)
+def test_a_job_takes_about_as_many_entries_as_valkey_syncs(cluster, library):
+    program = Path(__file__).parent / "workloads" / "single_jobs.py"
+    port = cluster.leader().port
+    counts = run(sys.executable, program, library, port).json()
+    assert counts["entries"] - counts["subscriptions"] <= 1.15 * JOBS[library], counts
