@@ -38,6 +38,8 @@ extension Conversation {
     func checkLocalWatches(
         _ operation: StoreOperation, _ answer: Answer?, at version: Int, _ request: Request, _ inbox: ModelTimeline.Inbox
     ) throws(Violation) {
+        // The earlier watches were handed over with it, and the model has them all now.
+        if case .command(let words) = operation.content, words[0] == "WATCH" { inbox.localWatches = [] }
         // KV.ONCE may repeat the reply of another attempt.
         guard case .transaction(_, true, nil) = operation.content, !inbox.localWatches.isEmpty else { return }
         if answer == .nullArray { return try checkAbort(request, by: version, inbox) }

@@ -67,7 +67,7 @@ struct ClientComponents {
             tracker: tracker, denials: denials, authenticator: authenticator, bounced: bounced, channels: channelEvents)
         volatileChannels = VolatileChannels(context, replication, recorder, deliveries, responder)
         localWatches = LocalWatches(
-            context, replication, recorder: recorder, responder: responder, deliveries: deliveries, own: own)
+            context, replication, clients: table, recorder: recorder, responder: responder, deliveries: deliveries, own: own)
         announcer = LeaderAnnouncer(context, replication, table, subscribers, deliveries)
         outage = OutageDisconnects(context, replication.replica, table, subscribers)
         reserve = ClientReserve(context, table)

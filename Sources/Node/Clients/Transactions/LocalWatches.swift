@@ -27,6 +27,7 @@ final class LocalWatches {
     private let context: NodeContext
     private let replica: Replica
     private let reads: ReadIndexQueue
+    private let clients: ClientTable
     private let recorder: CommandRecorder
     private let responder: Responder
     private let deliveries: DeliveryRouter
@@ -35,12 +36,14 @@ final class LocalWatches {
     private var busyUntil: Instant = Instant(nanoseconds: 0)
 
     init(
-        _ context: NodeContext, _ replication: ReplicaComponents, recorder: CommandRecorder, responder: Responder,
+        _ context: NodeContext, _ replication: ReplicaComponents, clients: ClientTable, recorder: CommandRecorder,
+        responder: Responder,
         deliveries: DeliveryRouter, own: OwnShard
     ) {
         self.context = context
         replica = replication.replica
         reads = replication.readIndex
+        self.clients = clients
         self.recorder = recorder
         self.responder = responder
         self.deliveries = deliveries
@@ -67,31 +70,37 @@ final class LocalWatches {
         recorder.noteBypassedLog()
         connection.requests.beginWait(for: .node)
         responder.remember(command.index, arguments, of: connection)
-        let batch: ReadQueue.Batch = reads.open()
-        // `ExpiryBarrier` must know the keys, or one that is overdue would seem to expire after WATCH.
-        let item: ByteBuffer = ByteBuffer()
-        CommandBatch.appendItem(.command, database: connection.database, connection: 0, arguments: arguments, to: item)
-        batch.guestItems.append(withExtendedLifetime(item) { item.view.array })
-        batch.tasks.append { [unowned self, id = connection.id, words = arguments.copies] outcome in
-            responder.endWait(of: id) { execute(command, words, for: $0, outcome) }
+        reads.open().tasks.append { [unowned self, id = connection.id, words = arguments.copies] outcome in
+            guard let connection = clients[id] else { return }
+            switch outcome {
+            case .refused(let error): responder.endWait(of: id) { $0.writer.error(text: error) }
+            case .confirmed(let wall): execute(command, words, for: connection, at: wall)
+            }
         }
         return .taken
     }
 
-    private func execute(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection, _ outcome: ReadQueue.Outcome) {
-        switch outcome {
-        case .refused(let error): connection.writer.error(text: error)
-        case .confirmed(let wall):
-            let arguments: Arguments = Arguments()
-            arguments.replace(with: words)
-            let isAllowed: Bool = replica.machine.executeLocally(
+    private func execute(_ command: Command, _ words: [[UInt8]], for connection: ClientConnection, at wall: WallTime) {
+        let (machine, arguments): (StateMachine, Arguments) = (replica.machine, Arguments())
+        arguments.replace(with: words)
+        if context.topology.isSharded { connection.shardRouting.watched = [own.shard] }
+        // Only an entry advances the log's time. Without one, a key that is overdue would seem to expire after WATCH.
+        if machine.mayObserveExpiry(command, arguments, database: connection.database, by: wall), !isBroken(connection),
+            own.refusal(bytes: 0, isWrite: true, mayGrow: false) == nil, !connection.isClosing,
+            !context.lifecycle.hasEndedIncarnation
+        {
+            if connection.watchPlace == .node { handOver(connection) }
+            connection.isWatching = true
+            return own.write(.command, words: words, for: connection)
+        }
+        responder.endWait(of: connection.id) { connection in
+            let isAllowed: Bool = machine.executeLocally(
                 command, arguments, for: context.reference(to: connection), database: connection.database,
                 user: connection.login.user, readTime: wall, reply: connection.writer)
-            if !replica.machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
+            if !machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
             if !isAllowed { return }
             connection.isWatching = command.kind == .watch
             connection.watchPlace = connection.isWatching ? .node : .log
-            if context.topology.isSharded { connection.shardRouting.watched = [own.shard] }
         }
     }
 

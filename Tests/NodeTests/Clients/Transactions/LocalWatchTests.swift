@@ -92,6 +92,13 @@ import Testing
         expectEqual([client(Self.exec), client("WATCH k"), client(Self.exec)], [Self.aborted, "+OK", Self.executed])
     }
 
+    @Test(arguments: ["PING", "WATCH old"]) func aKeyThatIsOverdueCountsAsAbsent(first: String) {
+        let client = ShardedClient(cluster, on: leader)
+        expectEqual(client("DEBUG SET-ACTIVE-EXPIRE 0", "SET k 1 PX 30"), "+OK +OK")
+        client(first)
+        expectEqual([client("WATCH k"), client(Self.exec)], ["+OK", Self.executed])
+    }
+
     @Test func aWatchBeginsAfterAllAcknowledgedWritesEvenWithLocalReads() {
         let client = ShardedClient(cluster, on: follower)
         expectEqual(client("KV.CONSISTENCY LOCAL"), "+OK")
