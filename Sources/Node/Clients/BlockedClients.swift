@@ -8,7 +8,8 @@ struct UnconfirmedDeliveries {
     fileprivate var pending: [(number: UInt64, end: Int, shard: any ShardEndpoint)] = []
     /// A reply that is held until it is known whether its popped element still belongs to this client.
     fileprivate(set) var claimed: (delivery: UInt64, reply: [UInt8])?
-    /// The outcomes of the pipelined commands after that reply, in order. Each is handled once no reply is held.
+    /// The outcomes of the pipelined commands after that reply, in order. Each is handled once no reply is held. Their elements
+    /// need claims too: the lease that the first claim brings says nothing about a requeue before it.
     var postponed: [(ClientConnection) -> Void] = []
 
     var isEmpty: Bool { pending.isEmpty }
@@ -127,8 +128,8 @@ final class BlockedClients {
     func answer(_ number: UInt64, _ reply: ByteView, delivery: UInt64) {
         guard let connection = clients.open(number) else { return }
         if connection.deliveries.claimed != nil {
-            return connection.deliveries.postponed.append { [unowned self, bytes = reply.array] _ in
-                bytes.withView { answer(number, $0, delivery: delivery) }
+            return connection.deliveries.postponed.append { [unowned self, bytes = reply.array] connection in
+                bytes.withView { delivery == 0 ? answer(number, $0, delivery: 0) : claim(delivery, connection, $0) }
             }
         }
         check(connection.isBlocked, "a command is answered once")
@@ -153,7 +154,6 @@ final class BlockedClients {
             postponeReply(delivery, connection, from: start, commandIndex: commandIndex)
             return false
         }
-        if delivery == 0 { return true }
         // The reply was discarded. The element is put back when the connection has closed.
         if connection.hasOutputGap { return false }
         if context.lifecycle.hasEndedIncarnation {
@@ -177,11 +177,13 @@ final class BlockedClients {
         let reply: [UInt8] = connection.output.view.dropFirst(start).array
         connection.output.truncate(to: start)
         connection.deliveries.postponed.append { [unowned self] connection in
+            if delivery != 0 {
+                connection.requests.beginWait(for: .claim, after: .logged)
+                return reply.withView { claim(delivery, connection, $0) }
+            }
             let start: Int = connection.output.count
             connection.output.append(reply)
-            if mayDeliver(delivery, connection, from: start, commandIndex: commandIndex) {
-                responder.complete(.logged, of: connection, from: start, commandIndex: commandIndex)
-            }
+            responder.complete(.logged, of: connection, from: start, commandIndex: commandIndex)
         }
     }
 
