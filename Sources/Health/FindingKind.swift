@@ -24,7 +24,7 @@ package struct HealthFinding: Equatable, Sendable {
     /// What was observed, without the names of keys. The HTTP port needs no login, so it shows only this.
     package let publicDetail: String
     /// The rest, which names keys.
-    let privateDetail: String
+    package let privateDetail: String
 
     package var detail: String { privateDetail.isEmpty ? publicDetail : "\(publicDetail): \(privateDetail)" }
 }

@@ -33,8 +33,23 @@ enum FindingText {
         return count == shards.count ? "all \(count) shards have a leader" : "\(count) of \(shards.count) shards are available"
     }
 
+    /// The `shard pin` command that a finding suggests.
+    private static func command(of finding: HealthFinding) -> String? {
+        finding.kind == .scriptRefused ? finding.privateDetail : nil
+    }
+
+    /// The advice of the finding's kind is for the dashboard, which hides the command.
+    private static func advice(forSuggested command: String) -> String {
+        let cost: String =
+            command.split(separator: " ").contains("'*'")
+            ? "Its pattern '*' puts all keys that no other rule matches into one shard. " : ""
+        return
+            "Change the script, or run the suggested command. \(cost)The finding ends with a change of the rules, or after an hour."
+    }
+
     /// A loading node sends no report, so the assessment takes it for down. A restart would only make it load again.
     private static func wording(of finding: HealthFinding, _ status: ClusterStatus) -> (detail: String, advice: String) {
+        if let command = command(of: finding) { return (finding.detail, advice(forSuggested: command)) }
         let loading: [NodeStatus] = status.nodes.filter { node in
             node.isLoading
                 && (finding.kind == .noQuorum
@@ -60,9 +75,13 @@ enum FindingText {
         for (index, finding) in findings.enumerated() {
             let kind: FindingKind = finding.kind
             let paint: Colour? = kind.severity == .notice ? nil : colour(kind.severity)
-            lines += wrapped("\(kind.severity.name): \(words[index].detail) [\(kind.name)]", first: "", rest: "  ").map {
+            let command: String? = command(of: finding)
+            let detail: String = command == nil ? words[index].detail : finding.publicDetail
+            lines += wrapped("\(kind.severity.name): \(detail) [\(kind.name)]", first: "", rest: "  ").map {
                 TopView.Line(text: $0, colour: paint)
             }
+            // It is never wrapped, so that it can be copied.
+            if let command { lines.append(TopView.Line(text: "    " + printable(command), colour: paint)) }
             if index + 1 < findings.count && findings[index + 1].kind == kind && words[index + 1].advice == words[index].advice {
                 continue
             }
