@@ -13,6 +13,7 @@ enum ShardCommands {
             applied = check.advice.proposal
             if !values[Tool.json] { Console.output(check.text + "\n") }
             let change: RuleUpdate = RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json])
+            if try service.hasDividedSlots() { check.noteRefusedScripts() }
             check.assess(under: try change.apply(applied.map(RuleEdit.set)))
             if !values[Tool.json] { Console.output("applied \(counted(applied.count, "rule"))\n") }
         }

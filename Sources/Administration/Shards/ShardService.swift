@@ -123,6 +123,9 @@ final class ShardService {
         }
     }
 
+    /// Whether several shards own slots. Only then can a script be refused for its keys.
+    func hasDividedSlots() throws(Failure) -> Bool { try listings().count { !$0.slots.isEmpty } > 1 }
+
     /// The shards as the leader of `firstShard` knows them.
     func listings() throws(Failure) -> [ShardListing] {
         try ShardListing.all(in: try ask(firstShard, ["KV.SHARDS"]))

@@ -56,6 +56,13 @@ package struct PlacementAdvice {
         if !findings.isEmpty { proposal = RulePlanner.proposal(for: needs, current: rules, spreadable: spreadable, hosts: hosts) }
     }
 
+    /// Whether several shards refuse a script. The nodes then haven't seen the keys that it would use next.
+    package var hasRefusedScript: Bool {
+        sightings.map(\.group).contains {
+            !$0.scripts.isEmpty && [.undeclared, .keyless, .pattern].contains($0.kind) && !$0.isTogether(under: rules)
+        }
+    }
+
     /// The requests whose keys have several hash tags.
     package func spanningCalls(under rules: PlacementRules) -> (commands: Int, transactions: Int) {
         let spanning: [KeyGroup] = sightings.map(\.group).filter { !$0.isTogether(under: rules) }

@@ -138,6 +138,14 @@ struct ShardCheck {
 
     // MARK: results
 
+    /// Call before `assess(under:)`, while the advice still knows the refused scripts.
+    mutating func noteRefusedScripts() {
+        guard advice.hasRefusedScript else { return }
+        fixedNotes.append(
+            "a script stops at its first refused key, so it may need more rules; run it again, and repeat "
+                + "'kvctl shard check --apply' if it is still refused")
+    }
+
     /// The slots that are too large to balance. It is the operator's choice if a rule has made one so.
     private var largeSlots: [(text: String, isPinned: Bool)] {
         guard let sizes = slots else { return [] }
@@ -281,7 +289,7 @@ struct ShardCheck {
                 }
                 if !advice.proposal.isEmpty {
                     warnings.append(
-                        "these rules help, and existing keys can get them only while one shard owns all slots: "
+                        "these rules help, and 'kvctl shard check --apply' applies them: "
                             + RuleCommands.commands(for: advice.proposal).joined(separator: "; "))
                 }
             }
