@@ -1,5 +1,6 @@
 """kvctl's commands for placement rules, and the check that proposes them."""
 
+import re
 import shlex
 import signal
 
@@ -127,6 +128,87 @@ def test_the_health_finding_of_a_refused_script_repairs_it_under_load(new_cluste
     until("its end", lambda: not is_reported())
 
 
+def reading(declared, *undeclared):
+    calls = "".join(f"redis.call('GET', '{key}') " for key in undeclared)
+    return ["EVAL", calls + "return 1", 1, declared]
+
+
+def suggestion(node, script):
+    with pytest.raises(ReplyError, match="kvctl shard pin") as refusal:
+        node.ask(*script)
+    return re.search(r"kvctl shard pin .*\*'", str(refusal.value))[0]
+
+
+def undo(cluster, warnings):
+    for command in warnings.split("to undo the change, run: ")[1].split("; "):
+        cluster.kvctl(*shlex.split(command)[1:])
+
+
+def test_a_suggested_pin_keeps_other_scripts_working(new_cluster):
+    cluster = new_cluster(nodes=1, shards=3).up()
+    cluster.kvctl("shard", "pin", "order", "byuser:*", "order:*")
+    cluster.kvctl("shard", "pin", "invoice", "invoice:*")
+    node, script = cluster.leader(), reading("invoice:zz", "order:zz")
+    node.ask("MSET", "order:1", 1, "byuser:1", 1)
+    result = cluster.kvctl(*shlex.split(suggestion(node, script))[1:])
+    assert "also pinning 'byuser:*'" in result.stderr and "warning" not in result.stderr
+    assert node.ask(*script) == node.ask(*reading("order:1", "byuser:1")) == 1
+
+    joined = rules(cluster)
+    warnings = cluster.kvctl("shard", "pin", "--split", "order", "order:*").stderr
+    assert rules(cluster) == joined | {"order:*": "order"}
+    undo(cluster, warnings)
+    assert rules(cluster) == joined
+
+
+def test_a_pin_changes_only_its_patterns_while_one_shard_owns_all_slots(new_cluster):
+    cluster = new_cluster(nodes=1).up("--pin", "old=a:*", "--pin", "old=b:*")
+    assert "keeps 'b:*'" in cluster.kvctl("shard", "pin", "new", "a:*").stderr
+    assert rules(cluster) == {"a:*": "new", "b:*": "old"}
+
+
+def test_unpin_names_the_script_that_needs_the_rule(new_cluster):
+    cluster = new_cluster(nodes=1, shards=3).up()
+    cluster.kvctl("shard", "pin", "invoice", "invoice:*", "bycust:*", "unused:*")
+    node, script = cluster.leader(), reading("invoice:1", "bycust:1")
+    assert node.ask(*script) == 1
+    assert "warning" not in cluster.kvctl("shard", "unpin", "unused:*").stderr
+    warnings = cluster.kvctl("shard", "unpin", "invoice:*", "bycust:*").stderr
+    assert "bycust:1" in warnings
+    undo(cluster, warnings)
+    assert node.ask(*script) == 1
+
+
+@pytest.mark.parametrize(
+    ("script", "pins_all"),
+    [
+        (reading("sess:{8}", "cart:{7}:n"), True),
+        (reading("invoice" * 6 + ":1", "customer" * 5 + ":1"), False),
+    ],
+)
+def test_health_shows_the_command_on_one_line(new_cluster, script, pins_all):
+    cluster = new_cluster(nodes=1, shards=3).up()
+    command = suggestion(cluster.leader(), script)
+
+    def health():
+        return cluster.kvctl("health", code=None).stdout
+
+    until("the finding", lambda: f"\n    {command}\n" in health())
+    text = " ".join(health().split())
+    assert "kvctl health" not in text
+    assert ("no other rule matches into one shard" in text) == pins_all
+
+
+def test_the_check_says_that_a_refused_script_may_need_more_rules(new_cluster):
+    cluster = new_cluster(nodes=1, shards=3).up()
+    node, script = cluster.leader(), reading("order:1", "byuser:1", "stock:1")
+    for _ in range(2):
+        suggestion(node, script)
+        assert "may need more rules" in str(check(cluster, "--apply")["notes"])
+    assert node.ask(*script) == 1
+    assert "may need more rules" not in str(check(cluster, "--apply")["notes"])
+
+
 @pytest.mark.full
 @pytest.mark.parametrize("is_interrupted", [False, True])
 def test_a_change_that_kvctl_gives_up_is_aborted(new_cluster, tmp_path, is_interrupted):
@@ -192,10 +274,12 @@ def test_the_check_remembers_an_idle_worker_and_its_rules_let_the_cluster_grow(
     cluster.kvctl("cluster", "add-shard", "--observe", 0, "--force")
     assert node.ask("EVAL", UNDECLARED, 1, "order") == 2
     assert (
-        "kvctl shard pin order"
+        "'kvctl shard check --apply' applies them: kvctl shard pin order"
         in cluster.kvctl("shard", "rebalance", "--dry-run").stderr
     )
-    assert check(cluster, "--apply")["applied"] == report["proposedRules"]
+    applied = check(cluster, "--apply")
+    assert applied["applied"] == report["proposedRules"]
+    assert "may need more rules" not in str(applied["notes"])
     assert "warning" not in cluster.kvctl("shard", "rebalance").stderr
     assert cluster.leader(1).ask("EVAL", UNDECLARED, 1, "order") == 3
 

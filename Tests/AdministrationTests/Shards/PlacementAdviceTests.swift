@@ -151,6 +151,33 @@ import Testing
         expectEqual(count("numsub", under: "main=*"), 1)
     }
 
+    @Test func aPinTakesTheOtherPatternsOfATagAlong() {
+        func followers(_ pin: String, _ current: [String], _ groups: [KeyGroup] = []) -> PlacementRules {
+            let impact: RuleImpact = RuleImpact(on: rules(current), sightings: groups.map { WorkloadReport.Sighting($0) })
+            return PlacementRules(impact.followers(of: rules(["new=" + pin]).all, to: Array("new".utf8)))
+        }
+        expectEqual(followers("a:*", ["old=a:*", "old=b:*", "new=c:*", "other=d:*", "e:*"]), rules(["new=b:*"]))
+        expectEqual(followers("a:*", ["new=a:*", "new=b:*"]), rules([]))
+        expectEqual(followers("a:*", ["a:*", "b:*"]), rules([]))
+        // A longer pattern takes keys out of a shorter one, unless a script needs both.
+        expectEqual(followers("a:x:*", ["old=a:*", "old=b:*"], [group(.reads, "a:x:1", "b:1")]), rules([]))
+        expectEqual(
+            followers("a:x:*", ["old=a:*", "old=b:*"], [group(.undeclared, "a:x:1", "b:1")]), rules(["new=a:*", "new=b:*"]))
+    }
+
+    @Test func aChangeThatSeparatesKeysSaysHowToUndoIt() {
+        func warnings(_ changed: [String], _ groups: [KeyGroup] = []) -> [String] {
+            RuleImpact(on: rules(["old=a:*", "old=b:*"]), sightings: groups.map { WorkloadReport.Sighting($0) })
+                .warnings(for: rules(changed))
+        }
+        let script: KeyGroup = group(.undeclared, "a:1", "b:1")
+        expectEqual(warnings(["new=a:*", "new=b:*"], [script]), [])
+        expectEqual(warnings([], [group(.undeclared, "c:1", "d:1")]), [])
+        expectEqual(warnings([], [script]).last, "to undo the change, run: kvctl shard pin old 'a:*' 'b:*'")
+        expectEqual(warnings(["new=a:*", "old=b:*"]).last, "to undo the change, run: kvctl shard pin old 'a:*' --split")
+        expectEqual(warnings(["new=a:x:*", "old=a:*", "old=b:*"]).last, "to undo the change, run: kvctl shard unpin 'a:x:*'")
+    }
+
     @Test func someScriptsNeedAChangeInsteadOfARule() {
         var (inner, outer): (KeyGroup, KeyGroup) = (group(.keyless, "a"), group(.wrappedKeyless, inBlock: true))
         inner.scripts = [Array("EVALSHA 1".utf8)]

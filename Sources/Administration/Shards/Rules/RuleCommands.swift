@@ -10,7 +10,8 @@ enum RuleCommands {
         if tag.contains(UInt8(ascii: "*")) {
             throw Failure("\(PlacementRule.shellWord(tag)) looks like a pattern, but the tag comes first: shard pin TAG PATTERN…")
         }
-        return try change(patterns(values).map { .set(PlacementRule(pattern: $0, tag: tag)) }, try ShardService(values), values)
+        let edits: [RuleEdit] = patterns(values).map { .set(PlacementRule(pattern: $0, tag: tag)) }
+        return try change(edits, joining: values[RuleOptions.split] ? nil : tag, try ShardService(values), values)
     }
 
     static func spread(_ values: Values) throws(Failure) -> Int32 {
@@ -46,11 +47,47 @@ enum RuleCommands {
 
     private static func patterns(_ values: Values) -> [[UInt8]] { values[all: RuleOptions.patterns].map { Array($0.utf8) } }
 
-    private static func change(_ edits: [RuleEdit], _ service: ShardService, _ values: Values) throws(Failure) -> Int32 {
+    /// - Parameter tag: the tag of a pin that takes the other patterns of a tag along.
+    private static func change(_ edits: [RuleEdit], joining tag: [UInt8]? = nil, _ service: ShardService, _ values: Values)
+        throws(Failure) -> Int32
+    {
         for case .set(let rule) in edits { warnOfLikelyMistake(in: rule.pattern) }
-        _ = try RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json]).apply(edits)
+        guard let current: PlacementRules = try service.rules()?.rules else { throw RuleUpdate.unsupported }
+        let impact: RuleImpact = RuleImpact(on: current, sightings: current.isEmpty ? [] : sightings(service, current))
+        var followers: [PlacementRule] = []
+        if let tag {
+            followers = impact.followers(of: patterns(values).map { PlacementRule(pattern: $0, tag: tag).onHashTag }, to: tag)
+            if !followers.isEmpty, try !movesKeys(service) { followers = [] }
+            if !followers.isEmpty {
+                let words: String = followers.map { PlacementRule.shellWord($0.pattern) }.joined(separator: " ")
+                Console.error(
+                    "note: also pinning \(words) to \(PlacementRule.shellWord(tag)), because scripts may need the keys of a tag "
+                        + "together; --split pins only the given patterns\n")
+            }
+        }
+        let update: RuleUpdate = RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json])
+        for warning in impact.warnings(for: try update.apply(edits + followers.map(RuleEdit.set))) {
+            Console.error(Colour.yellow.paint("warning: \(warning)") + "\n")
+        }
         try list(service, values)
         return 0
+    }
+
+    /// Otherwise a pin changes only its own patterns, as in release 0.5.0: no script fails while one shard owns all slots, and
+    /// cluster version 6 would refuse to move the keys of the other patterns.
+    private static func movesKeys(_ service: ShardService) throws(Failure) -> Bool {
+        guard try service.hasDividedSlots() else { return false }
+        let version: Int = try service.ask(.first, ["KV.STATUS"]).number(named: "cluster-version") ?? 0
+        return version >= ClusterVersion.movingRuleChanges.rawValue
+    }
+
+    /// A node that doesn't answer must not prevent a change.
+    private static func sightings(_ service: ShardService, _ rules: PlacementRules) -> [WorkloadReport.Sighting] {
+        var report: WorkloadReport = WorkloadReport()
+        for node in service.cluster.nodes {
+            try? report.add(try service.ask(node: node.id, ["KV.SHARD", "WORKLOAD"]), rules: rules)
+        }
+        return report.sightings
     }
 
     private static func warnOfLikelyMistake(in pattern: [UInt8]) {

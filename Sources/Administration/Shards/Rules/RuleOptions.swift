@@ -21,6 +21,8 @@ enum RuleOptions {
     static let patterns: Argument<String> = Argument(
         "pattern", isRepeatable: true, help: "A key's name, or a prefix followed by '*'.",
         problem: { expectation(PlacementRule(pattern: Array($0.utf8), tag: nil)) })
+    static let split: Flag = Flag(
+        "split", help: "Pin only these patterns, even if that separates them from the others of their tag.")
     static let pins: Option<Pin> = Option(
         "pin", isRepeatable: true, placeholder: "tag=pattern", help: "Pin these keys, as 'shard pin' does. It can be repeated.",
         problem: { expectation($0.rule) })
@@ -43,9 +45,13 @@ enum RuleOptions {
 
     static let pin: ToolCommand<Tool.Action> = ToolCommand(
         "pin", on: .server, abstract: "Keeps the keys that match the patterns together, as if they had one hash tag.",
-        discussion:
-            "A key with a hash tag matches by that tag, and the longest matching pattern wins. \(condition)\n\n    kvctl shard pin bull 'bull:*'",
-        declares: [Tool.wait, tag, patterns], action: .pinKeys)
+        discussion: """
+            A key with a hash tag matches by that tag, and the longest matching pattern wins. If a pattern has another tag and \
+            several shards own slots, the other patterns of that tag follow it, so that their scripts keep working. \(condition)
+
+                kvctl shard pin bull 'bull:*'
+            """,
+        declares: [Tool.wait, split, tag, patterns], action: .pinKeys)
 
     static let spread: ToolCommand<Tool.Action> = ToolCommand(
         "spread", on: .server, abstract: "Exempts the keys that match the patterns from a shorter pattern that is pinned.",
