@@ -71,6 +71,7 @@ final class ScriptEngine {
     private var reply: ReplyWriter
     private var database = 0
     private var wasAbandoned: Bool = false
+    private var changesAtStart: UInt64 = 0
     /// The number of runs started.
     private(set) var runCount: UInt64 = 0
     /// The instructions that each garbage collection step takes from the slice.
@@ -206,6 +207,7 @@ final class ScriptEngine {
         self.label = label
         reply = execution.reply
         database = execution.database
+        changesAtStart = execution.changes
         var limits = execution.clusterVersion >= .scriptSourceLimits ? ScriptEngine.newSourceLimits : ScriptEngine.loadLimits
         limits.instructionsMax = execution.scriptLimits.instructions
         limits.bytesMax = execution.scriptBytesMax
@@ -254,8 +256,7 @@ final class ScriptEngine {
         check(isRunning, "only a running script is resumed")
         if execution.scripting.slice <= 0 {
             // Earlier scripts of this turn, or the compiler, have used up the slice.
-            execution.suspend()
-            return
+            return suspend(execution)
         }
         let isRead = execution.isRead
         while true {
@@ -284,19 +285,33 @@ final class ScriptEngine {
                 // same out-of-memory decision.
                 if engine.instructionsUsed > allowed && !engine.isCollecting { continue }
                 if execution.scripting.slice > 0 { continue }
-                execution.suspend()
-                return
+                return suspend(execution)
             }
             willReply()
             if let slot = host.neededSlot {
                 execution.bounceScript(to: slot)
             } else if host.needsLog {
-                wasAbandoned = true
+                return abandon(execution)
             } else {
+                if !isRead { execution.noteLoggedScript(changesAtStart: changesAtStart, instructions: engine.instructionsUsed) }
                 finish(progress)
             }
             return end(execution)
         }
+    }
+
+    /// A poll goes through the log instead, where it can't hold up this node's entries and then turn out to write.
+    @inline(never)
+    private func suspend(_ execution: Execution) {
+        if execution.polls.isScriptRunning { abandon(execution) } else { execution.suspend() }
+    }
+
+    /// Ends a read without a reply, because the script must run again through the log.
+    @inline(never)
+    private func abandon(_ execution: Execution) {
+        wasAbandoned = true
+        execution.polls.isAbandoned = execution.polls.isScriptRunning
+        end(execution)
     }
 
     private func end(_ execution: Execution) {

@@ -244,6 +244,7 @@ final class ScriptHost {
             if execution.clusterVersion < .scriptCallsOfRedis72 { return Execution.nodeSpecificError }
             writer.ok()
         default:
+            if execution.polls.isScriptRunning { return abandonPoll() }
             guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
                 return nodeSpecificError
             }
@@ -270,7 +271,13 @@ final class ScriptHost {
                 return "ERR the script must start again"
             }
         }
-        if isReadOnly && isRefusedInReadOnlyScript(command) { return rejectWrite(command) }
+        if isReadOnly {
+            let isPoll: Bool = execution.polls.isScriptRunning
+            if isRefusedInReadOnlyScript(command) {
+                return isPoll && isTentative ? poll(command, execution) : rejectWrite(command)
+            }
+            if isPoll && !execution.suitsPoll(command, arguments) { return abandonPoll() }
+        }
         if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) {
             return count(command, .rejected)
         }
@@ -295,6 +302,21 @@ final class ScriptHost {
             command, arguments.views, database: database, hasFailed: !reply.isEmpty && reply.view[0] == UInt8(ascii: "-"),
             by: execution.isRead ? nil : execution.origin.item.owner)
         return nil
+    }
+
+    /// Answers a write of a script that is a poll, if the write changes nothing.
+    @inline(never)
+    private func poll(_ command: Command, _ execution: Execution) -> StaticString? {
+        guard execution.poll(command, arguments.views, reply: writer) else { return abandonPoll() }
+        commandCost = 120
+        execution.deliveries.called(command, arguments.views, database: execution.database, hasFailed: false, by: nil)
+        return nil
+    }
+
+    /// The script never sees the error.
+    private func abandonPoll() -> StaticString? {
+        needsLog = true
+        return "ERR the script must start again"
     }
 
     /// Charges the work of the command just executed. Before cluster version 3 it counts only against the slice.

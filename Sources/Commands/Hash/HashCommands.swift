@@ -14,7 +14,7 @@ enum HashCommands {
             arity: -3, [.write, .fast], [.hash], keys: [.key(1, [.readWrite, .delete])], group: .hash, since: "2.0.0",
             complexity: "O(N) for N fields",
             summary: "Removes fields from a hash, and deletes the hash if it becomes empty.",
-            body: .write(hdel, reply: .short, work: .argumentsAndReply)),
+            body: .write(hdel, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.fieldRemoval)),
         CommandDefinition(
             "hexists", "key:k field",
             arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "2.0.0",
@@ -72,7 +72,7 @@ enum HashCommands {
             since: "2.0.0",
             complexity: "O(1)",
             summary: "Sets a hash field unless it already exists.",
-            body: .write(hsetnx, reply: .short, work: .argumentsAndReply)),
+            body: .write(hsetnx, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.fieldInsertion)),
         CommandDefinition(
             "hstrlen", "key:k field",
             arity: 3, [.readonly, .fast], [.hash], keys: [.key(1, [.readOnly])], group: .hash, since: "3.2.0",

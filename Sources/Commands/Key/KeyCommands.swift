@@ -20,7 +20,7 @@ enum KeyCommands {
             group: .generic, since: "1.0.0",
             complexity: "O(N) for N keys; large values are freed later", summary: "Deletes keys.",
             tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
-            body: .write(del, reply: .short, work: .argumentsAndReply)),
+            body: .write(del, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.deletion)),
         CommandDefinition(
             "exists", "key:k...",
             arity: -2, [.readonly, .fast], [.keyspace], keys: [.keys(from: 1, [.readOnly])], sharding: .split(.sum),
@@ -70,7 +70,7 @@ enum KeyCommands {
             group: .generic, since: "4.0.0", complexity: "O(N) for N keys; large values are freed later",
             summary: "Deletes keys. Identical to DEL in Coracle.",
             tips: ["request_policy:multi_shard", "response_policy:agg_sum"],
-            body: .write(del, reply: .short, work: .argumentsAndReply)),
+            body: .write(del, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.deletion)),
     ]
 
     private static func del(_ execution: Execution) {

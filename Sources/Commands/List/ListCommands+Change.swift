@@ -22,7 +22,7 @@ extension ListCommands {
             since: "6.2.0", complexity: "O(1)",
             summary: "Pops an element from either end of a list and pushes it to either end of a destination list.",
             traits: [.movesElement],
-            body: .write(lmove, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(lmove, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.listMove)),
         CommandDefinition(
             "lrem", "key:k count:i element",
             arity: 4, [.write], [.list], keys: [.key(1, [.readWrite, .delete])], group: .list, since: "1.0.0",
@@ -50,7 +50,7 @@ extension ListCommands {
             summary: "Pops the tail of a list and pushes it to the head of a destination list.",
             traits: [.movesElement],
             deprecation: CommandDeprecation(since: "6.2.0", replacement: "`LMOVE` with the `RIGHT` and `LEFT` arguments"),
-            body: .write(rpoplpush, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(rpoplpush, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.listMove)),
     ]
 
     private static func lset(_ execution: Execution) {

@@ -28,14 +28,14 @@ enum ListCommands {
             since: "7.0.0",
             complexity: "O(N+M) for N keys examined and M elements returned",
             summary: "Pops elements from the first non-empty list.",
-            body: .write(lmpop, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(lmpop, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.listMultiPop)),
         CommandDefinition(
             "lpop", "key:k [count:i]",
             arity: -2, [.write, .fast], [.list], keys: [.key(1, [.readWrite, .access, .delete])], group: .list,
             since: "1.0.0",
             complexity: "O(N) for N elements returned",
             summary: "Pops elements from the head of a list.",
-            body: .write(lpop, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(lpop, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.listPop)),
         CommandDefinition(
             "lpush", "key:k element...",
             arity: -3, [.write, .denyOOM, .fast], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,
@@ -62,7 +62,7 @@ enum ListCommands {
             since: "1.0.0",
             complexity: "O(N) for N elements returned",
             summary: "Pops elements from the tail of a list.",
-            body: .write(rpop, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(rpop, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.listPop)),
         CommandDefinition(
             "rpush", "key:k element...",
             arity: -3, [.write, .denyOOM, .fast], [.list], keys: [.key(1, [.readWrite, .insert])], group: .list,

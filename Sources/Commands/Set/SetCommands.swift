@@ -55,7 +55,7 @@ enum SetCommands {
             since: "1.0.0",
             complexity: "O(N) for N members returned",
             summary: "Pops random members from a set.", tips: ["nondeterministic_output"],
-            body: .write(spop, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(spop, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.setPop)),
         CommandDefinition(
             "srandmember", "key:k [count:i]",
             arity: -2, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "1.0.0",
@@ -67,7 +67,7 @@ enum SetCommands {
             arity: -3, [.write, .fast], [.set], keys: [.key(1, [.readWrite, .delete])], group: .set, since: "1.0.0",
             complexity: "O(N) for N members",
             summary: "Removes members from a set, and deletes the set if it becomes empty.",
-            body: .write(srem, reply: .short, work: .argumentsAndReply)),
+            body: .write(srem, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.setRemoval)),
         CommandDefinition(
             "sscan", "key:k \(ArgumentSyntax.scan)",
             arity: -3, [.readonly], [.set], keys: [.key(1, [.readOnly, .access])], group: .set, since: "2.8.0",

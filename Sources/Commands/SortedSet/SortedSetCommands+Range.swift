@@ -11,21 +11,21 @@ extension SortedSetCommands {
             arity: -4, [.write], [.sortedSet], keys: [.counted(1, [.readWrite, .access, .delete])], sharding: .elements(.pop),
             group: .sortedSet, since: "7.0.0", complexity: "O(K + M log N) for K keys examined and M members returned",
             summary: "Pops members from the first non-empty sorted set.",
-            body: .write(zmpop, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(zmpop, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.sortedSetMultiPop)),
         CommandDefinition(
             "zpopmax", "key:k [count:i]",
             arity: -2, [.write, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .access, .delete])],
             group: .sortedSet, since: "5.0.0",
             complexity: "O(M log N) for M members returned",
             summary: "Pops the members with the highest scores.",
-            body: .write(zpopmax, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(zpopmax, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.sortedSetPop)),
         CommandDefinition(
             "zpopmin", "key:k [count:i]",
             arity: -2, [.write, .fast], [.sortedSet], keys: [.key(1, [.readWrite, .access, .delete])],
             group: .sortedSet, since: "5.0.0",
             complexity: "O(M log N) for M members returned",
             summary: "Pops the members with the lowest scores.",
-            body: .write(zpopmin, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(zpopmin, reply: .storedData, work: .argumentsAndReply).polled(by: PollReplies.sortedSetPop)),
         CommandDefinition(
             "zrange", "key:k start stop [BYSCORE | BYLEX] [REV] [LIMIT (offset:i count:i)] [WITHSCORES]",
             arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
@@ -76,7 +76,7 @@ extension SortedSetCommands {
             since: "1.2.0",
             complexity: "O(log N + M) for M members removed",
             summary: "Removes the members in a score range.",
-            body: .write(zremrangebyscore, reply: .short, work: .argumentsAndReply)),
+            body: .write(zremrangebyscore, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.scoreRangeRemoval)),
         CommandDefinition(
             "zrevrange", "key:k start:i stop:i [WITHSCORES]",
             arity: -4, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,

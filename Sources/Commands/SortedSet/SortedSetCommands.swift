@@ -70,7 +70,7 @@ enum SortedSetCommands {
             since: "1.2.0",
             complexity: "O(M log N) for M members",
             summary: "Removes members from a sorted set, and deletes the sorted set if it becomes empty.",
-            body: .write(zrem, reply: .short, work: .argumentsAndReply)),
+            body: .write(zrem, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.sortedSetRemoval)),
         CommandDefinition(
             "zrevrank", "key:k member [WITHSCORE]",
             arity: -3, [.readonly, .fast], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,

@@ -13,7 +13,7 @@ extension StreamCommands {
             complexity: "O(M log N) for M pending entries examined",
             summary: "Finds pending entries that have been idle for a minimum time and transfers them to a consumer.",
             tips: ["nondeterministic_output"],
-            body: .write(xautoclaim, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(xautoclaim, reply: .storedData, work: .argumentsAndReply).polled(by: pollAutomaticClaim)),
         CommandDefinition(
             "xclaim",
             "key:k group consumer min-idle-time id... [IDLE ms:i] [TIME unix-time-milliseconds:t] "
@@ -144,6 +144,28 @@ extension StreamCommands {
     private static let attemptsPerClaim = 10
     /// The maximum COUNT of XAUTOCLAIM, as in Redis.
     private static let claimsMax = Int64.max / 16
+
+    /// XAUTOCLAIM, if no entry that it examines has been idle for long enough or was deleted.
+    private static func pollAutomaticClaim(_ execution: Execution) -> Bool {
+        let arguments: Arguments.Views = execution.arguments
+        guard let claim = automaticClaim(execution),
+            case .value(let value) = execution.polled(StreamValue.self, at: arguments[1]),
+            let group = value.group(arguments[2]), wasSeenRecently(arguments[3], in: group, execution)
+        else { return false }
+        let now: Int64 = execution.observedTime.milliseconds
+        var attempts: Int = claim.count * attemptsPerClaim
+        var next: (id: StreamID, pending: StreamPending)? = group.firstPending(from: claim.start)
+        while attempts > 0, let (id, old) = next {
+            if value.entries.find(id) == nil || claim.idleMin == 0 || now &- old.deliveryTime >= claim.idleMin { return false }
+            attempts -= 1
+            next = id.next.flatMap { group.firstPending(from: $0) }
+        }
+        execution.reply.array(3)
+        execution.reply.streamID(next?.id ?? .zero)
+        execution.reply.array(0)
+        execution.reply.array(0)
+        return true
+    }
 
     private static func xautoclaim(_ execution: Execution) {
         let arguments = execution.arguments

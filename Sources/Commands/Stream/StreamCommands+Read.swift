@@ -17,7 +17,7 @@ extension StreamCommands {
             complexity: "O(log N + M) for each stream, for M entries returned",
             summary: "Reads the entries after given IDs from one or more streams, and can block until there are some.",
             access: .streams, readsWithout: ["block"],
-            body: .write(xread, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(xread, reply: .storedData, work: .argumentsAndReply).polled(by: pollRead, argumentsMin: 6)),
         CommandDefinition(
             "xreadgroup",
             "GROUP (group consumer) [COUNT count:i] [BLOCK milliseconds:i] [NOACK] STREAMS (key:k... id...)",
@@ -30,11 +30,31 @@ extension StreamCommands {
             complexity: "O(M log N) for each stream, for M entries returned",
             summary: "Reads new or pending entries as a consumer in a group, and can block until there are new ones.",
             access: .streams,
-            body: .write(xreadgroup, reply: .storedData, work: .argumentsAndReply)),
+            body: .write(xreadgroup, reply: .storedData, work: .argumentsAndReply).polled(by: pollGroupRead)),
     ]
 
     private static func xread(_ execution: Execution) {
-        guard let request = StreamReadRequest.parse(execution, inGroup: false) else { return }
+        if let request = StreamReadRequest.parse(execution, inGroup: false) { read(request, execution) }
+    }
+
+    /// XREAD BLOCK, if a stream has entries for it.
+    private static func pollRead(_ execution: Execution) -> Bool {
+        guard let request = StreamReadRequest.parse(execution, inGroup: false, isPoll: true) else { return false }
+        let isReady: Bool = (0..<request.streams).contains { index in
+            guard case .after(let last) = request.start(index),
+                case .value(let value) = execution.polled(StreamValue.self, at: execution.arguments[request.keys + index])
+            else { return false }
+            return hasEntries(value, after: last)
+        }
+        if isReady && !execution.reply.discards { read(request, execution) }
+        return isReady
+    }
+
+    private static func hasEntries(_ value: StreamValue, after last: StreamID) -> Bool {
+        value.position.lastID > last && value.entries.lastID ?? last > last
+    }
+
+    private static func read(_ request: StreamReadRequest, _ execution: Execution) {
         let (arguments, reply) = (execution.arguments, execution.reply)
         let begun = reply.beginKeyed()
         var streams = 0
@@ -42,7 +62,7 @@ extension StreamCommands {
             let start = request.start(index)
             let key = arguments[request.keys + index]
             guard case .after(let last) = start, case .value(let value) = execution.read(StreamValue.self, at: key),
-                value.position.lastID > last, let newest = value.entries.lastID, newest > last, let first = last.next
+                hasEntries(value, after: last), let first = last.next
             else { continue }
             beginStream(key, reply)
             replyEntries(value, from: first, count: request.count, reply)
@@ -85,6 +105,23 @@ extension StreamCommands {
             execution.metadataChanged(value, at: key)
         }
         end(execution, request, begun, streams)
+    }
+
+    /// XREADGROUP without BLOCK, if no stream has new entries.
+    private static func pollGroupRead(_ execution: Execution) -> Bool {
+        guard let request = StreamReadRequest.parse(execution, inGroup: true, isPoll: true), !request.blocks,
+            let names = request.group
+        else { return false }
+        let arguments: Arguments.Views = execution.arguments
+        for index in 0..<request.streams {
+            guard case .undelivered = request.start(index),
+                case .value(let value) = execution.polled(StreamValue.self, at: arguments[request.keys + index]),
+                let group = value.group(arguments[names]), !hasEntries(value, after: group.lastID),
+                wasSeenRecently(arguments[names + 1], in: group, execution)
+            else { return false }
+        }
+        execution.reply.nullArray()
+        return true
     }
 
     /// Whether the command can reply: the group has undelivered entries, or the request is for pending entries, which replies
@@ -188,6 +225,12 @@ extension StreamCommands {
         }
         consumer.seenTime = now
         return consumer
+    }
+
+    /// Whether a poll may leave a consumer's seen time as it is. Applications remove consumers that XINFO CONSUMERS shows as idle,
+    /// so one call in each second goes through the log.
+    static func wasSeenRecently(_ name: ByteView, in group: StreamGroup, _ execution: Execution) -> Bool {
+        group.consumer(named: name).map { $0.seenTime > execution.observedTime.milliseconds - 1_000 } ?? false
     }
 
     /// Replies with the group's undelivered entries, and makes them pending for the consumer.

@@ -25,6 +25,8 @@ struct StreamReadRequest {
     var group: Int?
     /// Index of the first key.
     var keys = 0
+    /// Whether it is parsed for a poll, which gives up where the command would fail or find an expired key.
+    private var isPoll: Bool = false
     /// The number of streams.
     var streams = 0
     /// The start in the first stream, and in every stream if there are several. A single stream needs no array.
@@ -35,8 +37,9 @@ struct StreamReadRequest {
     func start(_ index: Int) -> Start { streams == 1 ? first : starts[index] }
 
     /// Parses the arguments and looks up the streams and their groups. Returns nil after replying with an error.
-    static func parse(_ execution: Execution, inGroup: Bool) -> StreamReadRequest? {
+    static func parse(_ execution: Execution, inGroup: Bool, isPoll: Bool = false) -> StreamReadRequest? {
         var request = StreamReadRequest()
+        request.isPoll = isPoll
         guard request.parseOptions(execution, inGroup: inGroup) else { return nil }
         if request.keys == 0 {
             execution.syntaxError()
@@ -124,13 +127,21 @@ struct StreamReadRequest {
         return true
     }
 
+    private func stream(at key: ByteView, _ execution: Execution) -> Execution.Found<StreamValue> {
+        if !execution.isRead { return execution.write(StreamValue.self, at: key) }
+        if !isPoll { return execution.read(StreamValue.self, at: key) }
+        return switch execution.polled(StreamValue.self, at: key) {
+        case .value(let value): .value(value)
+        case .absent: .absent
+        case .needsLog: .wrongType
+        }
+    }
+
     /// Parses the start ID of one stream. Returns nil after replying with an error.
     private func start(_ execution: Execution, keyAt key: Int, idAt index: Int) -> Start? {
         let (arguments, reply) = (execution.arguments, execution.reply)
         var value: StreamValue?
-        switch execution.isRead
-            ? execution.read(StreamValue.self, at: arguments[key]) : execution.write(StreamValue.self, at: arguments[key])
-        {
+        switch stream(at: arguments[key], execution) {
         case .wrongType: return nil
         case .absent: break
         case .value(let found): value = found

@@ -86,7 +86,7 @@ extension StringCommands {
             variableKeyFlags: setKeyFlags,
             group: .string, since: "1.0.0", complexity: "O(1)",
             summary: "Sets a key to a string, replacing a value of any type. Options add a condition or a TTL.",
-            body: .write(set, reply: .storedDataWithGet, work: .argumentsAndReply)),
+            body: .write(set, reply: .storedDataWithGet, work: .argumentsAndReply).polled(by: pollSet, argumentsMin: 4)),
         CommandDefinition(
             "setex", "key:k seconds:i value",
             arity: 4, [.write, .denyOOM], [.string], keys: [.key(1, [.overwrite, .update])], group: .string,
@@ -96,7 +96,7 @@ extension StringCommands {
             "setnx", "key:k value",
             arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.overwrite, .insert])], group: .string,
             since: "1.0.0", complexity: "O(1)", summary: "Sets a key to a string unless the key already exists.",
-            body: .write(setnx, reply: .short, work: .argumentsAndReply)),
+            body: .write(setnx, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.insertion)),
     ]
 
     private static func set(_ execution: Execution) {
@@ -140,6 +140,22 @@ extension StringCommands {
         execution.notify(.string, "set", arguments[1])
         if options.unit != nil { execution.notify(.generic, "expire", arguments[1]) }
         if !returnsOld { execution.reply.ok() }
+    }
+
+    /// SET with NX on a key that exists, or with XX on one that doesn't.
+    private static func pollSet(_ execution: Execution) -> Bool {
+        let arguments: Arguments.Views = execution.arguments
+        guard let options = SetOptions(arguments, from: 3, isSet: true), !options.words.contains(.returnsOld),
+            !options.words.isDisjoint(with: [.onlyIfAbsent, .onlyIfPresent])
+        else { return false }
+        switch execution.polled(arguments[1]) {
+        case .value where options.words.contains(.onlyIfAbsent): break
+        case .absent where options.words.contains(.onlyIfPresent): break
+        default: return false
+        }
+        if let unit = options.unit, absoluteExpiryTime(execution, arguments[options.expiryIndex], unit) == nil { return false }
+        execution.reply.null()
+        return true
     }
 
     /// Whether SET's key meets a condition. Returns nil after replying with an error.

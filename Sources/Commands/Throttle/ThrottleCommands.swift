@@ -66,7 +66,7 @@ enum ThrottleCommands {
             arity: -5, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .access, .update])],
             group: .coracle, since: "0.1.0", complexity: "O(1)",
             summary: "Applies a rate limit to a request. Returns whether it is allowed and, if not, when to retry.",
-            body: .write(throttle, reply: .short, work: .argumentsAndReply))
+            body: .write(throttle, reply: .short, work: .argumentsAndReply).polled(by: pollThrottle))
     ]
 
     /// The maximum `CellRate.tolerance`: about 36 years.
@@ -93,7 +93,27 @@ enum ThrottleCommands {
             execution.notify(.string, "set", key)
             execution.notify(.generic, "expire", key)
         }
-        let reply = execution.reply
+        write(outcome, limit: limit, to: execution.reply)
+    }
+
+    /// A request that is refused, or whose quantity is 0.
+    private static func pollThrottle(_ execution: Execution) -> Bool {
+        guard execution.arguments.count <= 6, let (rate, limit, quantity) = rate(execution) else { return false }
+        var arrival: Int128?
+        switch execution.polled(execution.arguments[1]) {
+        case .needsLog: return false
+        case .absent: break
+        case .value(let entry):
+            guard entry.isString, let number = entry.integer ?? parseInteger(entry.bytes) else { return false }
+            arrival = Int128(number)
+        }
+        let outcome = rate.request(quantity, arrival: arrival, now: Int128(execution.observedTime.microseconds) * 1000)
+        if outcome.wasClamped || !outcome.isLimited && quantity > 0 { return false }
+        write(outcome, limit: limit, to: execution.reply)
+        return true
+    }
+
+    private static func write(_ outcome: CellRate.Outcome, limit: Int64, to reply: ReplyWriter) {
         reply.array(5)
         reply.integer(outcome.isLimited ? 1 : 0)
         reply.integer(limit)

@@ -54,7 +54,7 @@ extension Execution {
     package func variant(of command: Command) -> Command { timer.timesEveryCommand ? command.timedVariant ?? command : command }
 
     @inline(__always)
-    fileprivate func runTimed(_ body: CommandFunction) {
+    func runTimed(_ body: CommandFunction) {
         if timer.isEnabled && !timer.isRunning && !origin.isForecast { measure(body) } else { body(self) }
     }
 
@@ -72,8 +72,8 @@ extension Execution {
         if isSuspended { return measureRest(of: timed.takeUnretainedValue(), words, since: start) }
         let end: Instant = timerNow
         timer.isRunning = false
-        // A blocked command is reported by the retry that answers it.
-        if end - start < timer.durationMin || !isRead && blocking.isStillBlocked { return }
+        // A blocked command is reported by the retry that answers it, and an abandoned poll by its run in the log.
+        if end - start < timer.durationMin || !isRead && blocking.isStillBlocked || polls.isAbandoned { return }
         timer.observer?.executed(
             timed.takeUnretainedValue(), words, from: start, to: end, replyBytes: max(0, writer.bufferedBytes - replyStart))
     }

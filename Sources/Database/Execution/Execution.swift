@@ -59,6 +59,7 @@ import Structures
     package internal(set) var statistics = DatabaseStatistics()
     package var workload: Workload = Workload()
     var timer: CommandTimer = CommandTimer()
+    package var polls: PollState = PollState()
 
     init(seed: UInt64, table: CommandTable) {
         let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))

@@ -60,7 +60,7 @@ extension StateMachine {
         [[(command.kind == .evalSHA ? InternalCommand.scriptUsed : InternalCommand.cacheScript).rawValue], arguments[1].array]
     }
 
-    private func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
+    func scriptHash(_ command: Command, _ arguments: Arguments) -> [UInt8]? {
         command.kind == .eval ? SHA1.hash(arguments[1]) : command.kind == .evalSHA ? SHA1.hash(digits: arguments[1]) : nil
     }
 

@@ -210,18 +210,28 @@ extension StateMachine {
                 return mayObserveExpiry(queued, inner, database: database, by: wall)
             }
         }
+        return execution.mayObserveExpiry(command, arguments, database: database, after: time, by: wall)
+    }
+}
+
+extension Execution {
+    /// As `StateMachine.mayObserveExpiry`, for a single command.
+    func mayObserveExpiry(
+        _ command: Command, _ arguments: Arguments, database: Int, after time: WallTime, by wall: WallTime
+    ) -> Bool {
         // These may use keys that they don't name.
         if command.runsScript || command.work == .sort { return true }
         switch command.placement {
-        case .firstKey: return isDue(arguments[1], database, by: wall)
-        case .keys, .watch: return (command.keys(in: arguments) ?? []).contains { isDue(arguments[$0.index], database, by: wall) }
+        case .firstKey: return isDue(arguments[1], database, after: time, by: wall)
+        case .keys, .watch:
+            return (command.keys(in: arguments) ?? []).contains { isDue(arguments[$0.index], database, after: time, by: wall) }
         case .slot, .allShards, .ownerOfAllKeys, .namedShard: return true
         default: return false
         }
     }
 
-    private func isDue(_ key: ByteView, _ database: Int, by wall: WallTime) -> Bool {
-        guard let entry = entry(of: key, database), entry.mayExpire else { return false }
+    private func isDue(_ key: ByteView, _ database: Int, after time: WallTime, by wall: WallTime) -> Bool {
+        guard let entry = keyspaces[database].find(key), entry.mayExpire else { return false }
         if let expiryTime = entry.expiryTime, expiryTime <= wall.milliseconds { return expiryTime > time.milliseconds }
         return entry.hasFieldExpiries
             && unsafeDowncast(entry.collection, to: HashValue.self).earliestFieldExpiryTime ?? .max <= wall.milliseconds

@@ -49,6 +49,11 @@ package final class Command: Sendable {
     /// How many times its arguments count in the `MemoryBudget`; 0 for a command that is never refused for lack of memory.
     package let growthFactor: Int
     package let body: CommandFunction?
+    /// See `CommandBody.polled`. Without a function, no number of arguments reaches the minimum.
+    let poll: PollFunction?
+    package let pollArgumentsMin: Int
+    /// Whether it only reads, whatever its arguments, and runs no script.
+    package let isPlainRead: Bool
     /// The subcommands of a container.
     package let subcommands: [Command]
     /// The same command with a body that is always timed (`CommandTimer`); nil in that variant. Compare commands by `index`.
@@ -95,6 +100,9 @@ package final class Command: Sendable {
         isConditional = !definition.readsWithout.isEmpty
         isContainer = !definition.subcommands.isEmpty
         body = CommandTimer.body(of: definition, isAlwaysTimed: isAlwaysTimed)
+        poll = definition.body?.poll
+        pollArgumentsMin = definition.body?.pollArgumentsMin ?? .max
+        isPlainRead = scope == .read && !runsScript
         var created: [Command] = []
         for subcommand in definition.subcommands {
             created.append(Command(subcommand, container: definition, index: &index, isAlwaysTimed: isAlwaysTimed))

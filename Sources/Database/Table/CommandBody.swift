@@ -29,6 +29,8 @@ package struct CommandBody: Sendable {
     let replySize: ReplySize
     let replySource: ReplySource
     let work: CommandWork
+    private(set) var poll: PollFunction?
+    private(set) var pollArgumentsMin: Int = .max
 
     /// A command that goes through the log.
     @inline(never)
@@ -40,6 +42,17 @@ package struct CommandBody: Sendable {
     @inline(never)
     package static func read(_ function: @escaping CommandFunction, reply: ReplySource, work: CommandWork) -> CommandBody {
         CommandBody(function: function, scope: .read, replySize: .storedData, replySource: reply, work: work)
+    }
+
+    /// Lets a write bypass the log while it changes nothing.
+    ///
+    /// - Parameter argumentsMin: a call with fewer arguments always changes something, and is not examined.
+    @inline(never)
+    package func polled(by poll: @escaping PollFunction, argumentsMin: Int = 2) -> CommandBody {
+        var body: CommandBody = self
+        body.poll = poll
+        body.pollArgumentsMin = argumentsMin
+        return body
     }
 }
 

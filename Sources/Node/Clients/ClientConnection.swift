@@ -46,6 +46,7 @@ final class ClientConnection {
     var largeCommandAt: Instant?
     var login: Login = Login()
     var reads: HeldReads = HeldReads()
+    var polls: ConnectionPolls = ConnectionPolls()
     var runs: RunState = RunState()
     var deliveries: UnconfirmedDeliveries = UnconfirmedDeliveries()
     var subscriber: SubscriberState = SubscriberState()
@@ -86,8 +87,8 @@ final class ClientConnection {
     @inline(__always) var isClosing: Bool { flow.isClosing }
     /// Whether a shard has stored its blocking command.
     var isBlocked: Bool { requests.wait == .data }
-    /// Whether it has a request that a shard will execute without any action by a client.
-    var awaitsExecution: Bool { !isClosing && requests.awaitsExecution }
+    /// Whether it has a request that a shard will execute without any action by a client. A poll may turn out to be one.
+    var awaitsExecution: Bool { !isClosing && (requests.awaitsExecution || hasPolls) }
 
     /// The bytes that stay in memory until the client reads or sends more.
     var heldBytes: Int { input.count + output.count + (transaction?.bytes.count ?? 0) + (reads.postponed?.bytes.count ?? 0) }

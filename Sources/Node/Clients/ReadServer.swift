@@ -19,7 +19,7 @@ struct HeldReads {
 ///
 /// A confirmed read is *postponed* while its client is a slow reader, or while an earlier script of the same connection is
 /// unanswered. Read-only scripts also take this path (docs/internals/scripting.md). They were classified against a possibly stale
-/// state, so their route is decided again at the read index.
+/// state, so their route is decided again at the read index. The same holds for writes that are tried as `Polls`.
 final class ReadServer: NodeComponent {
     /// A read-only script that continues in a later turn.
     struct SuspendedRead {
@@ -106,7 +106,7 @@ final class ReadServer: NodeComponent {
             let read: ReadQueue.Read = batch.reads[batch.served]
             batch.served += 1
             batch.select(read, into: arguments)
-            if connection.flow.isSlowReader || connection.reads.postponed != nil {
+            if connection.flow.isSlowReader && !connection.hasPolls || connection.reads.postponed != nil {
                 postpone(read, connection, of: batch)
             } else {
                 execute(read, for: connection, of: batch, machine)
@@ -126,7 +126,10 @@ final class ReadServer: NodeComponent {
             return executeTransaction(for: connection, database: database, of: batch, machine)
         }
         command._withUnsafeGuaranteedRef { command in
-            if command.runsScript { return executeScript(command, for: connection, database: database, of: batch, machine) }
+            if !command.isPlainRead {
+                if connection.hasPolls { return executePoll(command, for: connection, database: database, of: batch, machine) }
+                if command.runsScript { return executeScript(command, for: connection, database: database, of: batch, machine) }
+            }
             let start: Int = beginReply(connection)
             run(command, arguments, for: connection, database: database, of: batch, machine)
             finish(connection, command, database: database, since: batch.since, from: start, machine)
@@ -141,7 +144,9 @@ final class ReadServer: NodeComponent {
             return false
         }
         connection.reads.scriptProposal = nil
-        if replica.isRefusingCommands {
+        if connection.hasPolls {
+            pollMissed(read.command?.takeUnretainedValue(), connection, database: read.database)
+        } else if replica.isRefusingCommands {
             refuseNext(connection, replica.refusal)
         } else if arguments.byteCount > ReadServer.loggedBytesMax {
             refuseNext(connection, ErrorText.readTooLargeToWait(limit: ReadServer.loggedBytesMax))
@@ -190,6 +195,8 @@ final class ReadServer: NodeComponent {
         for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
     ) {
         guard var table = TransactionItem.Reader(arguments) else { unreachable("a queued transaction is well-formed") }
+        let isPoll: Bool = connection.hasPolls
+        if isPoll && !admitsPoll(nil, connection, database: database, of: batch, machine) { return }
         let start: Int = beginReply(connection)
         var first: Int = 0
         connection.writer.array(table.commands)
@@ -201,8 +208,12 @@ final class ReadServer: NodeComponent {
                 unreachable("a queued read is a command")
             }
             let replyStart: Int = connection.output.count
-            let variant: Command = machine.execution.variant(of: command)
-            run(variant, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
+            if isPoll && command.scope(of: innerArguments) == .write {
+                answerPoll(command, innerArguments, for: connection, database: database, of: batch, machine)
+            } else {
+                let variant: Command = machine.execution.variant(of: command)
+                run(variant, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
+            }
             noteExecuted(
                 command, innerArguments, for: connection, database: database, since: batch.since, from: replyStart, machine)
             responder.countIfError(connection, from: replyStart, commandIndex: command.index)
@@ -240,6 +251,78 @@ final class ReadServer: NodeComponent {
     private func endReply(_ connection: ClientConnection, from start: Int, commandIndex: Int?, _ machine: StateMachine) {
         if !machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
         responder.complete(.read, of: connection, from: start, commandIndex: commandIndex)
+    }
+
+    // MARK: polls
+
+    /// Answers the poll in `arguments`, or sends it through the log.
+    @inline(never)
+    private func executePoll(
+        _ command: Command, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
+    ) {
+        if !command.runsScript && !admitsPoll(command, connection, database: database, of: batch, machine) { return }
+        let start: Int = beginReply(connection)
+        if command.runsScript {
+            let isHit: Bool = machine.pollScript(command, arguments, pollContext(connection, database, batch)) {
+                run(command, arguments, for: connection, database: database, of: batch, machine)
+            }
+            if !isHit {
+                clients.endReplyLimit(connection, from: start, wasExecuted: false)
+                return pollMissed(command, connection, database: database)
+            }
+            own.polls.noteOutcome(command, arguments, database: database, isHit: true)
+            if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
+        } else {
+            answerPoll(command, arguments, for: connection, database: database, of: batch, machine)
+        }
+        finish(connection, command, database: database, since: batch.since, from: start, machine)
+    }
+
+    private func pollContext(_ connection: ClientConnection, _ database: Int, _ batch: ReadQueue.Batch)
+        -> StateMachine.PollContext
+    {
+        StateMachine.PollContext(database: database, time: batch.wall, user: connection.login.user)
+    }
+
+    /// Returns whether the command or MULTI block in `arguments` changes nothing. If not, it has been sent through the log.
+    private func admitsPoll(
+        _ command: Command?, _ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
+    ) -> Bool {
+        guard machine.changesNothing(command, arguments, pollContext(connection, database, batch)) else {
+            pollMissed(command, connection, database: database)
+            return false
+        }
+        own.polls.noteOutcome(command, arguments, database: database, isHit: true)
+        return true
+    }
+
+    private func answerPoll(
+        _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch,
+        _ machine: StateMachine
+    ) {
+        context.statistics.reads += 1
+        if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
+        machine.answerPoll(
+            command, arguments, pollContext(connection, database, batch), tracksAccess: !connection.isNoTouch,
+            reply: connection.writer)
+    }
+
+    /// Sends the poll in `arguments` through the log, unless that has stopped taking writes since the poll was dispatched.
+    private func pollMissed(_ command: Command?, _ connection: ClientConnection, database: Int) {
+        own.polls.noteOutcome(command, arguments, database: database, isHit: false)
+        if let error = own.refusal(bytes: 0, isWrite: true, mayGrow: command.map { space.mayGrow($0, arguments) } ?? true) {
+            return refuseNext(connection, command == nil ? TransactionItem.abortPrefix + error : error)
+        }
+        if command?.mayWait(arguments) == true { own.noteState(of: connection) }
+        propose(command == nil ? .transaction : .command, for: connection, database: database)
+    }
+
+    /// Whether the connection's next read is a poll that can follow a missed one into the log. Otherwise each miss of a pipeline
+    /// would wait for the commit of the one before it.
+    private func followsMissedPoll(_ connection: ClientConnection) -> Bool {
+        let (requests, logged): (RequestQueue, Int) = (connection.requests, connection.requests.count(.logged))
+        return logged > 0 && requests.answeredCount + UInt64(logged) < connection.polls.end && !requests.hasBounced
+            && logged + requests.count(.read) == requests.count && own.refusal(bytes: 0, isWrite: true, mayGrow: true) == nil
     }
 
     // MARK: refusing
@@ -287,6 +370,12 @@ final class ReadServer: NodeComponent {
         while waiting.served < waiting.reads.count && !connection.flow.isSlowReader {
             let read: ReadQueue.Read = waiting.reads[waiting.served]
             let isRefused: Bool = read.isRefused || scripts.refusesWaitingReads
+            if !isRefused && followsMissedPoll(connection) {
+                waiting.served += 1
+                waiting.select(read, into: arguments)
+                propose(read.isTransaction ? .transaction : .command, for: connection, database: read.database)
+                continue
+            }
             if hasPendingScriptReply(connection) || replica.holdsBackReads && !isRefused { return awaitScript(connection) }
             waiting.since = read.since
             waiting.served += 1

@@ -89,6 +89,9 @@ final class ShortPath {
         if !connection.requests.hasOnly(.logged) || arguments.byteCountBound > context.options.limits.unfragmentedBytesMax {
             return nil
         }
+        if arguments.count >= command.pollArgumentsMin && connection.isIdle && poll(command, arguments, from: connection) {
+            return .taken
+        }
         let database: Int = connection.database
         if let wait = own.backpressure(on: connection, expecting: own.expectedReplyBytes(command, arguments, database: database))
         {
@@ -97,6 +100,16 @@ final class ShortPath {
         recorder.notePlainDispatched(command, from: connection)
         own.write(connection.item(.command), arguments, of: connection, from: nil)
         return .taken
+    }
+
+    /// Returns whether the write is taken as a poll.
+    @inline(never)
+    private func poll(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Bool {
+        if !own.polls.shouldTry(command, arguments, of: connection) { return false }
+        recorder.notePlainDispatched(command, from: connection)
+        recorder.noteBypassedLog()
+        own.poll(Request(command: command, arguments: arguments, item: connection.item(.command)), of: connection)
+        return true
     }
 
     /// Sends a command to another shard. The general path redirects it, refuses it, or makes it wait for a different shard.
@@ -110,6 +123,7 @@ final class ShortPath {
         case nil: return nil
         case .wait(let wait): return wait
         case .read: session.read(request, of: connection, options: [], then: nil)
+        case .poll: session.poll(request, of: connection)
         case .write: session.write(request, of: connection, then: nil)
         }
         recorder.notePlainDispatched(command, from: connection)

@@ -120,7 +120,7 @@ final class Shutdown: NodeComponent {
     private var isAllAnswered: Bool {
         if !context.lifecycle.hasEndedIncarnation { return false }
         if !proposer.queue.isEmpty || large.isBusy || gate.isHolding || sharding?.isDrained == false { return false }
-        if clients.all.contains(where: { $0.flow.isSlowReader && !$0.isClosing }) { return false }
+        if clients.all.contains(where: { ($0.flow.isSlowReader || $0.hasPolls) && !$0.isClosing }) { return false }
         // A command that waits for locks or other shards is in no queue.
         if sharding != nil && clients.all.contains(where: \.awaitsExecution) { return false }
         return replica.raft.role == .leader ? transport.peers.isEmpty : reads.isEmpty

@@ -34,6 +34,9 @@ struct NodeStatistics {
     /// Batches of local reads that were served from this node's state, and those that needed a read index.
     var localReadBatches: UInt64 = 0
     var localReadFallbacks: UInt64 = 0
+    /// Writes that were tried on the read path, and those of them that then needed the log.
+    var polls: UInt64 = 0
+    var pollMisses: UInt64 = 0
     var entriesProposed: UInt64 = 0
     var entryBytesProposed: UInt64 = 0
     var entriesApplied: UInt64 = 0

@@ -14,6 +14,7 @@ final class OwnShard: ShardEndpoint {
     private static let movedReadBytesMax: Int = 1 << 20
 
     let shard: ShardID
+    let polls: Polls
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -40,6 +41,7 @@ final class OwnShard: ShardEndpoint {
         self.callbacks = callbacks
         self.guestReads = guestReads
         shard = context.id.shard
+        polls = Polls(context: context, replica: replica)
     }
 
     var lastNumber: UInt64 { proposer.lastNumber }
@@ -80,15 +82,23 @@ final class OwnShard: ShardEndpoint {
         {
             throw Refusal(error)
         }
+        if polls.mayTry(request) && isPoll(request, of: connection) { return .poll }
         // After the refusals, because a log that takes no writes would hold the reads up.
         if !connection.requests.hasOnly(.logged) && !moveReadsIntoLog(of: connection) {
             markCoverage("writeBehindReads")
+            polls.noteWriteWaits(on: connection)
             return .wait(.mustWait)
         }
         if let wait = backpressure(on: connection, expecting: expectedReplyBytes(of: request)) { return .wait(wait) }
         if !request.item.needsFragments(request.arguments, context.options.limits) { return .write }
         if let error = large.refusal(ofBytes: request.byteCount) { throw Refusal(error) }
         return large.isBusy ? .wait(.noCapacity) : .write
+    }
+
+    @inline(never)
+    private func isPoll(_ request: Request, of connection: ClientConnection) -> Bool {
+        if request.needsLog || request.hasDeferredCommands || request.isBlock && connection.isWatching { return false }
+        return polls.shouldTry(request.isBlock ? nil : request.command, request.arguments, of: connection)
     }
 
     private func bypassesLog(_ request: Request, of connection: ClientConnection) -> Bool {
@@ -258,6 +268,14 @@ final class OwnShard: ShardEndpoint {
         if request.command.runsScript && request.command.scope != .read {
             connection.reads.tentativeEnd = connection.requests.nextPosition
         }
+    }
+
+    /// A poll stands for a write, so it is linearizable whatever the connection's read mode.
+    func poll(_ request: Request, of connection: ClientConnection) {
+        let command: Command? = request.isBlock ? nil : request.command
+        connection.readMode.isQueuedLocally = false
+        read(command.map(Unmanaged.passUnretained), request.arguments, of: connection, into: reads.open())
+        polls.noteSent(command, request.arguments, of: connection)
     }
 
     /// `command` is nil for a MULTI block.

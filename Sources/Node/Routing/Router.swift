@@ -122,6 +122,11 @@ final class Router {
             shard.read(request, of: connection, options: [], then: nil)
             return .taken
         }
+        if admission == .poll {
+            recorder.noteBypassedLog()
+            shard.poll(request, of: connection)
+            return .taken
+        }
         let command: Command = request.command
         let mayBlock: Bool = command.flags.contains(.blocking) && !request.isBlock && blocked.mayBlock(command, request.arguments)
         if mayBlock { return blocked.send(request, to: shard, of: connection) }

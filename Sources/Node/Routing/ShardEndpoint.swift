@@ -26,6 +26,8 @@ protocol ShardEndpoint: AnyObject {
     /// These two send a request. Without a completion, it takes its place in the connection's queue, and the client gets the reply.
     @discardableResult func write(_ request: Request, of connection: ClientConnection, then completion: Completion?) -> Dispatch
     func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?)
+    /// Sends a new request that was admitted as `poll`.
+    func poll(_ request: Request, of connection: ClientConnection)
     /// Proposes an internal command that no client waits for.
     func propose(words: [[UInt8]])
     /// Reports that the replies of pending deliveries are sent (`DeferredConfirmations`).
@@ -47,6 +49,8 @@ extension ShardEndpoint {
 enum Admission: Equatable {
     /// Without its log.
     case read
+    /// As a read, although it is a write (`Polls`).
+    case poll
     case write
     case wait(Dispatch)
 }

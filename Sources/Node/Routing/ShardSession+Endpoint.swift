@@ -49,11 +49,23 @@ extension ShardSession: ShardEndpoint {
         let isRead: Bool =
             mayBypassLog(request, of: connection) && connection.requests.hasOnly(.forwardedRead)
             && !(request.command.flags.contains(.pubsub) && !queue.isEmpty)
-        if !isRead && !connection.requests.hasOnly(.logged) { return .wait(.mustWait) }
+        if !isRead && !connection.requests.hasOnly(.logged) {
+            polls.noteWriteWaits(on: connection)
+            return .wait(.mustWait)
+        }
         if let wait = backpressure(on: connection, mayReplyLarge: request.repliesWithStoredData) { return .wait(wait) }
         let size: Int = request.block?.byteCount ?? request.arguments.byteCountBound
         if let error = refusal(bytes: size, isWrite: request.isWrite, mayGrow: request.mayGrow(space)) { throw Refusal(error) }
-        return isRead ? .read : .write
+        if isRead { return .read }
+        return pollKey(of: request, connection).map(polls.expectsNoChange) == true ? .poll : .write
+    }
+
+    var polls: Polls { Polls(context: context, replica: replica) }
+
+    @inline(__always)
+    private func pollKey(of request: Request, _ connection: ClientConnection) -> PollPredictor.Key? {
+        if request.arguments.count < request.command.pollArgumentsMin || clusterVersion < .forwardedPolls { return nil }
+        return polls.key(ofForwarded: request, of: connection)
     }
 
     /// A leader of an earlier release serves no MULTI block as a read.
@@ -80,10 +92,25 @@ extension ShardSession: ShardEndpoint {
     // MARK: sending
 
     @discardableResult func write(_ request: Request, of connection: ClientConnection, then completion: Completion?) -> Dispatch {
-        if completion == nil { connection.requests.advance(from: request.stage, to: .logged, in: shard) }
+        var pending: Pending = Pending(request.command, of: connection.id, context.now.instant, completion)
+        if completion == nil {
+            pending.pollKey = pollKey(of: request, connection)
+            connection.requests.advance(from: request.stage, to: .logged, in: shard)
+        }
         connection.shardRouting.noteWrite(in: self)
-        addWrite(request.item, request.arguments, Pending(request.command, of: connection.id, context.now.instant, completion))
+        addWrite(request.item, request.arguments, pending)
         return .taken
+    }
+
+    /// The leader answers a poll that misses as it does a read that meets a lock, so `ForwardedReplies` sends it through the log.
+    func poll(_ request: Request, of connection: ClientConnection) {
+        var pending: Pending = Pending(request.command, of: connection.id, context.now.instant, nil)
+        pending.pollKey = pollKey(of: request, connection)
+        connection.requests.append(.forwardedRead, in: shard)
+        polls.noteSent(request.command, request.arguments, of: connection)
+        if request.command.mayWait(request.arguments) { noteState(of: connection) }
+        connection.shardRouting.noteWrite(in: self)
+        addRead(request, options: .poll, pending)
     }
 
     func read(_ request: Request, of connection: ClientConnection, options: GuestReadOptions, then completion: Completion?) {

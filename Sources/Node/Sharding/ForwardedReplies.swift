@@ -119,8 +119,13 @@ final class ForwardedReplies {
         case .reply:
             session.recentReply.note(record.bytes.count)
             if let completion = request.completion { return completion(.reply(record.bytes)) }
+            if let key = request.pollKey {
+                session.polls.noteLogged(key, request.command.takeUnretainedValue(), reply: record.bytes)
+            }
             answer(request, .logged, record.bytes, delivery: record.detail, from: session)
-        case .blocked: block(request)
+        case .blocked:
+            if let key = request.pollKey { session.polls.noteLogged(key, request.command.takeUnretainedValue(), reply: nil) }
+            block(request)
         case .bounced:
             guard let bounce = Bounce(record.bytes) else { return close([request], of: session) }
             if bounce.awaitsMemory { session.confirmFeedSoon() }
@@ -164,6 +169,7 @@ final class ForwardedReplies {
     private func answerNextRead(of session: ShardSession, _ bytes: ByteView) {
         guard let request = session.reads.first else { return }
         let reply: ShardReply = ShardReply(ofRead: bytes)
+        if let key = request.pollKey { session.polls.noteOutcome(key, isHit: !reply.isLocked) }
         if request.completion == nil, let connection = clients.open(request.connection.rawValue),
             reply.isLocked || !connection.requests.hasOnly(.forwardedRead)
         {

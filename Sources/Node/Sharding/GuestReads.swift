@@ -174,6 +174,7 @@ final class GuestReads: NodeComponent {
         }
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
         if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
+        if options.contains(.poll) { return executePoll(item, at: wall, limit: limit, machine) }
         guard let command = readCommand(in: arguments) else {
             return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read")
         }
@@ -193,6 +194,23 @@ final class GuestReads: NodeComponent {
         if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
+    }
+
+    /// Answers a write if it changes nothing. Without a reply, the guest sends it through the log.
+    @inline(never)
+    private func executePoll(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
+        let client: StateMachine.PollContext = StateMachine.PollContext(database: item.database, time: wall, user: item.user)
+        guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
+            !machine.isLocked(command, arguments), machine.changesNothing(command, arguments, client)
+        else { return }
+        let start: Int = replies.count
+        context.statistics.reads += 1
+        replies.limitGrowth(to: limit)
+        machine.answerPoll(
+            command, arguments, client, tracksAccess: !GuestReadOptions(rawValue: item.connection).contains(.noTouch),
+            reply: ReplyWriter(replies, version: item.version))
+        if replies.endLimit() { return replies.truncate(to: start) }
+        if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
     }
 
     /// Nil if the command needs the log.

@@ -15,6 +15,8 @@ final class ShardSession {
         let taken: Instant
         /// Set if the reply is not for the connection's output.
         let completion: ShardEndpoint.Completion?
+        /// Set for a poll, and for a write that may be one the next time.
+        var pollKey: PollPredictor.Key?
         /// The size of its item in `readItems` or in its batch; 0 for a write in fragments.
         fileprivate var itemBytes: Int = 0
         /// Where a write's item begins among the items of its batch.

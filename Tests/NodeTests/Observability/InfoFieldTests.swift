@@ -274,6 +274,8 @@ import Testing
         lease_read_fallbacks:0
         local_read_batches:0
         local_read_fallbacks:0
+        polls:0
+        poll_misses:0
         proposals_forwarded:0
         proposals_waiting_bytes:0
         oldest_request_seconds:0

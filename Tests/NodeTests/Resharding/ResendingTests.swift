@@ -20,6 +20,7 @@ import Testing
 
         init(_ number: Int) { shard = ShardID(number) }
 
+        func poll(_ request: Request, of connection: ClientConnection) {}
         func propose(words: [[UInt8]]) { if words[0] == [InternalCommand.clientResumed.rawValue] { resumptions += 1 } }
         func confirm(deliveries: [UInt64]) {}
         func refusal(bytes: Int, isWrite: Bool, mayGrow: @autoclosure () -> Bool) -> String? { nil }

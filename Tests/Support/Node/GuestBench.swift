@@ -98,6 +98,7 @@ final class GuestBench {
         let request: Request = request(line, of: connection)
         switch try session.admit(request, of: connection) {
         case .read: session.read(request, of: connection, options: [], then: nil)
+        case .poll: session.poll(request, of: connection)
         case .write: session.write(request, of: connection, then: nil)
         case .wait: Issue.record("\(line) must wait")
         }

@@ -1,0 +1,102 @@
+import Base
+import RESP
+import Structures
+
+/// Answers a write if it would change nothing in the current state, and returns whether it has. Otherwise its reply is dropped.
+///
+/// It runs as a read instead of the write's body, so it can change no more than a read can. It must give exactly the body's reply,
+/// and leaves every error to the body.
+package typealias PollFunction = @Sendable (Execution) -> Bool
+
+/// The state of polls: writes that are tried on the read path (docs/internals/read-path.md). None of it is replicated.
+package struct PollState {
+    package let predictor: PollPredictor = PollPredictor()
+    /// Whether the running script is a poll.
+    package internal(set) var isScriptRunning: Bool = false
+    /// Whether that script has turned out to need the log.
+    package var isAbandoned: Bool = false
+    /// Whether any key expires by the time of that script, although the log has not removed it.
+    var hasDueKeys: Bool = false
+}
+
+extension Execution {
+    /// A longer script is not tried as a poll, because a miss would run it twice.
+    private static var pollInstructionsMax: Int { 250_000 }
+
+    /// What a poll finds at a key.
+    package enum Polled<Value> {
+        case value(Value)
+        case absent
+        /// The key has another type, or expires by the leader's time. A write would find it expired, and only the log can remove it.
+        case needsLog
+
+        package var isAbsent: Bool { if case .absent = self { true } else { false } }
+
+        /// Whether the key is absent, or its value passes the test.
+        package func isAbsent(or test: (Value) -> Bool) -> Bool {
+            if case .value(let value) = self { test(value) } else { isAbsent }
+        }
+    }
+
+    /// Looks up a key for a poll. Like a write's lookup, it counts neither a hit nor an access.
+    package func polled(_ key: ByteView) -> Polled<StoredKey> {
+        guard let entry = keyspace.find(key) else { return .absent }
+        return entry.mayExpire && entry.firstExpiryTime <= observedTime.milliseconds || !isAlive(entry)
+            ? .needsLog : .value(entry)
+    }
+
+    /// Opens the collection at a key for a poll, which must not change it.
+    package func polled<Value: CollectionValue>(_ type: Value.Type, at key: ByteView) -> Polled<Value> {
+        switch polled(key) {
+        case .value(let entry) where entry.holds(type.type): .value(unsafeDowncast(keyspace.open(entry), to: type))
+        case .absent: .absent
+        default: .needsLog
+        }
+    }
+
+    // MARK: scripts
+
+    /// `call` for a write in a script that is a poll. Returns false if the script needs the log.
+    package func poll(_ inner: Command, _ commandArguments: Arguments.Views, reply innerReply: ReplyWriter) -> Bool {
+        guard let poll = inner.poll, inner.flags.contains(.write), commandArguments.count >= inner.pollArgumentsMin else {
+            return false
+        }
+        let (outerCommand, outerArguments, outerReply) = (command, arguments, reply)
+        command = inner
+        arguments = commandArguments
+        reply = innerReply
+        let isAnswered: Bool = poll(self)
+        endCommand()
+        command = outerCommand
+        arguments = outerArguments
+        reply = outerReply
+        return isAnswered
+    }
+
+    /// Whether a call of the running poll would get the same reply in the log, as far as the node and the time go.
+    package func suitsPoll(_ inner: Command, _ commandArguments: Arguments) -> Bool {
+        !inner.isNodeSpecific
+            && !(polls.hasDueKeys && mayObserveExpiry(inner, commandArguments, database: database, after: now, by: observedTime))
+    }
+
+    /// Call when a script has finished in the log.
+    @inline(__always)
+    package func noteLoggedScript(changesAtStart: UInt64, instructions: Int) {
+        let hasChanged: Bool = changes != changesAtStart || instructions > Execution.pollInstructionsMax
+        if !hasChanged || polls.predictor.knowsScripts { teachPredictor(hasChanged: hasChanged) }
+    }
+
+    @inline(never)
+    private func teachPredictor(hasChanged: Bool) {
+        guard item.kind == .command, !isOnceRunning, deliveries.isLocal(item.client) else { return }
+        polls.predictor.noteScript(arguments, hasChanged: hasChanged)
+    }
+}
+
+extension StoredKey {
+    /// When the key or the first of its fields expires, in milliseconds.
+    fileprivate var firstExpiryTime: Int64 {
+        let field: Int64? = hasFieldExpiries ? unsafeDowncast(collection, to: HashValue.self).earliestFieldExpiryTime : nil
+        return min(expiryTime ?? .max, field ?? .max)
+    }
+}
