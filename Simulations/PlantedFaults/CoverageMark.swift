@@ -56,6 +56,8 @@ package struct CoverageMark: Sendable {
         .init("readBehindExpiry", "A read waits for an entry that lets overdue keys expire."),
         .init("readBeforeApply", "A read has its read index, which is not applied yet."),
         .init("writeBehindReads", "A write waits for the reads that its connection sent before it."),
+        .init("pollAnswered", "A write that changes nothing is answered without the log."),
+        .init("pollMissed", "A write that was tried on the read path goes through the log."),
         .init("readBehindWrites", "A read goes through the log, after the writes of its connection."),
         .init("crashWhileInstalling", "A crash happened between receiving a state file and resetting the log."),
         .init("stateFilePassedOver", "Recovery skips a damaged state file."),

@@ -42,6 +42,8 @@ package struct Model: Sendable {
     package internal(set) var pubSub: PubSub = PubSub()
     /// What the current entry has produced so far.
     var outputs: [(client: ClientID, output: Output)] = []
+    /// Set by what only the log may do, even if all keys end up as they were.
+    private var hasSideEffect: Bool = false
 
     package init() {}
 
@@ -98,7 +100,8 @@ package struct Model: Sendable {
         usersByOperation.lastIndex { $0.client == client }.map { usersByOperation[$0...].map(\.users) } ?? []
     }
 
-    /// The reply to an operation that bypasses the log; nil if the operation may not do that.
+    /// The reply to an operation that bypasses the log; nil if the operation may not do that. A write may if it changes
+    /// nothing in this state.
     package func read(_ operation: StoreOperation, by client: ClientID, userID: UInt64) -> Answer? {
         // The node counts the receivers in its own state, which may be stale.
         if isVolatilePublish(operation) { return .between(0...Int.max) }
@@ -107,12 +110,15 @@ package struct Model: Sendable {
             case .command(let words): [words]
             case .transaction(let commands, let watches, let onceID): watches || onceID != nil ? [["EXEC"]] : commands
             }
-        guard commands.allSatisfy(isReadOnly) || isLocalWatch(operation) else { return nil }
+        let isPoll: Bool = !commands.allSatisfy(isReadOnly) && !isLocalWatch(operation)
+        if isPoll && commands == [["EXEC"]] { return nil }
         var copy: Model = self
+        copy.hasSideEffect = false
         copy.data.bypassesLog = true
         // DISCARD and EXECABORT end a connection's watches at once, but the log removes them later.
         copy.watches.remove { $0 == client }
-        return copy.execute(operation, by: client, userID: userID)
+        let answer: Answer? = copy.execute(operation, by: client, userID: userID)
+        return isPoll && (copy.hasSideEffect || copy.data.keys != data.keys || copy.scripts != scripts) ? nil : answer
     }
 
     /// Whether a command may bypass the log in this state.
@@ -141,6 +147,9 @@ package struct Model: Sendable {
             return .error("ERR Write commands are not allowed from read-only scripts")
         }
         defer { takeChanges(by: caller.client) }
+        if !hasSideEffect && !isReadOnly(words) && DataCommand.named(words[0]) == nil {
+            hasSideEffect = !Scripts.runCommands.contains(words[0]) && !Model.isLocal(words) && words[0] != "SELECT"
+        }
         switch words[0] {
         case "PING": return .status("PONG")
         case "ECHO": return .text(words[1])
@@ -218,6 +227,7 @@ package struct Model: Sendable {
     /// Passes the key changes of the last command to the features that react to them.
     mutating func takeChanges(by writer: ClientID? = nil) {
         for change in data.changes {
+            if change.kind != .event && change.kind != .groups { hasSideEffect = true }
             watches.note(change, data)
             writes.note(change, data, at: index)
             blocking.note(change)

@@ -3,7 +3,7 @@
 ///     loops, then for each command: "call" or "pcall", the argument count, the arguments
 ///
 /// After each command it runs an empty loop `loops` times. It returns the array of the commands' replies.
-package struct Scripts: Sendable {
+package struct Scripts: Equatable, Sendable {
     package struct Source: Sendable {
         package let text: String
         package let sha1: String

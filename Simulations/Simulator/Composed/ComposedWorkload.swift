@@ -18,6 +18,7 @@ final class ComposedWorkload: Component {
             BlockingFeature.self,
             PubSubFeature.self,
             CachingFeature.self,
+            PollFeature.self,
         ]
     }
 

@@ -6,7 +6,8 @@ import ReferenceModel
 ///
 /// An operation that went through the log must be the one that the client sent, and must get the model's reply for its place in
 /// the log. A read that bypassed the log must get the model's reply for some state that is no older than anything committed
-/// when it was sent, and no newer than the connection's next write.
+/// when it was sent, and no newer than the connection's next write. So must a write that bypassed the log, and it must
+/// change nothing in that state.
 final class Conversation {
     struct Request {
         var words: Words

@@ -211,7 +211,9 @@ extension Visit {
                 "keyspace_hits": Between(traffic.hits), "keyspace_misses": Between(traffic.misses),
                 "reads": Between(gets - info.number("commands_applied"), info.number("total_commands_processed")),
                 "read_requests": Between(min(info.number("reads"), 1) - min(info.number("local_read_batches"), 1)),
-                "commands_applied": Between(traffic.calls["exec"] == nil ? traffic.calls["set"]?.succeeded ?? 0 : 0),
+                "commands_applied": Between(
+                    traffic.calls["exec"] == nil ? (traffic.calls["set"]?.succeeded ?? 0) - info.number("polls") : 0),
+                "poll_misses": Between(0, info.number("polls")),
                 "instantaneous_input_kbps": Between(
                     (recent - traffic.bytesOfClosed) * 1000 / 1024 / (span + 1) - 1, (traffic.bytesIn - (old?.bytes ?? 0)) / 1024,
                     if: uptime >= 2),
