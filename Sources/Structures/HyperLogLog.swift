@@ -139,53 +139,22 @@ import Base
 
     // MARK: counting
 
-    /// How many registers have each value. It has four columns, so that consecutive equal registers don't stall on one counter.
-    private struct Histogram {
-        private let counts: UnsafeMutablePointer<Int32>
+    /// How many registers have each of the 64 values.
+    private typealias Histogram = UnsafeMutableBufferPointer<Int>
 
-        /// Calls `body` with an empty histogram.
-        static func with<Result>(_ body: (Histogram) -> Result) -> Result {
-            withUnsafeTemporaryAllocation(of: Int32.self, capacity: 256) { space in
-                space.initialize(repeating: 0)
-                guard let start = space.baseAddress else {
-                    unreachable("the histogram's buffer is allocated")
-                }
-                return body(Histogram(counts: start))
-            }
-        }
-
-        private init(counts: UnsafeMutablePointer<Int32>) { self.counts = counts }
-
-        @inline(__always)
-        func add(_ value: UInt8, _ registers: Int, column: Int = 0) {
-            counts[Int(value & 63) << 2 | column & 3] &+= Int32(truncatingIfNeeded: registers)
-        }
-
-        /// Whether no register has the value `value`.
-        @inline(__always)
-        func isEmpty(_ value: Int) -> Bool {
-            check(value >= 0 && value < 64, "a register has six bits")
-            let row = UnsafeRawPointer(counts + 4 * value)
-            return row.load(as: UInt64.self) | row.load(fromByteOffset: 8, as: UInt64.self) == 0
-        }
-
-        subscript(value: Int) -> Int {
-            check(value >= 0 && value < 64, "a register has six bits")
-            let row = counts + 4 * value
-            return Int(row[0]) + Int(row[1]) + Int(row[2]) + Int(row[3])
+    /// Calls `body` with an empty histogram.
+    private static func withHistogram<Result>(_ body: (Histogram) -> Result) -> Result {
+        withUnsafeTemporaryAllocation(of: Int.self, capacity: 64) { histogram in
+            histogram.initialize(repeating: 0)
+            return body(histogram)
         }
     }
 
     /// The estimated number of elements; nil if the bytes are damaged.
     package static func count(_ bytes: ByteView) -> UInt64? {
-        Histogram.with { histogram in
-            if isDense(bytes) {
-                forEachDense(bytes) { histogram.add($1, 1, column: $0) }
-            } else if !addSparse(bytes, to: histogram) {
-                return nil
-            }
-            return estimate(histogram)
-        }
+        if !isDense(bytes) { return withHistogram { addSparse(bytes, to: $0) ? estimate($0) : nil } }
+        var values: [UInt8] = [UInt8](repeating: 0, count: registers)
+        return merge(bytes, into: &values) ? count(registers: values) : nil
     }
 
     /// Adds the registers of a sparse form to the histogram; false if its bytes don't cover them exactly. A faster special case
@@ -199,7 +168,7 @@ import Base
             position += 1
             if byte & 0x80 != 0 {
                 let count = Int(byte & 3) + 1
-                histogram.add((byte >> 2) & 0x1F + 1, count)
+                histogram[Int((byte >> 2) & 0x1F) + 1] += count
                 values += count
             } else if byte & 0x40 == 0 {
                 zeros += Int(byte) + 1
@@ -209,26 +178,15 @@ import Base
                 position += 1
             }
         }
-        histogram.add(0, min(zeros, registers))
+        histogram[0] = zeros
         return zeros + values == registers
     }
 
     /// The estimated number of elements, from one byte per register.
     package static func count(registers: [UInt8]) -> UInt64 {
         check(registers.count == self.registers, "all registers are counted")
-        return Histogram.with { histogram in
-            registers.withUnsafeBytes { bytes in
-                for start in stride(from: 0, to: HyperLogLog.registers, by: 8) {
-                    let word = UInt64(littleEndian: bytes.loadUnaligned(fromByteOffset: start, as: UInt64.self))
-                    if word == 0 {
-                        histogram.add(0, 8)
-                        continue
-                    }
-                    for position in 0..<8 {
-                        histogram.add(UInt8(truncatingIfNeeded: word >> UInt64(8 * position)), 1, column: position)
-                    }
-                }
-            }
+        return withHistogram { histogram in
+            registers.withView { VectorUnit.best.addHistogram(of: $0, to: histogram) }
             return estimate(histogram)
         }
     }
@@ -238,7 +196,7 @@ import Base
         check(target.count == registers, "all registers are merged")
         return target.withUnsafeMutableBufferPointer { target in
             if isDense(bytes) {
-                forEachDense(bytes) { register, value in target[register] = max(target[register], value) }
+                VectorUnit.best.raise(UnsafeMutableRawBufferPointer(target), toFields: bytes.dropFirst(headerBytes))
                 return true
             }
             var register = 0
@@ -251,18 +209,21 @@ import Base
         }
     }
 
-    /// Writes all registers, each less than 64, to a dense form. It encodes four registers into three bytes at a time.
+    /// Writes all registers, each less than 64, to a dense form. It encodes eight registers into six bytes at a time.
     package static func setDense(_ bytes: inout [UInt8], to values: [UInt8]) {
         check(bytes.count == denseBytes && values.count == registers, "the dense form has all registers")
         bytes.withUnsafeMutableBytes { target in
-            var position = headerBytes
-            for register in stride(from: 0, to: registers, by: 4) {
-                let low = UInt32(values[register]) | UInt32(values[register + 1]) << 6
-                let word = low | UInt32(values[register + 2]) << 12 | UInt32(values[register + 3]) << 18
-                target[position] = UInt8(truncatingIfNeeded: word)
-                target[position + 1] = UInt8(truncatingIfNeeded: word >> 8)
-                target[position + 2] = UInt8(truncatingIfNeeded: word >> 16)
-                position += 3
+            values.withUnsafeBytes { values in
+                for group in 0..<(registers / 8) {
+                    var word: UInt64 = values.loadUnaligned(fromByteOffset: 8 * group, as: UInt64.self).littleEndian
+                    word = (word & 0x003F_003F_003F_003F) | (word >> 2 & 0x0FC0_0FC0_0FC0_0FC0)
+                    word = (word & 0x0000_0FFF_0000_0FFF) | (word >> 4 & 0x00FF_F000_00FF_F000)
+                    word = (word & 0xFF_FFFF) | (word >> 32) << 24
+                    let position: Int = headerBytes + 6 * group
+                    target.storeBytes(of: UInt32(truncatingIfNeeded: word).littleEndian, toByteOffset: position, as: UInt32.self)
+                    target.storeBytes(
+                        of: UInt16(truncatingIfNeeded: word >> 32).littleEndian, toByteOffset: position + 4, as: UInt16.self)
+                }
             }
         }
     }
@@ -274,7 +235,7 @@ import Base
         var z = m * tau((m - Double(histogram[hashBits + 1])) / m)
         var value = hashBits
         // Skip leading empty buckets: halving zero changes nothing.
-        while z == 0, value > 0, histogram.isEmpty(value) { value -= 1 }
+        while z == 0, value > 0, histogram[value] == 0 { value -= 1 }
         while value > 0 {
             z += Double(histogram[value])
             z *= 0.5

@@ -3,24 +3,7 @@ import Base
 /// Bit operations on byte strings. As in the bitmap commands, bit 0 is the highest bit of the first byte.
 enum Bits {
     /// Number of bits that are set.
-    static func count(_ view: ByteView) -> Int {
-        var index = 0
-        // Four independent sums, so that the CPU can run the additions in parallel.
-        var (a, b, c, d) = (0, 0, 0, 0)
-        while index <= view.count - 32 {
-            let start = view.start + index
-            a &+= start.loadUnaligned(as: UInt64.self).nonzeroBitCount
-            b &+= start.loadUnaligned(fromByteOffset: 8, as: UInt64.self).nonzeroBitCount
-            c &+= start.loadUnaligned(fromByteOffset: 16, as: UInt64.self).nonzeroBitCount
-            d &+= start.loadUnaligned(fromByteOffset: 24, as: UInt64.self).nonzeroBitCount
-            index += 32
-        }
-        while index < view.count {
-            a &+= view[index].nonzeroBitCount
-            index += 1
-        }
-        return a + b + c + d
-    }
+    static func count(_ view: ByteView) -> Int { VectorUnit.best.countBits(view) }
 
     /// Number of bits in `range` that are set.
     static func count(_ view: ByteView, in range: ClosedRange<Int>) -> Int {
@@ -37,16 +20,14 @@ enum Bits {
     static func first(_ bit: Bool, in view: ByteView, _ range: ClosedRange<Int>) -> Int? {
         let end = range.upperBound >> 3
         check(range.lowerBound >= 0 && end < view.count, "a range of bits lies inside its string")
-        // The value of a byte or word that does not contain the wanted bit.
-        let flip: UInt64 = bit ? 0 : .max
+        // The value of a byte that does not contain the wanted bit.
+        let flip: UInt8 = bit ? 0 : .max
         var index = range.lowerBound >> 3
-        var found = (view[index] ^ UInt8(truncatingIfNeeded: flip)) & UInt8(0xFF >> (range.lowerBound & 7))
+        var found = (view[index] ^ flip) & UInt8(0xFF >> (range.lowerBound & 7))
         if found == 0 {
-            index += 1
-            while index <= end - 8, view.start.loadUnaligned(fromByteOffset: index, as: UInt64.self) == flip { index += 8 }
-            while index <= end, view[index] == UInt8(truncatingIfNeeded: flip) { index += 1 }
+            index += 1 + VectorUnit.best.countLeading(flip, in: view.slice(index + 1, end - index))
             if index > end { return nil }
-            found = view[index] ^ UInt8(truncatingIfNeeded: flip)
+            found = view[index] ^ flip
         }
         let position = index * 8 + found.leadingZeroBitCount
         return position <= range.upperBound ? position : nil
@@ -99,27 +80,53 @@ enum Bits {
     static func combine(_ operation: Operation, _ sources: [ByteView], into target: UnsafeMutableRawBufferPointer) {
         guard let first = sources.first, let start = target.baseAddress else { return }
         check(first.count <= target.count, "a result is as long as the longest source")
-        if operation == .not { return complement(first, into: target) }
-        if operation == .exactlyOne { return keepUniqueBits(of: sources, start, count: target.count) }
-        if operation.comparesFirstSource {
-            combine(.or, Array(sources.dropFirst()), into: target)
-            combine(operation, first, start)
-            if operation == .onlyOthers { return }
+        switch operation {
+        case .and: fold(.and, sources[...], start, count: target.count)
+        case .or: fold(.or, sources[...], start, count: target.count)
+        case .xor: fold(.xor, sources[...], start, count: target.count)
+        case .not:
+            check(first.count == target.count, "a complement is as long as its source")
+            VectorUnit.best.combine(.nor, first, first, into: start)
+        case .exactlyOne: keepUniqueBits(of: sources, start, count: target.count)
+        case .onlyOthers:
+            fold(.or, sources.dropFirst(), start, count: target.count)
+            apply(.andNot, first, to: start)
+        case .onlyFirst, .firstAndOthers:
+            fold(.or, sources.dropFirst(), start, count: target.count)
+            let others: ByteView = ByteView(start: start, count: first.count)
+            VectorUnit.best.combine(operation == .onlyFirst ? .andNot : .and, first, others, into: start)
             (start + first.count).initializeMemory(as: UInt8.self, repeating: 0, count: target.count - first.count)
-            return
         }
-        start.copyMemory(from: first.start, byteCount: first.count)
-        (start + first.count).initializeMemory(as: UInt8.self, repeating: 0, count: target.count - first.count)
-        for begin in stride(from: 0, to: target.count, by: chunkBytes) {
-            let size = min(chunkBytes, target.count - begin)
-            for source in sources.dropFirst() {
-                let shared = max(0, min(size, source.count - begin))
-                if shared > 0 { combine(operation, source.slice(begin, shared), start + begin) }
-                if operation == .and, shared < size {
-                    (start + begin + shared).initializeMemory(as: UInt8.self, repeating: 0, count: size - shared)
-                }
+    }
+
+    /// Computes BITOP AND, OR or XOR.
+    private static func fold(
+        _ operation: VectorUnit.BitOperation, _ sources: ArraySlice<ByteView>, _ target: UnsafeMutableRawPointer, count: Int
+    ) {
+        for begin in stride(from: 0, to: count, by: chunkBytes) {
+            let size: Int = min(chunkBytes, count - begin)
+            let chunk: UnsafeMutableRawPointer = target + begin
+            // The result so far, without its padding. It starts in the first source, which saves copying that.
+            var result: ByteView?
+            for source in sources {
+                let part: ByteView = source.count > begin ? source.slice(begin, min(size, source.count - begin)) : .empty
+                result = result.map { combine(operation, $0, part, into: chunk) } ?? part
             }
+            let bytes: ByteView = result ?? .empty
+            if bytes.start != chunk { chunk.copyMemory(from: bytes.start, byteCount: bytes.count) }
+            (chunk + bytes.count).initializeMemory(as: UInt8.self, repeating: 0, count: size - bytes.count)
         }
+    }
+
+    /// AND, OR or XOR of two strings of any lengths. Returns the result in `target`; the bytes after it count as zeros.
+    private static func combine(
+        _ operation: VectorUnit.BitOperation, _ first: ByteView, _ second: ByteView, into target: UnsafeMutableRawPointer
+    ) -> ByteView {
+        let shared: Int = min(first.count, second.count)
+        VectorUnit.best.combine(operation, first.slice(0, shared), second.slice(0, shared), into: target)
+        let rest: ByteView = operation == .and ? .empty : (first.count > shared ? first : second).dropFirst(shared)
+        if rest.start != target + shared { (target + shared).copyMemory(from: rest.start, byteCount: rest.count) }
+        return ByteView(start: target, count: shared + rest.count)
     }
 
     /// Computes BITOP ONE. A bit is set in exactly one source if it is set in an odd number of sources and in no pair of them.
@@ -134,57 +141,16 @@ enum Bits {
             repeated.initializeMemory(as: UInt8.self, repeating: 0, count: size)
             for source in sources where source.count > begin {
                 let part: ByteView = source.slice(begin, min(size, source.count - begin))
-                overlap.copyMemory(from: odd, byteCount: part.count)
-                combine(.and, part, overlap)
-                combine(.or, ByteView(start: UnsafeRawPointer(overlap), count: part.count), repeated)
-                combine(.xor, part, odd)
+                VectorUnit.best.combine(.and, ByteView(start: odd, count: part.count), part, into: overlap)
+                apply(.or, ByteView(start: overlap, count: part.count), to: repeated)
+                apply(.xor, part, to: odd)
             }
-            combine(ByteView(start: UnsafeRawPointer(repeated), count: size), odd) { $0 & ~$1 }
+            apply(.andNot, ByteView(start: repeated, count: size), to: odd)
         }
     }
 
-    private static func complement(_ source: ByteView, into target: UnsafeMutableRawBufferPointer) {
-        guard let start = target.baseAddress, source.count == target.count else {
-            unreachable("a complement is as long as its source")
-        }
-        var index = 0
-        while index <= source.count - 8 {
-            let word = source.start.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-            start.storeBytes(of: ~word, toByteOffset: index, as: UInt64.self)
-            index += 8
-        }
-        while index < source.count {
-            target[index] = ~source[index]
-            index += 1
-        }
-    }
-
-    private static func combine(_ operation: Operation, _ source: ByteView, _ target: UnsafeMutableRawPointer) {
-        switch operation {
-        case .and, .firstAndOthers: combine(source, target) { $0 & $1 }
-        case .onlyFirst: combine(source, target) { ~$0 & $1 }
-        case .onlyOthers: combine(source, target) { $0 & ~$1 }
-        case .or: combine(source, target) { $0 | $1 }
-        case .xor: combine(source, target) { $0 ^ $1 }
-        case .not, .exactlyOne: unreachable("the operation has two operands")
-        }
-    }
-
-    @inline(__always)
-    private static func combine(
-        _ source: ByteView, _ target: UnsafeMutableRawPointer, _ body: (UInt64, UInt64) -> UInt64
-    ) {
-        var index = 0
-        while index <= source.count - 8 {
-            let theirs = source.start.loadUnaligned(fromByteOffset: index, as: UInt64.self)
-            let word = body(target.loadUnaligned(fromByteOffset: index, as: UInt64.self), theirs)
-            target.storeBytes(of: word, toByteOffset: index, as: UInt64.self)
-            index += 8
-        }
-        while index < source.count {
-            let byte = body(UInt64(target.load(fromByteOffset: index, as: UInt8.self)), UInt64(source[index]))
-            target.storeBytes(of: UInt8(truncatingIfNeeded: byte), toByteOffset: index, as: UInt8.self)
-            index += 1
-        }
+    /// Combines the front of `target`, as the first operand, with `source`.
+    private static func apply(_ operation: VectorUnit.BitOperation, _ source: ByteView, to target: UnsafeMutableRawPointer) {
+        VectorUnit.best.combine(operation, ByteView(start: target, count: source.count), source, into: target)
     }
 }
