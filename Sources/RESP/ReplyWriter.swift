@@ -165,11 +165,7 @@ package struct ReplyWriter {
     /// A floating-point number, formatted as in Redis. In RESP2 it is a bulk string.
     package func double(_ value: Double) {
         if discards { return }
-        var text = formatDouble(value)
-        text.withUTF8 { digits in
-            let view = ByteView(UnsafeRawBufferPointer(digits))
-            if version == .two { bulk(view) } else { line(UInt8(ascii: ","), view) }
-        }
+        withText(of: value) { if version == .two { bulk($0) } else { line(UInt8(ascii: ","), $0) } }
     }
 
     /// True or false; 1 or 0 in RESP2.

@@ -189,7 +189,7 @@ final class ScriptHost {
                 !(number.magnitude <= 0x1p62 && Double(Int64(number)) == number)
             {
                 try call.charge(100)
-                argumentBytes.append(text: formatDouble(number))
+                withText(of: number) { argumentBytes.append($0) }
             } else if !call.appendBytes(index, to: argumentBytes) {
                 return "ERR Lua redis lib command arguments must be strings or integers"
             }

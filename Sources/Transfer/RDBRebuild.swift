@@ -24,7 +24,7 @@ package enum RDBRebuild {
         }
 
         mutating func append(score: Double) {
-            words.append(Array(formatDouble(score).utf8))
+            words.append(withText(of: score) { $0.array })
             bytes += 32
         }
 

@@ -1,7 +1,7 @@
 import Base
-import RESP
 import Testing
 
+@testable import RESP
 @testable import TestSupport
 
 @Suite struct NumberTests {
@@ -71,6 +71,24 @@ import Testing
 
     @Test(arguments: formats)
     func doublesAreFormattedAsInRedis(_ value: Double, _ text: String) { expectEqual(formatDouble(value), text) }
+
+    /// The text is replicated state, so both ways of finding the digits must agree. Few significant bits give ties.
+    @Test func ordinaryDoublesGetTheDigitsOfTheStandardLibrary() {
+        var random = RandomGenerator(seed: 43)
+        for exponent in UInt64(985)...1076 {
+            var significands: [UInt64] = [0, 1, 2, 1 << 51, 1 << 52 - 1]
+            for bits in 0..<520 { significands.append(random.next() >> 12 & (UInt64.max << UInt64(bits % 52))) }
+            for significand in significands {
+                let value = Double(bitPattern: exponent << 52 | significand)
+                let short = Double(random.next() >> UInt64(12 + random.index(below: 40)) + 1) / 1e6
+                for number in [value, short] {
+                    guard let digits = ShortestDecimal(ordinary: number) else { continue }
+                    expectEqual(digits, ShortestDecimal(describing: number), "\(number)")
+                }
+            }
+        }
+        #expect(ShortestDecimal(ordinary: 1_800_000_000.142857) != nil)
+    }
 
     @Test func everyDoubleRoundTrips() {
         var random = RandomGenerator(seed: 42)

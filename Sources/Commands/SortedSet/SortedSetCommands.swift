@@ -393,7 +393,7 @@ enum SortedSetCommands {
             ) { member, score in
                 if let pattern = scan.pattern, !member.withBytes({ globMatch(pattern, $0) }) { return }
                 writer.bulk(member)
-                writer.bulk(text: formatDouble(score))
+                withText(of: score) { writer.bulk($0) }
                 written += 2
             }
             return (written, next)

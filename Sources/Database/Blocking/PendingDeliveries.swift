@@ -55,7 +55,7 @@ extension Execution {
             StoredArguments.append(key, to: record)
             StoredArguments.append(ByteView("nx"), to: record)
             let append: (PackedElement, Double) -> Bool = { member, score in
-                Array(formatDouble(score).utf8).withView { StoredArguments.append($0, to: record) }
+                withText(of: score) { StoredArguments.append($0, to: record) }
                 member.withBytes { StoredArguments.append($0, to: record) }
                 return true
             }

@@ -93,7 +93,7 @@ package struct RDBEncoder {
         if score.magnitude < 9_007_199_254_740_992 && score == Double(Int64(score)) {
             body(PackedElement(integer: Int64(score)))
         } else {
-            Array(formatDouble(score).utf8).withView { body(PackedElement($0)) }
+            withText(of: score) { body(PackedElement($0)) }
         }
     }
 
