@@ -10,6 +10,7 @@
 // - `CountedTree`: a B-tree of pages with ranks. `ChunkedList`, `KeyedTree` and `StreamTree` build on it, and `ByteStringTable`
 //   and `OrderedTable` on `KeyedTree`.
 // - `CollectionValue` and its subclasses (`Values/`): one for each type, which chooses between the encodings.
+// - `SortedSetCollector`: builds a whole sorted set at once.
 // - `ValueJournal`: how a value reports its changes while it is copied.
 //
 // What other modules call for each element is `@inlinable` (docs/decisions/0058-modules-side-by-side.md).

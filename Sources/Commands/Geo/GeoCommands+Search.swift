@@ -180,12 +180,9 @@ extension GeoCommands {
         if !execution.admitsGrowth() || !execution.reserve(points.reduce(0) { $0 + $1.member.estimatedBytesInSortedSet }) {
             return
         }
-        let result = SortedSetValue()
-        for point in points {
-            let score = search.storesDistance ? point.distance / unit : point.score
-            point.member.withBytes { result.put($0, score: score, old: nil, seed: seed, limits: limits) }
-        }
+        var result: SortedSetCollector = SortedSetCollector(sizeHint: points.count, seed: seed, limits: limits)
+        for point in points { result.add(point.member, score: search.storesDistance ? point.distance / unit : point.score) }
         let event: StaticString = search.sourceAt == 2 ? "geosearchstore" : "georadiusstore"
-        SortedSetCommands.replace(target, with: result, event, execution)
+        SortedSetCommands.replace(target, with: result.finish(), event, execution)
     }
 }

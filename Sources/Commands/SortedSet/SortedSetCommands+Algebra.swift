@@ -158,23 +158,19 @@ extension SortedSetCommands {
             }
         }
         if !(index == 2 ? execution.reserve(estimatedBytes()) : execution.allowsTemporaryMemory(estimatedBytes())) { return }
-        let (seed, limits) = (execution.keyspace.seed, execution.limits)
-        let result = SortedSetValue()
-        let add: (PackedElement, Double) -> Bool = { member, score in
-            member.withBytes { result.put($0, score: score, old: nil, seed: seed, limits: limits) }
+        // The collector points into the sources.
+        defer { withExtendedLifetime(request.owners) {} }
+        let seed: UInt64 = execution.keyspace.seed
+        let sizeHint: Int = operation == .union ? request.sources.reduce(0) { max($0, $1.count) } : 0
+        var result: SortedSetCollector = SortedSetCollector(sizeHint: sizeHint, seed: seed, limits: execution.limits)
+        func add(_ member: PackedElement, _ score: Double) -> Bool {
+            result.add(member, score: score)
             return true
         }
-        withExtendedLifetime(request.owners) {
-            switch operation {
-            case .union:
-                union(request, seed: seed) { members in
-                    result.prepare(sizeHint: members, memberBytesMax: 0, seed: seed, limits: limits)
-                } add: {
-                    add($0, $1)
-                }
-            case .intersection: forEachCommon(request, seed: seed, add)
-            case .difference: difference(request, seed: seed, add)
-            }
+        switch operation {
+        case .union: union(request, into: &result)
+        case .intersection: forEachCommon(request, seed: seed, add)
+        case .difference: difference(request, seed: seed, add)
         }
         if index == 2 {
             let event: StaticString =
@@ -183,13 +179,11 @@ extension SortedSetCommands {
                 case .intersection: "zinterstore"
                 case .difference: "zdiffstore"
                 }
-            return replace(execution.arguments[1], with: result, event, execution)
+            return replace(execution.arguments[1], with: result.finish(), event, execution)
         }
-        beginMembers(result.count, withScores: request.withScores, execution.reply)
-        result.forEach { member, score in
-            replyMember(member, score, withScores: request.withScores, execution.reply)
-            return true
-        }
+        let (reply, withScores): (ReplyWriter, Bool) = (execution.reply, request.withScores)
+        beginMembers(result.count, withScores: withScores, reply)
+        result.forEach { member, score in replyMember(member, score, withScores: withScores, reply) }
     }
 
     // MARK: parsing
@@ -314,34 +308,15 @@ extension SortedSetCommands {
         return sources.withUnsafeBufferPointer(body)
     }
 
-    /// Calls `prepare` with the number of members, then `add` with each of them.
-    private static func union(
-        _ request: Request, seed: UInt64, prepare: (Int) -> Void, add: (PackedElement, Double) -> Bool
-    ) {
-        var table = ByteStringTable(root: KeyedLeaf(hasValues: true).page, seed: seed)
+    private static func union(_ request: Request, into result: inout SortedSetCollector) {
+        let aggregate: Aggregate = request.aggregate
         withSourcesBySize(request) { sources in
-            for source in sources { merge(source, request.aggregate, into: &table) }
-        }
-        prepare(table.count)
-        table.tree.forEach { leaf, index in
-            add(PackedElement(raw: leaf.member(index)), Double(bitPattern: leaf.value(index).integer(at: 0, as: UInt64.self)))
-        }
-        table.root.release()
-    }
-
-    /// Adds the members of a source, combining scores with those already present.
-    private static func merge(_ source: Source, _ aggregate: Aggregate, into table: inout ByteStringTable) {
-        source.forEach { member, score in
-            let weighted = weighted(score, source.weight)
-            member.withBytes { bytes in
-                var sum = weighted
-                if let (leaf, index) = table.find(bytes) {
-                    let before = Double(bitPattern: leaf.value(index).integer(at: 0, as: UInt64.self))
-                    sum = combined(before, weighted, aggregate)
+            for source in sources {
+                source.forEach { member, score in
+                    result.merge(member, score: weighted(score, source.weight)) { combined($0, $1, aggregate) }
+                    return true
                 }
-                withUnsafeBytes(of: sum.bitPattern.littleEndian) { _ = table.put(bytes, value: ByteView($0)) }
             }
-            return true
         }
     }
 

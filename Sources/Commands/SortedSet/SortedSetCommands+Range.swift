@@ -125,21 +125,20 @@ extension SortedSetCommands {
     private static func zrangestore(_ execution: Execution) {
         guard let range = SortedSetRange.parse(execution, from: 3, by: nil, isReversed: nil, stores: true) else { return }
         let (seed, limits) = (execution.keyspace.seed, execution.limits)
-        let result = SortedSetValue()
+        let result: SortedSetValue
         switch execution.write(SortedSetValue.self, at: execution.arguments[2]) {
         case .wrongType: return
-        case .absent: execution.noteMiss(execution.arguments[2])
+        case .absent:
+            execution.noteMiss(execution.arguments[2])
+            result = SortedSetValue()
         case .value(let value):
             let ranks = range.ranks(in: value)
             var bytes: Int = 0
             range.forEach(ranks, of: value) { member, _ in bytes += member.estimatedBytesInSortedSet }
             if !execution.reserve(bytes) { return }
-            if case .ranks = range.kind {
-                result.prepare(sizeHint: ranks.count, memberBytesMax: 0, seed: seed, limits: limits)
-            }
-            range.forEach(ranks, of: value) { member, score in
-                member.withBytes { result.put($0, score: score, old: nil, seed: seed, limits: limits) }
-            }
+            var members: SortedSetCollector = SortedSetCollector(sizeHint: ranks.count, seed: seed, limits: limits)
+            range.forEach(ranks, of: value) { member, score in members.add(member, score: score) }
+            result = withExtendedLifetime(value) { members.finish() }
         }
         replace(execution.arguments[1], with: result, "zrangestore", execution)
     }

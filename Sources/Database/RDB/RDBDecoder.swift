@@ -151,36 +151,26 @@ package struct RDBDecoder {
             return try sortedSet(&packed)
         default:
             let count = try reader.count(bytesEach: type == .sortedSet2 ? 9 : 2)
-            let set = SortedSetValue(sizeHint: count, memberBytesMax: 0, seed: seed, limits: limits)
+            // The count is untrusted.
+            var members = SortedSetCollector(sizeHint: min(count, 1 << 12), seed: seed, limits: limits)
             for _ in 0..<count {
                 let member = try reader.string()
                 let score = type == .sortedSet2 ? try reader.binaryScore() : try reader.textScore()
-                try put(member, score, into: set)
+                if !members.insert(member, score: score) { throw .duplicate }
             }
-            return set
+            return members.finish()
         }
     }
 
     private func sortedSet<Reader: PackedReader>(_ packed: inout Reader) throws(RDBError) -> SortedSetValue {
         if packed.remaining % 2 != 0 { throw .invalidPacking }
-        let set = SortedSetValue(sizeHint: packed.remaining / 2, memberBytesMax: 0, seed: seed, limits: limits)
+        var members = SortedSetCollector(sizeHint: packed.remaining / 2, seed: seed, limits: limits)
         while packed.remaining > 0 {
             let member = packed.next()
             let score = try packed.nextScore()
-            let isNew = member.withBytes { put($0, ifNew: score, into: set) }
-            if !isNew { throw .duplicate }
+            if !member.withBytes({ members.insert($0, score: score) }) { throw .duplicate }
         }
-        return set
-    }
-
-    private func put(_ member: ByteView, _ score: Double, into set: SortedSetValue) throws(RDBError) {
-        if !put(member, ifNew: score, into: set) { throw .duplicate }
-    }
-
-    private func put(_ member: ByteView, ifNew score: Double, into set: SortedSetValue) -> Bool {
-        if set.score(of: member, seed: seed) != nil { return false }
-        set.put(member, score: score, old: nil, seed: seed, limits: limits)
-        return true
+        return members.finish()
     }
 
     // MARK: hashes
