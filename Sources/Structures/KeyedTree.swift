@@ -77,9 +77,9 @@ import Base
         return max(low - 1, 0)
     }
 
-    /// The leaf and index of the entry (`key`, `member`); nil if it does not exist. Valid until the next change.
+    /// The leaf that contains (`key`, `member`), or would contain it.
     @inlinable @inline(__always)
-    package func find(_ key: UInt64, _ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? {
+    func leaf(for key: UInt64, _ member: ByteView) -> KeyedLeaf {
         var page = root
         let isLarge = self.isLarge
         while page.isInner {
@@ -87,7 +87,13 @@ import Base
             page = node.child(KeyedTree.childIndex(node, key, member))
             if isLarge { prefetchAhead(page, below: node) }
         }
-        let leaf = KeyedLeaf(page: page)
+        return KeyedLeaf(page: page)
+    }
+
+    /// The leaf and index of the entry (`key`, `member`); nil if it does not exist. Valid until the next change.
+    @inlinable @inline(__always)
+    package func find(_ key: UInt64, _ member: ByteView) -> (leaf: KeyedLeaf, index: Int)? {
+        let leaf = leaf(for: key, member)
         let (index, isEqual) = leaf.lowerBound(key, member)
         return isEqual ? (leaf, index) : nil
     }

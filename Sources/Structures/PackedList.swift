@@ -138,6 +138,24 @@ import Base
         return nil
     }
 
+    /// Calls `body` with the index of each element that equals `element`, until it returns false. Returns false in that case.
+    @inline(__always)
+    func forEachIndex(of element: PackedElement, _ body: (Int) -> Bool) -> Bool {
+        var (position, index): (Int, Int) = (head, 0)
+        while let found = find(element, from: position) {
+            // Count the elements from the nearer side.
+            if tail - found < found - position {
+                (position, index) = (tail, count)
+                while position > found { (position, index) = (self.position(before: position), index - 1) }
+            }
+            while position < found { (position, index) = (self.position(after: position), index + 1) }
+            if !body(index) { return false }
+            position = self.position(after: position)
+            index += 1
+        }
+        return true
+    }
+
     /// `find` for a non-empty string in a plain list.
     private func findPlain(_ bytes: ByteView, from start: Int) -> Int? {
         if bytes.count > 63 || start == tail { return nil }

@@ -122,18 +122,17 @@ extension ListCommands {
     @inline(__always)
     private static func place(of element: PackedElement, in list: ListValue, backwards: Bool) -> Int? {
         var found: Int?
-        var index = backwards ? list.count - 1 : 0
         if backwards {
+            var index = list.count - 1
             list.forEachReversed(from: index) { here in
                 if here.equals(element) { found = index }
                 index -= 1
                 return found == nil
             }
         } else {
-            list.forEach { here in
-                if here.equals(element) { found = index }
-                index += 1
-                return found == nil
+            list.forEachIndex(of: element) { index in
+                found = index
+                return false
             }
         }
         return found
@@ -150,10 +149,8 @@ extension ListCommands {
                 return places.count < most
             }
         } else {
-            var index = 0
-            list.forEach { here in
-                if here.equals(element) { places.append(index) }
-                index += 1
+            list.forEachIndex(of: element) { index in
+                places.append(index)
                 return places.count < most
             }
         }

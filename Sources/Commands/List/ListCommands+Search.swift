@@ -33,50 +33,49 @@ extension ListCommands {
         guard case .value(let list) = execution.found(found, { isOne ? $0.null() : $0.array(0) }) else { return }
         let reply = execution.reply
         let array = reply.beginArray()
-        var matches = Matches(PackedElement(arguments[2]), search)
-        var index = search.isBackwards ? list.count - 1 : 0
+        let element: PackedElement = PackedElement(arguments[2])
+        var matches = Matches(search)
+        var examined: Int = search.probeCount == 0 ? list.count : min(search.probeCount, list.count)
         if search.isBackwards {
-            list.forEachReversed(from: index) { here in
-                if matches.probe(here) { reply.integer(index) }
+            let end: Int = list.count - examined
+            var index = list.count
+            list.forEachReversed(from: index - 1) { here in
                 index -= 1
-                return !matches.isDone
+                if here.equals(element), matches.accept() { reply.integer(index) }
+                return !matches.isDone && index > end
             }
+            // One more than was examined. What a script is charged is replicated, so this can't be corrected.
+            examined = list.count - index + 1
         } else {
-            list.forEach { here in
-                if matches.probe(here) { reply.integer(index) }
-                index += 1
+            list.forEachIndex(of: element, below: examined) { index in
+                if matches.accept() { reply.integer(index) }
+                if matches.isDone { examined = index + 1 }
                 return !matches.isDone
             }
         }
-        execution.scriptMeter.passed(elements: search.isBackwards ? list.count - index : index)
+        execution.scriptMeter.passed(elements: examined)
         if !isOne { return reply.end(array, count: matches.count) }
         if matches.count == 0 { reply.null() }
     }
 
     /// The progress of a search through a list.
     private struct Matches {
-        private let element: PackedElement
         private let most: Int
         private var skip: Int
-        private var probeCount: Int
         /// The number of matches so far, excluding the skipped ones.
         private(set) var count = 0
 
-        init(_ element: PackedElement, _ search: Search) {
-            self.element = element
+        init(_ search: Search) {
             most = search.count == 0 ? Int.max : search.count ?? 1
             skip = search.skip
-            probeCount = search.probeCount == 0 ? Int.max : search.probeCount
         }
 
-        /// Whether the search is over.
-        @inline(__always) var isDone: Bool { count >= most || probeCount <= 0 }
+        /// Whether there are enough matches.
+        @inline(__always) var isDone: Bool { count >= most }
 
-        /// Whether the next element is a match to report.
+        /// Counts a match, and returns whether to report it.
         @inline(__always)
-        mutating func probe(_ here: PackedElement) -> Bool {
-            probeCount -= 1
-            if !here.equals(element) { return false }
+        mutating func accept() -> Bool {
             if skip > 0 {
                 skip -= 1
                 return false

@@ -98,13 +98,7 @@ extension SetCommands {
         var others: [SetContent] = []
         others.reserveCapacity(sets.count)
         for other in sets where !other.isSame(first) { others.append(other) }
-        // Use a buffer pointer: a slice or an iterator would do reference counting for every member.
-        others.withUnsafeBufferPointer { others in
-            first.forEach { member in
-                for index in 0..<others.count where !others[index].contains(member, seed: seed) { return true }
-                return body(member)
-            }
-        }
+        first.forEach(in: .all, of: others, seed: seed, body)
     }
 
     /// The sets in stable order of size, smallest first; nil if one is absent.
@@ -247,12 +241,9 @@ extension SetCommands {
     private static func forEachInDifference(
         _ first: SetContent, _ others: [SetContent], seed: UInt64, _ body: (PackedElement) -> Void
     ) {
-        others.withUnsafeBufferPointer { others in
-            first.forEach { member in
-                for index in 0..<others.count where others[index].contains(member, seed: seed) { return true }
-                body(member)
-                return true
-            }
+        first.forEach(in: .none, of: others, seed: seed) { member in
+            body(member)
+            return true
         }
     }
 

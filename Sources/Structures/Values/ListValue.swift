@@ -142,6 +142,16 @@ import Base
         }
     }
 
+    /// Calls `body` with the indexes below `end` whose elements equal `element`, ascending, until it returns false.
+    package func forEachIndex(of element: PackedElement, below end: Int = .max, _ body: (Int) -> Bool) {
+        var first: Int = 0
+        while first < min(end, count) {
+            let chunk: PackedList = locate(first).chunk
+            if !chunk.forEachIndex(of: element, { first + $0 < end && body(first + $0) }) { return }
+            first += chunk.count
+        }
+    }
+
     // MARK: Changing (elements must not point into this list)
 
     /// Converts to the chunked form if `elements` more elements, totalling `bytes`, would not fit in one packed list.

@@ -60,4 +60,63 @@ import Base
             KeyedTree(root: page).forEach { leaf, index in body(PackedElement(raw: leaf.member(index))) }
         }
     }
+
+    /// What `forEach(in:of:seed:_:)` requires of a member.
+    package enum Membership { case all, none }
+
+    /// Calls `body` with the members that are in all or in none of `others`, in the set's order, until it returns false.
+    package func forEach(in membership: Membership, of others: [SetContent], seed: UInt64, _ body: (PackedElement) -> Bool) {
+        let isWanted: Bool = membership == .all
+        // Use buffer pointers: a slice or an iterator would do reference counting for every member.
+        others.withUnsafeBufferPointer { others in
+            if encoding != .hashtable {
+                return forEach { member in
+                    for other in others where other.contains(member, seed: seed) != isWanted { return true }
+                    return body(member)
+                }
+            }
+            // All tables are in the order of the same hash, so they are walked side by side.
+            withUnsafeTemporaryAllocation(of: TableCursor.self, capacity: max(1, others.count)) { cursors in
+                cursors.initialize(repeating: TableCursor())
+                KeyedTree(root: page).forEach { leaf, place in
+                    let member: PackedElement = PackedElement(raw: leaf.member(place))
+                    for index in others.indices {
+                        let other: SetContent = others[index]
+                        let isFound: Bool =
+                            other.encoding == .hashtable
+                            ? cursors[index].advance(to: leaf.key(place), member.bytes, in: KeyedTree(root: other.page))
+                            : other.contains(member, seed: seed)
+                        if isFound != isWanted { return true }
+                    }
+                    return body(member)
+                }
+            }
+        }
+    }
+}
+
+/// Looks up entries of one tree in ascending order. It searches from the root only when it leaves a leaf.
+private struct TableCursor {
+    private var leaf: KeyedLeaf = KeyedLeaf(page: .none)
+    private var index: Int = 0
+    /// The leaf's last key. An entry with a smaller key is in no later leaf.
+    private var lastKey: UInt64 = 0
+
+    /// Whether the tree has the entry, which must be greater than that of the previous call.
+    @inline(__always)
+    mutating func advance(to key: UInt64, _ member: ByteView, in tree: KeyedTree) -> Bool {
+        if key >= lastKey { return search(key, member, in: tree) }
+        while leaf.key(index) < key { index += 1 }
+        if leaf.key(index) != key { return false }
+        return leaf.member(index).equals(member) || leaf.lowerBound(key, member).isEqual
+    }
+
+    @inline(never)
+    private mutating func search(_ key: UInt64, _ member: ByteView, in tree: KeyedTree) -> Bool {
+        leaf = tree.leaf(for: key, member)
+        let found: (index: Int, isEqual: Bool) = leaf.lowerBound(key, member)
+        index = found.index
+        lastKey = leaf.count == 0 ? 0 : leaf.key(leaf.count - 1)
+        return found.isEqual
+    }
 }
