@@ -11,6 +11,9 @@ package struct SortedSetCollector {
         var score: Double
     }
 
+    /// A batch also ends when it has copied this much.
+    private static let copiedBytesMax: Int = 32 << 20
+
     private let seed: UInt64
     private let hasher: SeededHash
     private let limits: CollectionLimits
@@ -22,6 +25,7 @@ package struct SortedSetCollector {
     private var isUnion: Bool = false
     /// The members that had to be copied. A buffer never grows, so they stay in place.
     private var copies: [ByteBuffer] = []
+    private var copiedBytes: Int = 0
     /// The set, once a full batch was loaded into it. Later members are put there directly.
     private var loaded: SortedSetValue?
 
@@ -106,12 +110,13 @@ package struct SortedSetCollector {
         }
         let buffer: ByteBuffer = copies[copies.count - 1]
         buffer.append(member)
+        copiedBytes += member.count
         return buffer.view.dropFirst(buffer.count - member.count)
     }
 
     @inline(__always)
     private mutating func loadIfFull() {
-        if entries.count < batchMax { return }
+        if entries.count < batchMax && copiedBytes < SortedSetCollector.copiedBytesMax { return }
         loaded = finish()
         entries = []
         slots = []
