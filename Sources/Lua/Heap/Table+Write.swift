@@ -186,7 +186,15 @@ extension Table {
     /// The array becomes the largest power of two of which more than half would be in use (Ierusalimschy, de Figueiredo and
     /// Celes, The Implementation of Lua 5.0, section 4).
     private func rehash(with key: Value, _ heap: Heap) {
-        var inEachOctave = InlineArray<33, Int>(repeating: 0)
+        // Not an `InlineArray`, which the compiler copied for each read.
+        withUnsafeTemporaryAllocation(of: Int.self, capacity: 33) { inEachOctave in
+            inEachOctave.initialize(repeating: 0)
+            rehash(with: key, inEachOctave, heap)
+        }
+    }
+
+    @inline(__always)
+    private func rehash(with key: Value, _ inEachOctave: UnsafeMutableBufferPointer<Int>, _ heap: Heap) {
         var live = 1
         func count(_ number: Double) {
             guard number >= 1 && number <= Double(Table.capacityMax), number.isWhole else { return }
@@ -212,7 +220,7 @@ extension Table {
             live += inThis
             octave += 1
         }
-        let (capacity, used) = Table.bestArray(inEachOctave)
+        let (capacity, used) = Table.bestArray(inEachOctave, keys: live)
         // Charge for this, because a script that alternately adds and removes keys triggers it often.
         heap.state.pointee.allocator.budget -= (oldCapacity + Int(fields.pointee.entryCount)) / 16
         rebuild(array: capacity, entries: live - used, heap)
@@ -222,10 +230,11 @@ extension Table {
     private static func octave(_ key: Int) -> Int { key == 1 ? 0 : Int.bitWidth - (key - 1).leadingZeroBitCount }
 
     /// The largest array size that would be more than half full, and the number of keys in that array.
-    private static func bestArray(_ inEachOctave: borrowing InlineArray<33, Int>) -> (size: Int, used: Int) {
+    private static func bestArray(_ inEachOctave: UnsafeMutableBufferPointer<Int>, keys: Int) -> (size: Int, used: Int) {
         var best = (size: 0, used: 0)
         var used = 0
         for octave in 0..<31 {
+            if keys <= (1 << octave) / 2 { break }
             used += inEachOctave[octave]
             if used > (1 << octave) / 2 { best = (1 << octave, used) }
         }
