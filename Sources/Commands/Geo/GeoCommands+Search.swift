@@ -100,7 +100,7 @@ extension GeoCommands {
         var position: GeoHash.Position
         /// The distance from the search centre, in metres.
         var distance: Double
-        /// Its index among the members found.
+        /// Its position among the members examined.
         var number: Int
     }
 
@@ -125,43 +125,63 @@ extension GeoCommands {
             }
             return
         }
-        var points = points(of: source, in: shape, limit: search.takesAny ? search.count : 0, &execution.scriptMeter)
-        if search.order != .none || (search.count > 0 && !search.takesAny) {
-            let isDescending = search.order == .descending
-            points.sort {
-                if $0.distance != $1.distance { return ($0.distance < $1.distance) != isDescending }
-                return $0.number < $1.number
-            }
-        }
-        let count = search.count > 0 ? min(search.count, points.count) : points.count
+        let points: [Point] = points(of: source, in: shape, search, &execution.scriptMeter)
         if let target = search.target {
-            store(points.prefix(count), at: target, unit: shape.unit, search, execution)
+            store(points, at: target, unit: shape.unit, search, execution)
         } else {
-            reply(points.prefix(count), unit: shape.unit, search, execution.reply)
+            reply(points, unit: shape.unit, search, execution.reply)
         }
     }
 
-    /// All members inside the shape, or the first `limit` of them (0: no limit).
-    private static func points(of value: SortedSetValue, in shape: GeoShape, limit: Int, _ meter: inout ScriptMeter) -> [Point] {
+    /// The members that the search returns, in its order.
+    private static func points(of value: SortedSetValue, in shape: GeoShape, _ search: GeoSearch, _ meter: inout ScriptMeter)
+        -> [Point]
+    {
+        let cells: GeoShape.Cells = shape.cells
+        let isDescending: Bool = search.order == .descending
+        // With ANY the first members found are returned, otherwise the best ones.
+        let firstMax: Int = search.takesAny ? search.count : .max
+        let bestMax: Int = search.takesAny || search.count == 0 ? .max : search.count
+        var shape: GeoShape = shape
         var points: [Point] = []
-        let cells = shape.cells
-        for index in 0..<cells.count {
+        var examined: Int = 0
+        for index in 0..<cells.count where points.count < firstMax {
             let (from, to) = cells[index].scores
-            value.forEach(fromScore: from, below: to) { member, score in
-                meter.handled(elements: 1)
-                let position = GeoHash(score: score).position
-                if let distance = shape.distance(to: position) {
-                    points.append(
-                        Point(member: member, score: score, position: position, distance: distance, number: points.count))
-                }
-                return limit == 0 || points.count < limit
+            if shape.misses(cells[index]) {
+                // A script is charged for these members too.
+                examined += value.count(below: to, orEqual: false) - value.count(below: from, orEqual: false)
+                continue
             }
-            if limit > 0, points.count >= limit { break }
+            value.forEach(fromScore: from, below: to) { member, score in
+                examined += 1
+                let position = GeoHash(score: score).position
+                guard let distance = shape.distance(to: position) else { return true }
+                points.append(Point(member: member, score: score, position: position, distance: distance, number: examined))
+                if points.count / 2 >= bestMax {
+                    keep(bestMax, of: &points, isDescending: isDescending)
+                    // The result can now only get nearer, which saves the trigonometry for most other members.
+                    if !isDescending { shape.ignore(beyond: points[bestMax - 1].distance) }
+                }
+                return points.count < firstMax
+            }
+        }
+        meter.handled(elements: examined)
+        if search.order != .none || (search.count > 0 && !search.takesAny) {
+            keep(bestMax, of: &points, isDescending: isDescending)
         }
         return points
     }
 
-    private static func reply(_ points: ArraySlice<Point>, unit: Double, _ search: GeoSearch, _ reply: ReplyWriter) {
+    /// Sorts by distance, and keeps the first `count`.
+    private static func keep(_ count: Int, of points: inout [Point], isDescending: Bool) {
+        points.sort {
+            if $0.distance != $1.distance { return ($0.distance < $1.distance) != isDescending }
+            return $0.number < $1.number
+        }
+        points.removeLast(max(0, points.count - count))
+    }
+
+    private static func reply(_ points: [Point], unit: Double, _ search: GeoSearch, _ reply: ReplyWriter) {
         let extras = [search.withDistance, search.withHash, search.withPosition].count { $0 }
         reply.array(points.count)
         for point in points {
@@ -174,7 +194,7 @@ extension GeoCommands {
     }
 
     private static func store(
-        _ points: ArraySlice<Point>, at target: ByteView, unit: Double, _ search: GeoSearch, _ execution: Execution
+        _ points: [Point], at target: ByteView, unit: Double, _ search: GeoSearch, _ execution: Execution
     ) {
         let (seed, limits) = (execution.keyspace.seed, execution.limits)
         if !execution.admitsGrowth() || !execution.reserve(points.reduce(0) { $0 + $1.member.estimatedBytesInSortedSet }) {

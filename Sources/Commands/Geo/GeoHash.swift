@@ -11,8 +11,8 @@ struct GeoHash: Equatable {
 
     /// The number of steps in a score.
     static let stepMax = 26
-    static let longitudes = -180.0...180.0
-    static let latitudes = -85.05112878...85.05112878
+    @inline(__always) static var longitudes: ClosedRange<Double> { -180.0...180.0 }
+    @inline(__always) static var latitudes: ClosedRange<Double> { -85.05112878...85.05112878 }
 
     /// A rectangle of positions, in degrees.
     struct Area {
@@ -45,6 +45,7 @@ struct GeoHash: Equatable {
     }
 
     /// The cell that a score encodes. Any score is accepted: one that GEOADD can't produce is converted as Redis does on x86-64.
+    @inline(__always)
     init(score: Double) {
         self.init(bits: GeoHash.truncated(score), step: GeoHash.stepMax)
     }
@@ -67,13 +68,14 @@ struct GeoHash: Equatable {
     // MARK: position
 
     /// The rectangle that the cell covers.
-    var area: Area {
+    @inline(__always) var area: Area {
         let latitude = GeoHash.gather(bits)
         let longitude = GeoHash.gather(bits >> 1)
         return Area(
             longitudes: edges(longitude, GeoHash.longitudes), latitudes: edges(latitude, GeoHash.latitudes))
     }
 
+    @inline(__always)
     private func edges(_ cell: UInt32, _ range: ClosedRange<Double>) -> ClosedRange<Double> {
         let scale = range.upperBound - range.lowerBound
         check(step >= 0 && step <= GeoHash.stepMax, "a geohash's step count is within bounds")
@@ -86,7 +88,7 @@ struct GeoHash: Equatable {
     }
 
     /// The middle of the cell.
-    var position: Position {
+    @inline(__always) var position: Position {
         let area = self.area
         let longitude = (area.longitudes.lowerBound + area.longitudes.upperBound) / 2
         let latitude = (area.latitudes.lowerBound + area.latitudes.upperBound) / 2
@@ -94,7 +96,7 @@ struct GeoHash: Equatable {
             longitude: GeoHash.clamped(longitude, GeoHash.longitudes), latitude: GeoHash.clamped(latitude, GeoHash.latitudes))
     }
 
-    private static func clamped(_ value: Double, _ range: ClosedRange<Double>) -> Double {
+    static func clamped(_ value: Double, _ range: ClosedRange<Double>) -> Double {
         min(max(value, range.lowerBound), range.upperBound)
     }
 

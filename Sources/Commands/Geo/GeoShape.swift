@@ -17,9 +17,11 @@ struct GeoShape {
     let unit: Double
     /// The cosine of the centre's latitude.
     private let centerCosine: Double
-    /// For a circle: the threshold of `isFar`, and the smallest product of the cosines of two latitudes inside it.
-    private let farSquare: Double
-    private let cosines: Double
+    /// Positions beyond this distance, which includes a margin, are rejected by cheap tests.
+    private var farDistance: Double = .infinity
+    /// The threshold of `isFar`, and the smallest product of the cosines of two latitudes within `farDistance`.
+    private var farSquare: Double = .infinity
+    private var cosines: Double = 0
 
     /// The earth's quadratic mean radius in metres (WGS 84).
     static let earthRadius = 6372797.560856
@@ -32,15 +34,17 @@ struct GeoShape {
         self.kind = kind
         self.unit = unit
         centerCosine = Trigonometry.cosine(center.latitude * GeoShape.radiansPerDegree)
-        var radius = Double.infinity
-        if case .circle(let given) = kind { radius = GeoShape.withMargin(given * unit) }
-        farSquare = (radius / (2 * GeoShape.earthRadius)) * (radius / (2 * GeoShape.earthRadius))
-        // The cosine changes by at most the change of the angle, which gives a lower bound for any latitude in the circle.
-        cosines = centerCosine * max(0, centerCosine - radius / GeoShape.earthRadius)
+        if case .circle(let radius) = kind { ignore(beyond: radius * unit) }
     }
 
-    /// A distance plus a margin larger than any rounding error.
-    private static func withMargin(_ distance: Double) -> Double { distance * 1.000001 + 1 }
+    /// Allows `distance(to:)` and `misses` to treat positions that are more than `distance` metres away as outside.
+    mutating func ignore(beyond distance: Double) {
+        // The margin is larger than any rounding error.
+        farDistance = distance * 1.000001 + 1
+        farSquare = (farDistance / (2 * GeoShape.earthRadius)) * (farDistance / (2 * GeoShape.earthRadius))
+        // The cosine changes by at most the change of the angle, which gives a lower bound for any latitude in the circle.
+        cosines = centerCosine * max(0, centerCosine - farDistance / GeoShape.earthRadius)
+    }
 
     // MARK: distances, in metres
 
@@ -63,9 +67,11 @@ struct GeoShape {
         return 2 * earthRadius * Trigonometry.arcsine(haversine.squareRoot())
     }
 
-    /// A quick test that a position is certainly outside the circle, given that it is not too far north or south. It compares a
-    /// lower bound of the position's haversine (x - x^3/6 for sin x, and the smallest cosine) with the haversine of the radius.
+    /// A quick test that a position is certainly beyond `farDistance`. It compares a lower bound of the position's haversine
+    /// (x - x^3/6 for sin x, and the smallest cosine) with the haversine of that distance.
+    @inline(__always)
     private func isFar(_ position: GeoHash.Position) -> Bool {
+        if GeoShape.latitudeDistance(position.latitude, center.latitude) > farDistance { return true }
         let beside = (position.longitude - center.longitude).magnitude * (GeoShape.radiansPerDegree / 2)
         // More than 180 degrees of longitude away, the position gets closer again from the other side, so the bound doesn't hold.
         if beside > Double.pi / 2 { return false }
@@ -74,17 +80,30 @@ struct GeoShape {
         return u * u + cosines * v * v > farSquare
     }
 
+    /// Whether all positions in a cell are certainly outside, because its nearest latitude and longitude are.
+    func misses(_ cell: GeoHash) -> Bool {
+        let area: GeoHash.Area = cell.area
+        // A cell that reaches around the far side of the earth may be nearer from there.
+        if max(center.longitude - area.longitudes.lowerBound, area.longitudes.upperBound - center.longitude) > 180 {
+            return false
+        }
+        // As in `GeoHash.position`, a cell beyond the grid counts as its edge.
+        let longitude: Double = GeoHash.clamped(GeoHash.clamped(center.longitude, area.longitudes), GeoHash.longitudes)
+        let latitude: Double = GeoHash.clamped(GeoHash.clamped(center.latitude, area.latitudes), GeoHash.latitudes)
+        return isFar(GeoHash.Position(longitude: longitude, latitude: latitude))
+    }
+
     /// The distance of a position from the centre; nil if it lies outside.
-    func distance(to position: GeoHash.Position) -> Double? {
-        let alongMeridian = GeoShape.latitudeDistance(position.latitude, center.latitude)
+    @inline(__always)
+    func distance(to position: GeoHash.Position) -> Double? { isFar(position) ? nil : exactDistance(to: position) }
+
+    private func exactDistance(to position: GeoHash.Position) -> Double? {
         switch kind {
         case .circle(let radius):
-            // Most positions outside the circle fail one of these cheap tests.
-            if alongMeridian > GeoShape.withMargin(radius * unit) || isFar(position) { return nil }
             let distance = GeoShape.distance(center, position, cosine: centerCosine)
             return distance > radius * unit ? nil : distance
         case .box(let width, let height):
-            if alongMeridian > height * unit / 2 { return nil }
+            if GeoShape.latitudeDistance(position.latitude, center.latitude) > height * unit / 2 { return nil }
             let beside = GeoHash.Position(longitude: center.longitude, latitude: position.latitude)
             if GeoShape.distance(position, beside) > width * unit / 2 { return nil }
             return GeoShape.distance(center, position, cosine: centerCosine)

@@ -15,6 +15,41 @@ import Testing
         return machine
     }
 
+    /// Includes centres at the edges of the grid, and radii that reach around the earth.
+    @Test func noPositionWithinTheRadiusIsRejectedEarly() {
+        var random = RandomGenerator(seed: 6)
+        func position(near: GeoHash.Position, degrees: Double) -> GeoHash.Position {
+            let east: Double = near.longitude + degrees * Double(random.index(below: 2001) - 1000) / 1000
+            let north: Double = near.latitude + degrees * Double(random.index(below: 2001) - 1000) / 1000
+            return GeoHash.Position(
+                longitude: GeoHash.clamped(east, GeoHash.longitudes), latitude: GeoHash.clamped(north, GeoHash.latitudes))
+        }
+        for _ in 0..<3000 {
+            let center = position(near: GeoHash.Position(longitude: 0, latitude: 0), degrees: 190)
+            let cell = GeoHash(position(near: center, degrees: 400 / Double(1 << random.index(below: 22))))
+            let distance: Double = GeoShape.distance(center, cell.position)
+            let shape = GeoShape(center: center, kind: .circle(radius: distance), unit: 1)
+            expectEqual(shape.distance(to: cell.position), distance)
+            let step: Int = 1 + random.index(below: GeoHash.stepMax)
+            expectEqual(shape.misses(GeoHash(bits: cell.bits >> UInt64(2 * (GeoHash.stepMax - step)), step: step)), false)
+        }
+    }
+
+    @Test(arguments: ["byradius 30 km asc", "byradius 30 km desc", "bybox 50 20 km asc"])
+    func countReturnsTheStartOfTheWholeResult(_ shape: String) {
+        let machine = LogDriver()
+        var random = RandomGenerator(seed: 7)
+        // Some members share a position.
+        let members: [String] = (0..<600).map { "13.\(random.index(below: 30) + 35) 52.\(random.index(below: 30) + 35) m\($0)" }
+        machine.call("geoadd s " + members.joined(separator: " "))
+        func names(_ options: String) -> [Substring] {
+            machine.call("geosearch s fromlonlat 13.5 52.5 \(shape)\(options)").split(separator: "|").filter { $0.first == "m" }
+        }
+        let all: [Substring] = names("")
+        #expect(all.count > 100)
+        for count in [1, 2, 10, 100, 1000] { expectEqual(names(" count \(count)"), Array(all.prefix(count))) }
+    }
+
     @Test func positionsAreStoredAndRead() {
         let machine = sicily()
         machine.expect(
