@@ -98,6 +98,7 @@ enum StringCommands {
         let arguments = execution.arguments
         execution.reply.array(arguments.count - 1)
         for index in 1..<arguments.count {
+            execution.prefetchKeys(before: index)
             if let entry = execution.lookupRead(arguments[index]), entry.isString {
                 execution.replyString(entry)
             } else {
@@ -125,6 +126,7 @@ enum StringCommands {
     private static func setPairs(_ execution: Execution) {
         let arguments = execution.arguments
         for index in stride(from: 1, to: arguments.count, by: 2) {
+            execution.prefetchKeys(before: index, step: 2)
             execution.setString(arguments[index], arguments[index + 1])
             execution.notify(.string, "set", arguments[index])
         }

@@ -1,4 +1,5 @@
 import Base
+import RESP
 
 /// Prefetches the keys of the next few commands into the CPU cache. It affects speed only.
 ///
@@ -68,6 +69,44 @@ struct KeyPrefetcher: ~Copyable {
             // The first 104 bytes of an allocation that is aligned to 8: two or three lines.
             prefetch(entry, lines: 2)
             prefetch(entry + 96, lines: 1)
+        }
+    }
+}
+
+extension Execution {
+    /// The keys of one command are prefetched in groups of this size.
+    fileprivate static var prefetchedKeysMax: Int { 16 }
+
+    /// For a command whose arguments are all keys, or pairs (`step` 2) of a key and a value: call it before the key at `index` is
+    /// looked up. `KeyPrefetcher` sees only the first key of a command.
+    @inline(__always)
+    package func prefetchKeys(before index: Int, step: Int = 1) {
+        if (index - 1) & (Execution.prefetchedKeysMax * step - 1) != 0 || arguments.count - index < 4 * step { return }
+        keyspace.prefetchKeys(arguments, from: index, step: step)
+    }
+}
+
+extension Keyspace {
+    /// A table with fewer keys stays in the cache.
+    private static var prefetchedCountMin: Int { 1024 }
+
+    /// Both stages of `KeyPrefetcher` for a group of keys, so that their cache misses overlap.
+    @inline(never)
+    fileprivate func prefetchKeys(_ arguments: Arguments.Views, from first: Int, step: Int) {
+        if count < Keyspace.prefetchedCountMin { return }
+        let keys: Int = min(Execution.prefetchedKeysMax, (arguments.count - first) / step)
+        withUnsafeTemporaryAllocation(of: Location.self, capacity: Execution.prefetchedKeysMax) { locations in
+            for key in 0..<keys {
+                locations.initializeElement(at: key, to: locate(hasher.inlinedHash(arguments[first + key * step])))
+            }
+            for location in locations[..<keys] {
+                let slot: UnsafeRawPointer = location.subtable.slotAddress(of: location.tag)
+                prefetch(slot, lines: 1)
+                prefetch(slot + 8 * (Subtable.nearSlots - 1), lines: 1)
+            }
+            for location in locations[..<keys] {
+                if let entry = location.subtable.firstEntryAddress(with: location.tag) { prefetch(entry, lines: 3) }
+            }
         }
     }
 }
