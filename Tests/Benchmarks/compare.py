@@ -33,7 +33,16 @@ from pathlib import Path
 from statistics import median
 
 from harness import BIN, Node, ReplyError, require, run
-from support import COMPARE_AND_SET, bench, cpu_seconds, directory_on_disk, first_round, running_cluster, running_redis
+from support import (
+    COMPARE_AND_SET,
+    bench,
+    cpu_seconds,
+    directory_on_disk,
+    first_round,
+    own_cpu_seconds,
+    running_cluster,
+    running_redis,
+)
 
 KEY, SET, GET = "key:__rand_int__", ("-t", "set"), ("-t", "get")
 TABLE_HEAD: str = """\
@@ -227,10 +236,6 @@ def run_one_redis_benchmark(load, port, seconds, rate):
     report = output_of("redis-benchmark", "-p", port, *shape, "--csv", *load.arguments)
     rows = [line.split('","') for line in report.splitlines()[1:]]
     return count * len(rows), len(rows) / sum(1 / float(row[1]) for row in rows), max(float(row[6]) for row in rows)
-
-
-def own_cpu_seconds():
-    return sum(sum(resource.getrusage(who)[:2]) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
 
 
 def bytes_written(pids):

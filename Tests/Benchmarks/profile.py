@@ -1,11 +1,12 @@
 """Rewrites Sources/kvd/requests.profdata, the profile that guides the optimizer in release builds.
 
-It builds an instrumented kvd in .build/profile, runs common commands on one shard and on three, and keeps the counters of the functions
-that they call often. Needs a release build of kvctl (BIN names another directory) and redis-benchmark. SwiftPM doesn't know that the
-profile is an input, so run `swift package clean` before the next build.
+It builds an instrumented kvd in .build/profile, runs common commands and most `workloads` on one shard, and strings on three. It keeps
+the counters of the functions that they call often. Needs a release build of kvctl (BIN names another directory) and
+redis-benchmark. SwiftPM doesn't know that the profile is an input, so run `swift package clean` before the next build.
 """
 
 import argparse
+import dataclasses
 import hashlib
 import os
 import platform
@@ -15,8 +16,9 @@ import subprocess
 import sys
 from pathlib import Path
 
-from harness import BIN, ROOT, Cluster
-from support import COMPARE_AND_SET, directory_on_disk, running_cluster
+from harness import BIN, ROOT, Cluster, Node
+from support import COMPARE_AND_SET, directory_on_disk, loads, running_cluster
+from support.load_clients import LoadClients, encoded_fill
 
 PROFILE: Path = ROOT / "Sources/kvd/requests.profdata"
 KEY: str = "key:__rand_int__"
@@ -42,7 +44,42 @@ LOADS: list[str] = [
     "-n 20000 -c 10 -r 3000 ZINCRBY zset:__rand_int__ 1 member",
     "-n 20000 -c 10 -r 3000 -t lpush,rpop,sadd,hset,zadd",
     f"-n 10000 -c 10 EVALSHA {SCRIPT} 1 {KEY} value value",
+    # On keys of its own, the script always writes.
+    f"-n 20000 -c 10 -P 16 EVALSHA {SCRIPT} 1 lock:__rand_int__ value value",
+    # New connections, and a restricted user.
+    f"-n 10000 -c 10 -k 0 {loads.LOGIN} GET {KEY}",
+    f"-n 32000 -c 10 -P 16 {loads.LOGIN} GET {KEY}",
+    f"-n 8000 -c 10 -P 16 {loads.LOGIN} SET {KEY} value",
 ]
+# Loads of the benchmark `workloads`: the number of operations, and the settings that make the load smaller. Together they have a
+# fraction of the commands above, so the code that they share with SET and GET stays tuned for those. A write counts on three nodes.
+WORKLOADS: dict[str, tuple[int, dict]] = {
+    "set-1m": (60, {}),
+    "get-100k": (2000, {}),
+    "mget-100": (300, {"keys": 10_000, "fill": lambda: loads.strings(10_000)}),
+    "scan-match": (200, {"fill": lambda: loads.strings(10_000)}),
+    "hgetall-1k": (30, {}),
+    "lrem-1k": (4000, {}),
+    "sinter-1k": (200, {}),
+    "leaderboard-1m": (4000, {"keys": 20_000, "fill": lambda: loads.zset_of(20_000)}),
+    "zrange-times": (300, {}),
+    "zunionstore-1k": (40, {}),
+    "pfcount-week": (100, {}),
+    "bitcount-1m": (20, {}),
+    "geosearch": (500, {"fill": lambda: loads.places(20_000)}),
+    "brpop-hand-off": (10_000, {}),
+    "stream-group": (4000, {}),
+    "watch-multi": (5000, {}),
+    "poll-empty": (10_000, {"clients": 50}),
+    "lua-limiter": (4000, {}),
+    "lua-cjson": (1000, {}),
+    "fcall": (4000, {}),
+    "publish-1": (10_000, {}),
+    "publish-unheard-p16": (24_000, {}),
+    "publish-1000": (500, {"subscribers": ["SUBSCRIBE news"] * 100, "receivers": 100}),
+    "publish-patterns": (4000, {"subscribers": list(loads.each(100, "PSUBSCRIBE room:#:*")), "keys": 100}),
+    "subscribe-once": (4000, {"clients": 50}),
+}
 # For three shards. They are lighter, so that the functions that both kinds of cluster use stay tuned for one shard.
 SHARDED_LOADS: list[str] = [
     "-n 30000 -c 10 -d 64 -t set,get",
@@ -106,9 +143,21 @@ def build_instrumented() -> Path:
     return scratch / "release/kvd"
 
 
+def run_workloads(leader: Node) -> None:
+    for name, (count, settings) in WORKLOADS.items():
+        print(name, file=sys.stderr)
+        load: loads.Load = dataclasses.replace(loads.LOADS[name], **settings)
+        with LoadClients(load, leader) as clients:
+            clients.prepare(encoded_fill(load))
+            clients.run(count)
+        # The loads use the same key names.
+        leader.ask("FLUSHALL")
+
+
 def run_loads(cluster: Cluster) -> None:
     leader = cluster.leader()
     leader.ask("SCRIPT", "LOAD", COMPARE_AND_SET)
+    leader.ask(*loads.USER.split())
     for load in LOADS:
         print(load, file=sys.stderr)
         run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", *load.split())
@@ -117,6 +166,9 @@ def run_loads(cluster: Cluster) -> None:
     cluster.kvctl("bench", "--workload", "mixed", "--all-nodes", "-c", 10, "-n", 50_000)
     leader.ask("CONFIG", "SET", "read-consistency", "lease")
     run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", "-n", 20_000, "-c", 1, "-t", "get")
+    leader.ask("CONFIG", "SET", "read-consistency", "linearizable")
+    leader.ask("FLUSHALL")
+    run_workloads(leader)
 
 
 def run_sharded_loads(cluster: Cluster) -> None:
@@ -135,9 +187,9 @@ def record(kvd: Path, work: Path) -> list[Path]:
         shutil.copy(program, work)
     os.environ["LLVM_PROFILE_FILE"] = f"{work}/%p.profraw"
     nodes: int = 0
-    for shards, loads in ((1, run_loads), (3, run_sharded_loads)):
+    for shards, run_all in ((1, run_loads), (3, run_sharded_loads)):
         with running_cluster(work / f"shards-{shards}", programs=work, shards=shards) as cluster:
-            loads(cluster)
+            run_all(cluster)
             cluster.down()
         nodes += len(cluster.nodes)
     files: list[Path] = [file for file in work.glob("*.profraw") if file.stat().st_size > 0]

@@ -1,13 +1,17 @@
 """Measures everything in docs/performance.md and in the README's table, and writes both pages.
 
-    Tests/Benchmarks/run publish                   # all parts that this build lacks; at most 15 minutes on two cores
+    Tests/Benchmarks/run publish                   # all parts that this build lacks; at most 25 minutes on two cores
     Tests/Benchmarks/run publish --only zones      # measure these parts again
+    Tests/Benchmarks/run publish --only zones --keep   # and keep the other figures, although they are from an older commit
     Tests/Benchmarks/run publish --smoke --root COPY   # tiny durations, to test the scripts on a copy of the pages
 
 The pages are written after each part. If a part fails, the others still run, and the next call measures only what is missing. Stored
 results are dropped when the commit, the programs or the machine change. Run it on an idle machine.
 
-Needs a release build of the current commit (BIN names another directory), valkey-server, etcd, redis-server, redis-benchmark and redis-py.
+With --keep, the README's first table is rewritten only when both `throughput` and `memory` have results.
+
+Needs a release build of the current commit (BIN names another directory), valkey-server and valkey-benchmark 9, openssl,
+redis-server, redis-benchmark and redis-py. The part `zones` also needs etcd.
 """
 
 import argparse
@@ -16,6 +20,7 @@ import hashlib
 import json
 import os
 import re
+import shutil
 import subprocess
 import sys
 import time
@@ -42,6 +47,7 @@ class Part:
 
 PARTS: dict[str, Part] = {
     "throughput": Part("compare", "9 0.4 --loads table", "1 0.02 --loads table", "valkey"),
+    "workloads": Part("workloads", "--rounds 5 --seconds 0.3", "--rounds 1 --seconds 0.02 --only publish-1,fcall", "valkey"),
     "memory": Part("server-memory", "--keys 1000000", "--keys 16000", "valkey"),
     "sharding": Part("shard-ratios", "--rounds 5", "--rounds 1"),
     "zones": Part("zones", "2 10 40 --requests 50", "10 --requests 3", "etcd"),
@@ -56,9 +62,10 @@ def describe_run(options: argparse.Namespace) -> dict:
     require("redis-server")
     programs = {
         "Valkey": require(options.valkey, "install Valkey, or name it with --valkey"),
-        "etcd": require(options.etcd, "install etcd, or name it with --etcd"),
         "redis-benchmark": require("redis-benchmark"),
     }
+    if any(PARTS[name].peer == "etcd" for name in options.only or PARTS) or shutil.which(options.etcd):
+        programs["etcd"] = require(options.etcd, "install etcd, or name it with --etcd")
     git, sources = ("git", "-C", ROOT), ("--", "Sources", "Package.swift")
     # The last commit that changed the programs, so that committing the pages does not drop the results.
     commit = run(*git, "log", "-1", "--format=%h", *sources).stdout.strip()
@@ -101,9 +108,10 @@ def part_names(text: str) -> list[str]:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--only", type=part_names, metavar="PART,...", help=f"of {', '.join(PARTS)}")
+    parser.add_argument("--keep", action="store_true", help="keep the sections without results, marked with their commit")
     parser.add_argument("--valkey", default="valkey-server", metavar="PROGRAM")
     parser.add_argument("--etcd", default="etcd", metavar="PROGRAM")
-    parser.add_argument("--minutes", type=float, default=15, help="the time limit (default: %(default)s)")
+    parser.add_argument("--minutes", type=float, default=25, help="the time limit (default: %(default)s)")
     parser.add_argument("--smoke", action="store_true", help="use tiny durations, whose figures mean nothing")
     parser.add_argument("--root", type=Path, default=ROOT, help=f"the tree that has the pages and {STORE}")
     options = parser.parse_args()
@@ -116,7 +124,7 @@ def main() -> None:
     def save() -> None:
         store.parent.mkdir(exist_ok=True)
         store.write_text(json.dumps({"run": description, "parts": parts}))
-        for path, text in pages.render(options.root, description, parts).items():
+        for path, text in pages.render(options.root, description, parts, options.keep).items():
             path.write_text(text)
 
     names, failures = options.only or [name for name in PARTS if name not in parts], []

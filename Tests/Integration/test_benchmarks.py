@@ -18,6 +18,10 @@ RESULTS = {
         {"key": "counter", "coracle": {"used": 50, "resident": 51}, "valkey": {"used": 100, "resident": 101}},
         {"key": "hash", "coracle": {"used": 200, "resident": 201}, "valkey": {"used": 400, "resident": 401}},
     ],
+    "workloads": [
+        {"load": "queue", "perSecond": 1000, "throughputRatio": 0.5, "cpuRatio": 0.25, "leaderMicroseconds": 20},
+        {"load": "cache", "perSecond": 9000, "throughputRatio": 2, "cpuRatio": 1, "leaderMicroseconds": 5},
+    ],
     "failover": [{"event": "kill", "milliseconds": [20, 30, 400]}],
 }
 
@@ -86,6 +90,23 @@ def test_results_of_another_commit_are_dropped(publish, tmp_path):
     publish("--only", "memory", description=RUN | {"commit": "def"})
     assert "| The leader is killed |" not in (tmp_path / PAGES[1]).read_text()
     assert list(json.loads((tmp_path / ".build/published-benchmarks.json").read_text())["parts"]) == ["memory"]
+
+
+def test_both_pages_have_the_means_and_the_worst_workloads(publish, tmp_path):
+    publish("--only", "workloads")
+    for page in PAGES:
+        text = (tmp_path / page).read_text()
+        assert "| 1.00 | 0.50 (`queue`) |" in text and "| 0.50 | 1.00 (`cache`) |" in text
+
+
+def test_kept_sections_name_their_commit(publish, tmp_path):
+    publish("--only", "failover,memory")
+    for commit in ("def", "fed"):
+        publish("--only", "workloads", "--keep", description=RUN | {"commit": commit})
+    readme, page = ((tmp_path / page).read_text() for page in PAGES)
+    assert "| The leader is killed | 30 | 400 |\n\nThese figures are from commit abc.\n\n<!--" in page
+    assert page.count("These figures are from commit abc") == 2 and "commit def" not in page and "at commit fed" in page
+    assert "| 100 B | 200 B | 0.50 |" in readme and "commit abc" in readme and "commit fed" in readme
 
 
 def test_a_missing_marker_is_found_before_anything_is_measured(publish, tmp_path):

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import re
+import resource
 import tempfile
 import time
 from pathlib import Path
@@ -51,6 +52,10 @@ def stripped(name, work):
 def cpu_seconds(pids):
     """User and system time of all threads of each process. The clock id is the one that clock_getcpuclockid(3) returns."""
     return [time.clock_gettime(~pid << 3 | 2) for pid in pids]
+
+
+def own_cpu_seconds():
+    return sum(sum(resource.getrusage(who)[:2]) for who in (resource.RUSAGE_SELF, resource.RUSAGE_CHILDREN))
 
 
 def memory_bytes(pid, field):

@@ -10,6 +10,7 @@ from pathlib import Path
 from statistics import geometric_mean, median
 
 MISSING: str = "Not measured for this commit."
+OLDER: str = "These figures are from commit"
 PLACES: dict[str, str] = {"": "On the leader", ", on a follower": "On a follower", ", on all nodes": "On all nodes"}
 README_LOADS: dict[str, str] = {
     "SET": "SET, clients on the leader",
@@ -70,6 +71,29 @@ def throughput(lines: list[dict]) -> str:
     )
 
 
+def workload_summary(lines: list[dict]) -> str:
+    def row(text: str, field: str, pick: Callable) -> list[str]:
+        worst: dict = pick(lines, key=lambda line: line[field])
+        return [text, f"{geometric_mean(line[field] for line in lines):.2f}", f"{worst[field]:.2f} (`{worst['load']}`)"]
+
+    return table(
+        [f"{len(lines)} workloads, ratio to one Valkey", "Geometric mean", "Worst"],
+        [
+            row("Throughput (higher is better)", "throughputRatio", min),
+            row("Leader's CPU time per operation (lower is better)", "cpuRatio", max),
+        ],
+    )
+
+
+def workloads(lines: list[dict]) -> str:
+    def row(line: dict) -> list[str]:
+        ratios = (f"{line[field]:.2f}" for field in ("throughputRatio", "cpuRatio"))
+        return [f"`{line['load']}`", number(line["perSecond"]), *ratios, number(line["leaderMicroseconds"])]
+
+    heads = ["Load", "Operations/s", "Throughput ratio", "CPU ratio", "Leader's CPU, µs per operation"]
+    return f"{workload_summary(lines)}\n\n{table(heads, map(row, lines))}"
+
+
 def sharding(lines: list[dict]) -> str:
     rows = ([name, number(load["perSecond"]), f"{load['ratio']:.2f}"] for name, load in lines[0].items())
     return table(["Load", "Commands/s on three shards", "Ratio to one shard"], rows)
@@ -122,7 +146,7 @@ def moves(lines: list[dict]) -> str:
 
 
 BLOCKS: dict[str, Callable[[list[dict]], str]] = {
-    block.__name__: block for block in (throughput, sharding, memory, zones, failover, migration, moves)
+    block.__name__: block for block in (throughput, workloads, sharding, memory, zones, failover, migration, moves)
 }
 
 
@@ -146,18 +170,39 @@ A ratio of throughput is the median of the rounds' ratios; above 1, Coracle is f
 {table(["Load", "Coracle", "One Valkey", "Ratio"], rows)}"""
 
 
-def with_blocks(path: Path, blocks: dict[str, str]) -> str:
+def readme_workloads(run: dict, lines: list[dict]) -> str:
+    return f"""\
+Caches, collections, queues, locks, rate limits and pub/sub, measured the same way at commit {run["commit"]}:
+
+{workload_summary(lines)}"""
+
+
+def block_pattern(name: str) -> re.Pattern:
+    return re.compile(rf"(?<=<!-- {name} -->\n).*?(?=<!-- end of {name} -->)", re.DOTALL)
+
+
+def with_blocks(path: Path, blocks: dict[str, str | None], run: dict, keeps: bool) -> str:
+    """None stands for a block without results."""
     page = path.read_text()
+    # The performance page names its commit once, so a block of another commit needs a note.
+    earlier = re.search(r"^Measured by .*? at commit (.*?), on", page, re.MULTILINE)
     for name, text in blocks.items():
-        pattern = re.compile(rf"(?<=<!-- {name} -->\n).*?(?=<!-- end of {name} -->)", re.DOTALL)
-        page, count = pattern.subn(lambda _, text=text: f"\n{text}\n\n", page)
-        if count != 1:
+        found = block_pattern(name).findall(page)
+        if len(found) != 1:
             sys.exit(f"{path} must have exactly one pair of <!-- {name} --> and <!-- end of {name} -->")
+        new = text or (found[0].strip() if keeps else MISSING)
+        if not text and new != MISSING and earlier and earlier[1] != run["commit"] and OLDER not in new:
+            new += f"\n\n{OLDER} {earlier[1]}."
+        page = block_pattern(name).sub(lambda _, new=new: f"\n{new}\n\n", page)
     return page
 
 
-def render(root: Path, run: dict, parts: dict[str, list[dict]]) -> dict[Path, str]:
-    """The new text of both pages. Every block is replaced, so that no figure of another commit stays."""
-    blocks = {name: block(parts[name]) if name in parts else MISSING for name, block in BLOCKS.items()}
-    pages = {root / "docs/performance.md": blocks | {"setup": setup(run)}, root / "README.md": {"results": readme(run, parts)}}
-    return {path: with_blocks(path, its_blocks) for path, its_blocks in pages.items()}
+def render(root: Path, run: dict, parts: dict[str, list[dict]], keeps: bool = False) -> dict[Path, str]:
+    """The new text of both pages. A block without results is emptied. With `keeps` it stays, and names its commit."""
+    blocks = {name: block(parts[name]) if name in parts else None for name, block in BLOCKS.items()}
+    summary = {
+        "results": readme(run, parts) if not keeps or {"throughput", "memory"} <= parts.keys() else None,
+        "workloads": readme_workloads(run, parts["workloads"]) if "workloads" in parts else None,
+    }
+    pages = {root / "docs/performance.md": blocks | {"setup": setup(run)}, root / "README.md": summary}
+    return {path: with_blocks(path, its_blocks, run, keeps) for path, its_blocks in pages.items()}
