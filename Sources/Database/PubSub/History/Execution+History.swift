@@ -62,6 +62,7 @@ extension Execution {
     /// Adds a message to the history. Nil stands for the messages that were published in another shard.
     func appendToHistory(_ kind: TopicKind, _ name: ByteView, _ message: ByteView?) {
         if name.count > Execution.topicBytesMax { return }
+        prefetchMessage(changes + 1)
         let channel = pubSub.history.channel(kind, name)
         let (isNew, hadNoMessages, last) = (channel.lastSequence == 0, channel.hasNoMessages, channel.lastSequence)
         // An offset never exceeds its message's sequence number. So this is above every offset of a forgotten channel with the
@@ -77,6 +78,12 @@ extension Execution {
         trimToLimits(atMost: HistoryLimits.removedPerMessage)
     }
 
+    /// With many channels, most of a PUBLISH's time goes into cache misses in the tables. This lets them overlap.
+    private func prefetchMessage(_ sequence: UInt64) {
+        let location: Keyspace.Location = system.locate(system.hashOf(systemKeys.key(.history, sequenceKey(sequence))))
+        prefetch(location.subtable.slotAddress(of: location.tag), lines: 1)
+    }
+
     /// Stores a newly published message; returns its stored size.
     private func setMessage(
         _ form: HistoryEntryKind, _ channel: ChannelHistory, offset: UInt64, previous: UInt64, _ message: ByteView
@@ -87,8 +94,8 @@ extension Execution {
         value.append(integer: nowMilliseconds)
         value.append(integer: offset)
         value.append(integer: previous)
-        value.append(integer: UInt32(channel.name.count))
-        value.append(channel.name)
+        value.append(integer: UInt32(channel.nameCount))
+        channel.withName { value.append($0) }
         value.append(message)
         let sequence = changes + 1
         setSystemKey(.history, sequenceKey(sequence), value.view)
@@ -99,14 +106,14 @@ extension Execution {
     /// Trims the oldest messages of a channel that exceeds its limits. The newest message stays.
     private func trimToLimits(in channel: ChannelHistory) {
         for _ in 0..<HistoryLimits.removedPerMessage {
-            if channel.messages.count <= 1 { return }
-            if channel.messages.count <= historyLimits.messages && channel.byteCount <= historyLimits.bytes { return }
+            if channel.messageCount <= 1 { return }
+            if channel.messageCount <= historyLimits.messages && channel.byteCount <= historyLimits.bytes { return }
             removeFirst(of: channel)
         }
     }
 
     private func removeFirst(of channel: ChannelHistory) {
-        guard let sequence = channel.messages.first, let record = systemValue(.history, sequenceKey(sequence)) else {
+        guard let sequence = channel.firstSequence, let record = systemValue(.history, sequenceKey(sequence)) else {
             unreachable("a retained message has a system key")
         }
         pubSub.history.removeFirst(of: channel, bytes: record.count)
@@ -151,7 +158,8 @@ extension Execution {
         for _ in 0..<count {
             guard let oldest = pubSub.history.oldest() else { break }
             if oldest.time >= start && !hasTooManyMessages { break }
-            if oldest.channel.messages.count > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
+            pubSub.history.prefetchOldest(prefetchMessage)
+            if oldest.channel.messageCount > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
         }
         evictEmptyChannels(atMost: count + 1)
     }
@@ -164,7 +172,7 @@ extension Execution {
             unreachable("a retained message has a system key")
         }
         pubSub.history.removeFirst(of: channel, bytes: known.count)
-        value.append(known.slice(0, Execution.historyHeaderBytes + channel.name.count))
+        value.append(known.slice(0, Execution.historyHeaderBytes + channel.nameCount))
         value.overwrite(at: 0, integer: HistoryEntryKind.emptyChannel.rawValue)
         setSystemKey(.history, sequenceKey(sequence), value.view)
         pubSub.history.rest(channel)
@@ -184,7 +192,7 @@ extension Execution {
     }
 
     private func storeEvictedThrough() {
-        let value = ByteBuffer(capacity: 16)
+        let value: ByteBuffer = systemKeys.emptyBuffer(for: .history)
         value.append(integer: pubSub.history.evictedThrough)
         setSystemKey(.history, sequenceKey(0), value.view)
     }

@@ -87,9 +87,9 @@ extension Execution {
         var hasGap = pubSub.history.evictedThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
         for channel in channels where channel.lastSequence > missed.after {
             if channel.hasNoMessages { hasGap = true }
-            var position = channel.messages.count - 1
-            while position >= 0 && channel.messages[position] > missed.after {
-                let sequence = channel.messages[position]
+            var position = channel.messageCount - 1
+            while position >= 0 && channel.sequence(at: position) > missed.after {
+                let sequence = channel.sequence(at: position)
                 guard let stored = historyMessage(sequence) else { return true }
                 if sequence <= missed.through {
                     let bytes = stored.name.count + stored.message.count + HistoryLimits.messageOverhead
@@ -116,11 +116,11 @@ extension Execution {
         let next = channel.lastOffset + 1
         if offset > next { return nil }
         if offset == next { return (nil, next) }
-        let first = next - UInt64(channel.messages.count)
+        let first = next - UInt64(channel.messageCount)
         if offset < first {
             return (MissedMessages(kind: .channel, topic: name.array, after: 0, reportsGap: offset > 0), first)
         }
-        let after = channel.messages[Int(offset - first)] - 1
+        let after = channel.sequence(at: Int(offset - first)) - 1
         return (MissedMessages(kind: .channel, topic: name.array, after: after), offset)
     }
 }

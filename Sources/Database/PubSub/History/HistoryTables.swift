@@ -44,8 +44,7 @@ struct HistorySystemTable: SystemTable {
             guard let stored = execution.historyMessage(sequence) else { return }
             let channel = execution.pubSub.history.channel(stored.kind, stored.name)
             if stored.form == .emptyChannel {
-                channel.lastSequence = sequence
-                channel.lastOffset = stored.offset
+                channel.setLast(sequence: sequence, offset: stored.offset)
                 execution.pubSub.history.rest(channel)
             } else {
                 let bytes = execution.systemValue(kind, execution.sequenceKey(sequence))?.count ?? 0

@@ -1,32 +1,8 @@
 import Base
 
-/// A channel in the history: its retained messages, or at least its last offset.
-final class ChannelHistory {
-    let kind: TopicKind
-    let name: [UInt8]
-    let hash: UInt64
-    /// The next channel with the same hash.
-    var next: ChannelHistory?
-    /// The sequence numbers of its messages, oldest first. If there are none, only the channel's last offset is stored.
-    var messages = RingBuffer<UInt64>()
-    /// The stored size of its messages.
-    var byteCount = 0
-    /// The sequence number and offset of its last message.
-    var lastSequence: UInt64 = 0
-    var lastOffset: UInt64 = 0
-
-    init(_ kind: TopicKind, _ name: [UInt8], hash: UInt64) {
-        self.kind = kind
-        self.name = name
-        self.hash = hash
-    }
-
-    var hasNoMessages: Bool { messages.isEmpty }
-}
-
 /// The in-memory index of the system keys of kind `history`.
 ///
-/// No result may depend on dictionary order or on stale elements in `order` and `emptyChannels`, because both differ between
+/// No result may depend on the table's order or on stale elements in `order` and `emptyChannels`, because both differ between
 /// nodes.
 struct MessageHistory {
     struct Place {
@@ -35,8 +11,7 @@ struct MessageHistory {
         var channel: ChannelHistory
     }
 
-    private let seed: UInt64
-    private var channels: [UInt64: ChannelHistory] = [:]
+    private var channels: ChannelTable
     /// All messages in publication order. May include trimmed messages.
     private var order = RingBuffer<Place>()
     /// Empty channels, ordered by their last message. May include channels that are active again. All are older than the
@@ -51,44 +26,20 @@ struct MessageHistory {
     /// The highest sequence number of any channel that was evicted from the history.
     var evictedThrough: UInt64 = 0
 
-    init(seed: UInt64) { self.seed = seed }
+    init(seed: UInt64) { channels = ChannelTable(seed: seed) }
 
-    var isEmpty: Bool { channels.isEmpty }
+    var isEmpty: Bool { channels.count == 0 }
 
-    private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 { Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) }
-
-    func find(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory? { find(kind, name, hash(kind, name)) }
-
-    private func find(_ kind: TopicKind, _ name: ByteView, _ hash: UInt64) -> ChannelHistory? {
-        var channel = channels[hash]
-        while let found = channel {
-            if found.kind == kind && found.name.withView({ $0.equals(name) }) { return found }
-            channel = found.next
-        }
-        return nil
-    }
+    func find(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory? { channels.find(kind, name) }
 
     /// Finds or creates a channel. A new channel has no offset yet.
-    mutating func channel(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory {
-        let hash = hash(kind, name)
-        if let known = find(kind, name, hash) { return known }
-        let created = ChannelHistory(kind, name.array, hash: hash)
-        created.next = channels[hash]
-        channels[hash] = created
-        return created
-    }
+    mutating func channel(_ kind: TopicKind, _ name: ByteView) -> ChannelHistory { channels.findOrAdd(kind, name) }
 
     /// The channels of a kind whose names are included, sorted by name.
     func channels(_ kind: TopicKind, where isIncluded: (ByteView) -> Bool) -> [ChannelHistory] {
         var found: [ChannelHistory] = []
-        for first in channels.values {
-            var next: ChannelHistory? = first
-            while let channel = next {
-                if channel.kind == kind && channel.name.withView(isIncluded) { found.append(channel) }
-                next = channel.next
-            }
-        }
-        return found.ordered { $0.name.lexicographicallyPrecedes($1.name) }
+        channels.visit { if $0.kind == kind && $0.withName(isIncluded) { found.append($0) } }
+        return found.ordered { a, b in a.withName { first in b.withName { first.compare($0) } } < 0 }
     }
 
     // MARK: messages
@@ -97,10 +48,7 @@ struct MessageHistory {
         let channel = position.channel
         check(position.sequence > channel.lastSequence, "messages are kept in order")
         if channel.hasNoMessages && channel.lastSequence > 0 { unmarkEmpty(channel) }
-        channel.messages.append(position.sequence)
-        channel.byteCount += bytes
-        channel.lastSequence = position.sequence
-        channel.lastOffset = offset
+        channel.append(sequence: position.sequence, offset: offset, bytes: bytes)
         order.append(position)
         messageCount += 1
         byteCount += bytes + HistoryLimits.messageOverhead
@@ -109,8 +57,7 @@ struct MessageHistory {
 
     /// Notes that a channel's oldest message was trimmed.
     mutating func removeFirst(of channel: ChannelHistory, bytes: Int) {
-        check(channel.messages.popFirst() != nil, "only a stored message is removed")
-        channel.byteCount -= bytes
+        channel.removeFirst(bytes: bytes)
         messageCount -= 1
         byteCount -= bytes + HistoryLimits.messageOverhead
         check(channel.byteCount >= 0 && byteCount >= 0, "the history's counters don't underflow")
@@ -121,7 +68,7 @@ struct MessageHistory {
         check(channel.hasNoMessages, "a channel that is marked empty has no messages")
         emptyChannels.append((channel.lastSequence, channel))
         emptyChannelCount += 1
-        emptyChannelBytes += channel.name.count
+        emptyChannelBytes += channel.nameCount
         if emptyChannels.count > 2 * emptyChannelCount + 1024 {
             var left = RingBuffer<(sequence: UInt64, channel: ChannelHistory)>()
             while let position = emptyChannels.popFirst() { if isEmptyChannel(position) { left.append(position) } }
@@ -131,7 +78,7 @@ struct MessageHistory {
 
     private mutating func unmarkEmpty(_ channel: ChannelHistory) {
         emptyChannelCount -= 1
-        emptyChannelBytes -= channel.name.count
+        emptyChannelBytes -= channel.nameCount
         check(emptyChannelCount >= 0 && emptyChannelBytes >= 0, "the counters of empty channels don't underflow")
     }
 
@@ -140,7 +87,7 @@ struct MessageHistory {
     }
 
     private func isKept(_ position: Place) -> Bool {
-        guard let first = position.channel.messages.first else { return false }
+        guard let first = position.channel.firstSequence else { return false }
         return position.sequence >= first
     }
 
@@ -159,22 +106,25 @@ struct MessageHistory {
             if !isEmptyChannel(position) { continue }
             unmarkEmpty(position.channel)
             evictedThrough = max(evictedThrough, position.sequence)
-            remove(position.channel)
+            channels.remove(position.channel)
             return position.channel
         }
         return nil
     }
 
-    private mutating func remove(_ channel: ChannelHistory) {
-        guard let first = channels[channel.hash] else { unreachable("a channel with a history is in the hash index") }
-        if first === channel {
-            channels[channel.hash] = channel.next
-            return
+    /// Prefetches the channels that a full history trims and evicts a few messages from now. Calls `body` with the sequence numbers
+    /// of their system keys.
+    func prefetchOldest(_ body: (UInt64) -> Void) {
+        let distance: Int = 4
+        if order.count > distance {
+            prefetch(Unmanaged.passUnretained(order[distance].channel).toOpaque(), lines: 2)
+            body(order[distance].sequence)
         }
-        var before = first
-        while let other = before.next, other !== channel { before = other }
-        check(before.next === channel, "a channel with a history is in the hash index")
-        before.next = channel.next
+        if emptyChannels.count > 2 * distance {
+            prefetch(Unmanaged.passUnretained(emptyChannels[2 * distance].channel).toOpaque(), lines: 2)
+            channels.prefetchSlot(of: emptyChannels[distance].channel)
+            body(emptyChannels[distance].sequence)
+        }
     }
 
     private mutating func dropStaleEntries() {
