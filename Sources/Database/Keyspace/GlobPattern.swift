@@ -16,6 +16,13 @@ package func globMatch(_ pattern: ByteView, _ text: ByteView, ignoringCase: Bool
     return matcher.matches(same, same, depth: 0)
 }
 
+/// The number of bytes at the start of a pattern that match only themselves.
+func globLiteralCount(_ pattern: ByteView) -> Int {
+    var count: Int = 0
+    while count < pattern.count, GlobMatcher.isPlain(pattern[count]) { count += 1 }
+    return count
+}
+
 private struct GlobMatcher {
     let pattern: ByteView
     let text: ByteView

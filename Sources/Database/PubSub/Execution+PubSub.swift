@@ -54,9 +54,7 @@ extension Execution {
     private func receiverCount(of channel: ByteView, isShard: Bool) -> Int {
         var receivers: Int = receiverCount(isShard ? .shard : .channel, channel)
         if isShard { return receivers }
-        for topic in topics(.pattern).patterns where topic.name.withView({ globMatch($0, channel) }) {
-            receivers += receiverCount(topic)
-        }
+        for topic in topics(.pattern).patterns.matching(channel) { receivers += receiverCount(topic) }
         return receivers
     }
 
@@ -64,8 +62,7 @@ extension Execution {
     /// alive and deliver the messages later.
     private func hasAbsentSubscribers(_ channel: ByteView) -> Bool {
         if waiters.absent.isEmpty || pubSub.subscriptions.count == 0 || clusterVersion < .messagesForAbsentNodes { return false }
-        return pubSub.subscriptions.find(.channel, channel) != nil
-            || pubSub.subscriptions.patterns.contains { $0.name.withView { globMatch($0, channel) } }
+        return pubSub.subscriptions.find(.channel, channel) != nil || !pubSub.subscriptions.patterns.matching(channel).isEmpty
     }
 
     /// Delivers a message to this node's subscribers; returns the number of receivers in the whole cluster.
@@ -82,12 +79,9 @@ extension Execution {
             deliveries.send(to: topic) { $0.message(isShard ? "smessage" : "message", channel, message) }
         }
         if isShard || pubSub.subscriptions.patterns.isEmpty { return receivers }
-        for topic in pubSub.subscriptions.patterns {
-            topic.name.withView { pattern in
-                if !globMatch(pattern, channel) { return }
-                receivers += receiverCount(topic)
-                deliveries.send(to: topic) { $0.message("pmessage", pattern, channel, message) }
-            }
+        for topic in pubSub.subscriptions.patterns.matching(channel) {
+            receivers += receiverCount(topic)
+            topic.name.withView { pattern in deliveries.send(to: topic) { $0.message("pmessage", pattern, channel, message) } }
         }
         return receivers
     }

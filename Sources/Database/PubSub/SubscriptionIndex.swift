@@ -19,8 +19,7 @@ package struct SubscriptionIndex {
     /// The keys of `clients`, in order. While a node is unreachable, the leader looks up its subscribers in every event-loop
     /// iteration.
     private(set) var subscribers: OrderedSet<ClientReference> = OrderedSet()
-    /// All patterns, in byte order. Every published message is matched against all of them.
-    private(set) var patterns: OrderedSet<Topic> = OrderedSet()
+    private(set) var patterns: PatternIndex
     /// The number of topics of each kind.
     package private(set) var topicCounts = SubscriptionCounts()
     /// The number of subscriptions of all clients.
@@ -28,7 +27,10 @@ package struct SubscriptionIndex {
     /// The total size of their names.
     package private(set) var byteCount = 0
 
-    init(seed: UInt64) { self.seed = seed }
+    init(seed: UInt64) {
+        self.seed = seed
+        patterns = PatternIndex(seed: seed)
+    }
 
     private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 { Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) }
 
@@ -86,7 +88,7 @@ package struct SubscriptionIndex {
 
     private mutating func drop(_ topic: Topic) {
         topicCounts[topic.kind] -= 1
-        if topic.kind == .pattern { check(patterns.remove(topic), "a pattern is indexed") }
+        if topic.kind == .pattern { patterns.remove(topic) }
         if topics[topic.hash] === topic {
             topics[topic.hash] = topic.next
             return

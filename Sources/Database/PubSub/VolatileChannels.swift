@@ -58,12 +58,8 @@ extension StateMachine {
         if execution.pubSub.subscriptions.find(.channel, channel)?.has(client) == true {
             deliveries.send(to: client) { $0.message("message", channel, message) }
         }
-        for topic in execution.pubSub.subscriptions.patterns where topic.has(client) {
-            topic.name.withView { pattern in
-                if globMatch(pattern, channel) {
-                    deliveries.send(to: client) { $0.message("pmessage", pattern, channel, message) }
-                }
-            }
+        for topic in execution.pubSub.subscriptions.patterns.matching(channel) where topic.has(client) {
+            topic.name.withView { pattern in deliveries.send(to: client) { $0.message("pmessage", pattern, channel, message) } }
         }
     }
 }

@@ -20,4 +20,25 @@ import Testing
             expectEqual(driver.takeDeliveries(), subscribed.sorted().map { "to [2]: pmessage [a\($0)] a m" })
         }
     }
+
+    @Test func patternsWithDifferentPrefixesMatchInByteOrder() {
+        let (driver, long): (LogDriver, String) = (LogDriver(), String(repeating: "a", count: 70))
+        var patterns: [String] = [
+            "*", "?b*", "a*", "a?c", "a[b]c", "a\\bc", "ab", "ab*", "abc", "abc*", "abcd", "b*", "[a]*", "",
+        ]
+        patterns += [long, long + "*", long + "b", long.dropLast(7) + "*", long.dropLast(6) + "?*"]
+        driver.run(["psubscribe"] + patterns, client: 2)
+        while let last = patterns.last {
+            for channel in ["", "a", "ab", "abc", "abcd", "b", long, long + "b", long + "c"] {
+                let matching: [String] = patterns.sorted().filter { pattern in
+                    Array(pattern.utf8).withView { view in Array(channel.utf8).withView { globMatch(view, $0) } }
+                }
+                let found: [Topic] = Array(channel.utf8).withView(driver.execution.subscriptions.patterns.matching)
+                expectEqual(found.map(\.name.text), matching, "\(channel)")
+            }
+            driver.run(["punsubscribe", last], client: 2)
+            patterns.removeLast()
+        }
+        #expect(driver.execution.subscriptions.patterns.isEmpty)
+    }
 }
