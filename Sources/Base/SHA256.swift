@@ -16,7 +16,8 @@ package enum SHA256 {
         while tail.count % blockBytes != 56 { tail.append(0) }
         withUnsafeBytes(of: (UInt64(bytes.count) * 8).bigEndian) { tail.append(contentsOf: $0) }
         tail.withView { add($0, to: &state, &schedule) }
-        return state.map(\.bigEndian).withUnsafeBytes { [UInt8]($0) }
+        for index in state.indices { state[index] = state[index].bigEndian }
+        return state.withUnsafeBytes { [UInt8]($0) }
     }
 
     /// The HMAC of `message`.

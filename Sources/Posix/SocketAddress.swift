@@ -126,6 +126,11 @@ package struct SocketAddress: Sendable {
     /// Address and port as text: `127.0.0.1:7001`, `[::1]:7001`. A Unix socket is its path with port 0, as Redis shows it.
     package var text: String {
         if family == AF_UNIX { return "\(unixPath):0" }
+        // Each new client needs two addresses, and `getnameinfo` is slow.
+        if family == AF_INET {
+            let host: UInt32 = withUnsafeBytes(of: storage) { UInt32(bigEndian: $0.load(as: sockaddr_in.self).sin_addr.s_addr) }
+            return "\(host >> 24).\(host >> 16 & 255).\(host >> 8 & 255).\(host & 255):\(port)"
+        }
         var hostBytes = [CChar](repeating: 0, count: Int(NI_MAXHOST))
         var portBytes = [CChar](repeating: 0, count: 32)
         let code = withRaw { raw, length in

@@ -44,6 +44,9 @@ extension StateMachine {
     /// The users as of the last applied entry.
     package var users: Users { execution.access.users }
 
+    /// `users[id:]`, without a copy of `users`.
+    package func user(_ id: UInt64) -> User? { execution.access.users[id: id] }
+
     package var accessParameters: AccessParameters { execution.access.parameters }
 
     /// Whether the state is untouched: the cluster is new, or this node has not received its log yet.

@@ -46,7 +46,13 @@ package enum Rules {
     /// Encodes bytes as lower-case hexadecimal digits.
     package static func digits(_ bytes: [UInt8]) -> [UInt8] {
         let digits = ByteView("0123456789abcdef")
-        return bytes.flatMap { [digits[Int($0 >> 4)], digits[Int($0 & 15)]] }
+        var text: [UInt8] = []
+        text.reserveCapacity(2 * bytes.count)
+        for byte in bytes {
+            text.append(digits[Int(byte >> 4)])
+            text.append(digits[Int(byte & 15)])
+        }
+        return text
     }
 
     /// Whether `text` is a SHA-256 hash in lower-case hexadecimal.

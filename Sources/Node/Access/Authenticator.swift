@@ -94,11 +94,13 @@ final class Authenticator: NodeComponent {
     }
 
     /// The read index of these connections is applied, or could not be obtained.
-    func readIndexResolved(for ids: [ConnectionID], isConfirmed: Bool) {
+    func readIndexResolved(for ids: [ConnectionID], isConfirmed: Bool, by confirmation: ReadQueue.Confirmation? = nil) {
         for id in ids {
             guard let connection = clients[id], let requestedThrough = connection.login.requestedThrough.take(), isConfirmed
             else { continue }
             connection.login.confirmed = requestedThrough
+            // A connection that is not logged in has no earlier requests, which its reads would have to follow.
+            connection.login.confirmation = connection.login.isAccepted ? nil : confirmation
             if connection.login.since < requestedThrough && !users.awaitsFirstUsers { resolveLogin(connection) }
             if connection.login.isWaiting { clients.resume(id) }
             connection.login.isWaiting = false
@@ -192,6 +194,9 @@ final class Authenticator: NodeComponent {
     }
 
     // MARK: passwords
+
+    /// If not, no login is delayed.
+    var hasSeenWrongPassword: Bool { !throttle.isEmpty }
 
     /// When this host may try a password for this user name again; nil if it has not failed recently.
     func nextAttempt(with credentials: Credentials, from connection: ClientConnection) -> Instant? {

@@ -67,19 +67,20 @@ final class CommandAdmission {
         if local == .quit || local == .reset { return nil }
         let isConfirmed: Bool = authenticator.isConfirmed(connection)
         if isConfirmed { authenticator.resolveLogin(connection) }
-        let credentials: Credentials? = connection.transaction == nil ? Credentials(in: arguments, of: local) : nil
-        if let credentials, let next = authenticator.nextAttempt(with: credentials, from: connection), context.now.instant < next
+        let hasCredentials: Bool = connection.transaction == nil && Credentials.passwordIndex(in: arguments, of: local) != nil
+        if hasCredentials, authenticator.hasSeenWrongPassword, let credentials = Credentials(in: arguments, of: local),
+            let next = authenticator.nextAttempt(with: credentials, from: connection), context.now.instant < next
         {
             // Drop clients that have closed their sending side, so that their attempts don't delay one with the right password.
             guard connection.flow.hasInputEnded && connection.isIdle else { return authenticator.retry(connection, at: next) }
             return refuseAndClose(connection, "ERR too many wrong passwords from this host, try again")
         }
         if !connection.login.isAccepted {
-            return admitUnauthenticated(command, arguments, connection, hasCredentials: credentials != nil)
+            return admitUnauthenticated(command, arguments, connection, hasCredentials: hasCredentials)
         }
-        if (credentials != nil || local == .aclSave) && !isConfirmed { return awaitOrRefuse(command, arguments, connection) }
+        if (hasCredentials || local == .aclSave) && !isConfirmed { return awaitOrRefuse(command, arguments, connection) }
         if connection.login.needsAccessCheck,
-            let denial = replica.users[id: connection.login.user]?.denial(of: command, arguments, replica.table)
+            let denial = replica.machine.user(connection.login.user)?.denial(of: command, arguments, replica.table)
         {
             // The permission may have been granted through another node just now.
             if !isConfirmed && !isCutOff { return awaitUnlessOverdue(command, arguments, connection) }

@@ -9,11 +9,14 @@ struct Credentials {
 
     /// Extracts the credentials of AUTH or HELLO (the last ones, if HELLO has several). Nil for other commands.
     init?(in arguments: Arguments, of local: LocalCommand?) {
-        if local == .auth && arguments.count <= 3 {
-            name = arguments.count == 2 ? User.defaultName : arguments[1].array
-            hash = Rules.hash(arguments[arguments.count - 1])
-            return
-        }
+        guard let index = Credentials.passwordIndex(in: arguments, of: local) else { return nil }
+        name = index == 1 ? User.defaultName : arguments[index - 1].array
+        hash = Rules.hash(arguments[index])
+    }
+
+    /// Finds the password without hashing it. The user name, if there is one, precedes it.
+    static func passwordIndex(in arguments: Arguments, of local: LocalCommand?) -> Int? {
+        if local == .auth && arguments.count <= 3 { return arguments.count - 1 }
         if local != .hello { return nil }
         var (index, last) = (2, 0)
         while index + 2 < arguments.count {
@@ -21,7 +24,7 @@ struct Credentials {
             index += last == index ? 3 : 2
         }
         if last == 0 { return nil }
-        (name, hash) = (arguments[last + 1].array, Rules.hash(arguments[last + 2]))
+        return last + 2
     }
 }
 
@@ -47,6 +50,8 @@ struct Login {
     var requestedThrough: UInt64?
     /// For commands that begin before this position, the node has applied every ACL change that completed before they were sent.
     var confirmed: UInt64 = 0
+    /// The read index behind `confirmed`, if the connection was not logged in before it. Its next dispatch takes it.
+    var confirmation: ReadQueue.Confirmation?
     /// Commands that begin before this position have waited too long for a leader to confirm that.
     var overdue: UInt64 = 0
     /// It is in the `Authenticator`'s waiting list.

@@ -12,6 +12,8 @@ struct LoginThrottle {
     /// The delay resets after this long without a failure.
     private static let resetAfter = Nanoseconds.milliseconds(10_000)
 
+    var isEmpty: Bool { slots.isEmpty }
+
     /// The earliest time at which the next password from a source is checked.
     func nextAttempt(of source: UInt64) -> Instant? { slots[source % LoginThrottle.slotCount]?.until }
 

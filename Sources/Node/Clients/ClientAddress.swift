@@ -61,7 +61,7 @@ package struct ClientAddress: Equatable, Sendable {
 
     /// Extracts the host from "host:port".
     static func host(of address: String) -> String {
-        let host = address[..<(address.lastIndex(of: ":") ?? address.endIndex)]
+        let host = address[..<(address.utf8.lastIndex(of: UInt8(ascii: ":")) ?? address.endIndex)]
         return String(host.hasPrefix("[") ? host.dropFirst().dropLast() : host)
     }
 }

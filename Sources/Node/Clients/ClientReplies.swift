@@ -206,7 +206,7 @@ final class ClientReplies: ReplySink {
         profiler.willServe(batch)
         reads.serve(batch)
         if batch.served < batch.reads.count { return false }
-        if !batch.logins.isEmpty { authenticator.readIndexResolved(for: batch.logins, isConfirmed: true) }
+        if !batch.logins.isEmpty { authenticator.readIndexResolved(for: batch.logins, isConfirmed: true, by: batch.confirmation) }
         return true
     }
 

@@ -14,6 +14,7 @@ final class Dispatcher {
 
     private let context: NodeContext
     private let replica: Replica
+    private let reads: ReadIndexQueue
     private let scripts: ScriptSupervisor
     private let clients: ClientTable
     private let monitors: MonitorFeed
@@ -49,6 +50,7 @@ final class Dispatcher {
     ) {
         self.context = context
         replica = replication.replica
+        reads = replication.readIndex
         scripts = replication.scripts
         self.clients = clients.table
         monitors = clients.monitors
@@ -106,7 +108,12 @@ final class Dispatcher {
                 !large.isSending(for: connection)
             else { continue }
             clients.endStall(connection)
-            dispatchBufferedCommands(connection)
+            // The reads that arrived with a login share its read index.
+            if let confirmation = connection.login.confirmation.take(), connection.bytesIn == connection.login.confirmed {
+                reads.reuse(confirmation) { dispatchBufferedCommands(connection) }
+            } else {
+                dispatchBufferedCommands(connection)
+            }
             clients.regulateReading(connection)
         }
     }

@@ -113,6 +113,15 @@ final class ReadIndexQueue: NodeComponent {
         (needsRound, hasFallback) = (false, false)
     }
 
+    /// Serves the reads that `dispatch` takes without another request. They must have arrived before the confirmation was
+    /// requested, and be the first requests of their connection.
+    func reuse(_ confirmation: ReadQueue.Confirmation, for dispatch: () -> Void) {
+        let othersNeedRound: Bool = needsRound
+        confirmedLane.reuse(confirmation, for: dispatch)
+        needsRound = othersNeedRound
+        confirmedLane.serveConfirmed()
+    }
+
     // MARK: requesting
 
     /// Requests a read index without any read, and calls `confirmed` when a linearizable read would have been served.

@@ -72,6 +72,25 @@ final class ReadLane {
         queue.grant(batch)
     }
 
+    /// Puts the reads that `dispatch` takes into a batch of their own, which takes the place and the index of an earlier one.
+    func reuse(_ confirmation: ReadQueue.Confirmation, for dispatch: () -> Void) {
+        let others: ReadQueue.Batch? = queue.openBatch.take()
+        defer { queue.openBatch = others }
+        dispatch()
+        // A task may be shared with commands that arrived later.
+        if let batch = queue.openBatch, !batch.tasks.isEmpty || !batch.logins.isEmpty {
+            context.isTurnWanted = true
+            return deferRequest(.linearizable)
+        }
+        guard let batch = queue.close() else { return }
+        batch.consistency = .linearizable
+        batch.number = confirmation.batchNumber
+        batch.since = confirmation.since
+        batch.index = confirmation.index
+        batch.wall = confirmation.wall
+        queue.grant(batch)
+    }
+
     private func request(_ batch: ReadQueue.Batch) {
         batch.id = firstID + queue.nextID()
         queue.requested.append(batch)

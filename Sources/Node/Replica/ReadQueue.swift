@@ -30,6 +30,14 @@ struct ReadQueue {
         case refused(String)
     }
 
+    /// A read index that this node has applied. It holds for every read that had arrived when it was requested.
+    struct Confirmation {
+        let batchNumber: UInt64
+        let since: Instant
+        let index: LogIndex
+        let wall: WallTime
+    }
+
     /// The reads of one request. They are stored as they were parsed and resolved.
     final class Batch {
         var reads: [Read] = []
@@ -71,6 +79,9 @@ struct ReadQueue {
             charge = MemoryCharge(to: account)
             bytes.charge(to: account)
         }
+
+        /// Nil before the grant.
+        var confirmation: Confirmation? { index.map { Confirmation(batchNumber: number, since: since, index: $0, wall: wall) } }
 
         /// Small batches are not worth the time.
         @inline(__always)
