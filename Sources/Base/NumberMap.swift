@@ -84,3 +84,5 @@ package struct NumberMap<Value> {
         return slot
     }
 }
+
+extension NumberMap: Sendable where Value: Sendable {}

@@ -25,6 +25,14 @@ package struct Selector: Sendable {
         let subject: Subject
     }
 
+    /// What is left to check for a command, if that is simple.
+    private enum Need: UInt8 {
+        case nothing
+        /// Its only key is the first argument, and needs these permissions at most.
+        case readingKey, writingKey, readingAndWritingKey
+        case fullCheck
+    }
+
     /// The allowed key patterns; nil allows all keys. The same holds for `channels`.
     private var keys: [KeyPattern]? = []
     private var channels: [[UInt8]]?
@@ -34,6 +42,8 @@ package struct Selector: Sendable {
     /// Whether each command is allowed, indexed by `Command.index`. `compile` derives it from `commands`.
     private var allowed: [Bool] = []
     private var firstArguments: [Int: [[UInt8]]] = [:]
+    /// Indexed and derived like `allowed`.
+    private var needs: [Need] = []
 
     private static let rulesMax = 1024
     private static let star = [UInt8(ascii: "*")]
@@ -128,6 +138,21 @@ package struct Selector: Sendable {
             case .unsupported: break
             }
         }
+        needs = Array(repeating: .fullCheck, count: table.indexCount)
+        for command in table.indexed where allowed[command.index] { needs[command.index] = need(of: command) }
+    }
+
+    private func need(of command: Command) -> Need {
+        if command.access != .plain { return .fullCheck }
+        let specifications: [KeySpecification] = command.definition.keys
+        if keys == nil || specifications.isEmpty { return .nothing }
+        let first: KeySpecification = specifications[0]
+        guard specifications.count == 1, first.begin == .index(1), first.find == .range(last: 0, step: 1, limit: 0) else {
+            return .fullCheck
+        }
+        if first.flags.contains(.variableFlags) { return .readingAndWritingKey }
+        return !first.flags.needsWritePermission
+            ? .readingKey : first.flags.contains(.access) ? .readingAndWritingKey : .writingKey
     }
 
     private mutating func set(_ commands: [Command], _ allows: Bool) {
@@ -173,6 +198,18 @@ package struct Selector: Sendable {
         channels?.contains { $0.withView { isPattern ? $0.equals(channel) : globMatch($0, channel) } } ?? true
     }
 
+    /// Decides the common cases without listing the command's keys. If this is false, `rejectionReason` decides.
+    func clearlyAllows(_ command: Command, _ arguments: Arguments) -> Bool {
+        let need: Need = needs[command.index]
+        if need == .nothing { return true }
+        guard need != .fullCheck, arguments.count > 1, let keys else { return false }
+        let name: ByteView = arguments[1]
+        for key in keys where (key.reads || need == .writingKey) && (key.writes || need == .readingKey) {
+            if key.pattern.withView({ globMatch($0, name) }) { return true }
+        }
+        return false
+    }
+
     /// Why this selector rejects a command, and the index of the offending argument; nil if it allows it.
     func rejectionReason(to command: Command, _ arguments: Arguments) -> (reason: Denial.Reason, index: Int)? {
         if !allows(command) {
@@ -182,9 +219,7 @@ package struct Selector: Sendable {
         }
         if let keys {
             for (index, flags) in command.keysToAuthorize(in: arguments) {
-                let (reads, writes) = (
-                    flags.contains(.access), flags.contains(.insert) || flags.contains(.update) || flags.contains(.delete)
-                )
+                let (reads, writes) = (flags.contains(.access), flags.needsWritePermission)
                 let isAllowed = keys.contains { key in
                     (key.reads || !reads) && (key.writes || !writes) && key.pattern.withView { globMatch($0, arguments[index]) }
                 }
@@ -197,6 +232,10 @@ package struct Selector: Sendable {
         }
         return nil
     }
+}
+
+extension KeyFlags {
+    fileprivate var needsWritePermission: Bool { contains(.insert) || contains(.update) || contains(.delete) }
 }
 
 extension CommandTable {

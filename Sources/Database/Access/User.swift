@@ -89,6 +89,8 @@ package final class User: Sendable {
     package let isRestricted: Bool
     /// Its line in ACL LIST and in the ACL file.
     package let line: [UInt8]
+    /// The first of the selectors, which is usually the only one.
+    private let mainSelector: Selector
 
     /// The user that new connections start as.
     package static let defaultName = Array("default".utf8)
@@ -99,6 +101,7 @@ package final class User: Sendable {
         self.id = id
         self.name = name
         self.rules = rules
+        mainSelector = rules.selectors[0]
         isRestricted = !rules.selectors.contains { $0.allowsEverything }
         line = Array(([Array("user".utf8), name] + rules.words).joined(separator: [0x20]))
     }
@@ -130,7 +133,16 @@ package final class User: Sendable {
 
     /// Why the user may not run a command; nil if it is allowed. The arguments must match the command's arity.
     package func denial(of command: Command, _ arguments: Arguments, _ table: CommandTable) -> Denial? {
-        if !isRestricted { return nil }
+        clearlyMayRun(command, arguments) ? nil : fullDenial(of: command, arguments, table)
+    }
+
+    /// A cheap check for most commands. If it is false, `denial` may still allow the command.
+    private func clearlyMayRun(_ command: Command, _ arguments: Arguments) -> Bool {
+        !isRestricted || mainSelector.clearlyAllows(command, arguments)
+    }
+
+    @inline(never)
+    private func fullDenial(of command: Command, _ arguments: Arguments, _ table: CommandTable) -> Denial? {
         if let denial = ownDenial(of: command, arguments, table) { return denial }
         if command.access != .once { return nil }
         let inner = Arguments()

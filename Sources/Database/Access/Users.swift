@@ -5,7 +5,7 @@ package struct Users: Sendable {
     /// The user `default`, which always exists.
     package private(set) var standard: User
     private var byName: [[UInt8]: User] = [:]
-    private var byID: [UInt64: User] = [:]
+    private var byID: NumberMap<User> = NumberMap()
     /// The size of `text`.
     private var byteCount = 0
     /// Whether a user was ever set.

@@ -114,8 +114,11 @@ final class ClientConnection {
     }
 
     /// Whether none of its modes and no unanswered request affects how its next command is taken (`ShortPath`).
-    @inline(__always) var isPlain: Bool {
-        !login.needsAccessCheck && transaction == nil && tracking == nil && !maySubscribe && !flow.isSlowReader
+    @inline(__always) var isPlain: Bool { !login.needsAccessCheck && hasPlainModes }
+
+    /// The same apart from its login.
+    @inline(__always) var hasPlainModes: Bool {
+        transaction == nil && tracking == nil && !maySubscribe && !flow.isSlowReader
             && !requests.isHeld && !replyMode.skipsCurrent && !flow.isAbandoned
     }
 

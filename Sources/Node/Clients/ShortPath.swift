@@ -6,8 +6,9 @@ import RESP
 ///
 /// Those checks depend on the connection (permissions, MULTI, tracking, subscriptions, CLIENT REPLY), on the node (pause, monitors, a
 /// busy script, refusals) or on the kind of command. A plain command changes none of them, so `beginRun` decides once for a run of such
-/// commands, and `CommandTraits.Route` has decided for each kind. Only backpressure remains, in the methods of the endpoints that the general
-/// path also ends in. A new check in `Dispatcher.dispatch` or `Router.submit` needs its condition here too, and in `RunCollector`.
+/// commands, and `CommandTraits.Route` has decided for each kind. A restricted user's permissions are checked for each command.
+/// Only backpressure remains, in the methods of the endpoints that the general path also ends in.
+/// A new check in `Dispatcher.dispatch` or `Router.submit` needs its condition here too, and in `RunCollector`.
 final class ShortPath {
     /// Consecutive commands from one connection's input.
     struct Run {
@@ -42,18 +43,32 @@ final class ShortPath {
 
     /// Decides for the connection's next commands. The decision holds until one of them takes the general path.
     func beginRun(of connection: ClientConnection) -> Run {
-        Run(
-            isOpen: connection.isPlain && scripts.runningSince == nil && !pause.isActive && !monitors.isActive
-                && space.refused == .nothing && !replica.isRefusingCommands)
+        Run(isOpen: connection.isPlain && isNodePlain)
+    }
+
+    @inline(__always) private var isNodePlain: Bool {
+        scripts.runningSince == nil && !pause.isActive && !monitors.isActive && space.refused == .nothing
+            && !replica.isRefusingCommands
+    }
+
+    /// Whether only the user's permissions keep the run closed, and they allow this command. The general path handles denials.
+    @inline(never)
+    private func isPermitted(_ command: Command, _ arguments: Arguments, from connection: ClientConnection) -> Bool {
+        guard connection.login.isAccepted, !connection.login.isOverLimit, connection.listener != .sentinel,
+            connection.hasPlainModes, isNodePlain, context.traits.route(command) != .general,
+            let user = replica.machine.user(connection.login.user)
+        else { return false }
+        return user.denial(of: command, arguments, replica.table) == nil
     }
 
     /// Nil if the command must take the general path.
     @inline(__always)
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, in run: inout Run) -> Dispatch? {
-        if !run.isOpen { return nil }
+        if !run.isOpen && !isPermitted(command, arguments, from: connection) { return nil }
         switch context.traits.route(command) {
         case .general: return nil
         case .write: break
+        case .message: if replica.machine.hasVolatileChannels { return nil }
         case .writeOfKey: if !staysHere(arguments[1], connection) { return forward(command, arguments, from: connection) }
         case .writeOfKeys: if arguments.count > 2 { replica.noteKeys(of: command, arguments) }
         case .readOfKeys:

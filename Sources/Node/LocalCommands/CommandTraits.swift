@@ -11,6 +11,8 @@ final class CommandTraits {
         case readOfKey, writeOfKey
         /// The same in an unsharded cluster, for a command that may have several keys, which `Workload` must see.
         case readOfKeys, writeOfKeys
+        /// PUBLISH or SPUBLISH in an unsharded cluster: a write, unless its channel may be volatile.
+        case message
         /// The command needs decisions of its own.
         case general
     }
@@ -52,6 +54,7 @@ final class CommandTraits {
 
     private static func route(of command: Command, isSharded: Bool) -> Route {
         let flags: CommandFlags = command.flags
+        if !isSharded && (command.kind == .publish || command.kind == .shardPublish) { return .message }
         if flags.contains(.pubsub) || flags.contains(.admin) || flags.contains(.blocking) { return .general }
         if command.runsScript || command.isConditional || command.categories.contains(.transaction) { return .general }
         if command.scope == .local || isSharded && command.placement != .firstKey { return .general }

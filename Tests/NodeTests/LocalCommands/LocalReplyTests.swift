@@ -167,14 +167,17 @@ import Testing
 
     @Test func onlyPlainCommandsTakeTheShortPath() throws {
         let bench = try Bench()
-        let general: [String] = ["PUBLISH c m", "DEBUG DIGEST", "BLPOP k 0", "EVAL s 0", "WATCH k", "PING", "KV.ONCE id DEL k"]
-        let commands: [Command] = (["GET k", "SET k v", "MGET a b", "SWAPDB 0 1"] + general).map { bench.command($0).0 }
+        let general: [String] = ["SUBSCRIBE c", "DEBUG DIGEST", "BLPOP k 0", "EVAL s 0", "WATCH k", "PING", "KV.ONCE id DEL k"]
+        let commands: [Command] = (["GET k", "SET k v", "MGET a b", "SWAPDB 0 1", "PUBLISH c m"] + general).map {
+            bench.command($0).0
+        }
         // Database has a type of the same name.
         let traitsType = type(of: bench.context.traits)
         for (traits, routes) in [
-            (traitsType.init(.standard), "read write readOfKeys write"), (bench.context.traits, "read write readOfKeys write"),
-            (traitsType.init(.standard, hasClusterPort: true), "read write readOfKeys general"),
-            (traitsType.init(.standard, isSharded: true), "readOfKey writeOfKey general general"),
+            (traitsType.init(.standard), "read write readOfKeys write message"),
+            (bench.context.traits, "read write readOfKeys write message"),
+            (traitsType.init(.standard, hasClusterPort: true), "read write readOfKeys general message"),
+            (traitsType.init(.standard, isSharded: true), "readOfKey writeOfKey general general general"),
         ] {
             let found: [String] = commands.map { "\(traits.route($0))" }
             expectEqual(found.joined(separator: " "), routes + String(repeating: " general", count: general.count))
