@@ -80,6 +80,19 @@ import Testing
         expectEqual(patterns(seen("jobs", "celery@venus.pidbox")), ["celery@*", "jobs"])
         expectEqual(patterns(seen("jobs", "mars:4711:work")), ["*"])
         expectEqual(patterns(seen("mars:queue", "mars:7")), ["mars:*"])
+        // The check has not heard of this host.
+        expectEqual(patterns(seen("jobs", "app:workers:venus:4711")), ["app:workers:*", "jobs"])
+        expectEqual(patterns(seen("jobs", "consumer-venus")), ["consumer-*", "jobs"])
+        expectEqual(patterns(seen("server:bull:mail:id", "server:bull:mail:7")), ["server:bull:*"])
+    }
+
+    @Test func hostsOfClientsAreLookedUpOnce() {
+        let lists: [String] = [
+            "id=1 addr=10.0.0.7:4000 laddr=10.0.0.1:7001 name=\nid=2 addr=[fd00::8]:4001 name=\n",
+            "id=1 addr=10.0.0.7:4002 name=\nid=2 addr=10.0.0.9:4003 name=\n",
+        ]
+        let known: [String: String] = ["10.0.0.7": "venus.example", "fd00::8": "mars.example", "10.0.0.1": "node"]
+        expectEqual(ClientHosts.names(in: lists) { known[$0] }, ["venus.example", "venus", "mars.example", "mars"])
     }
 
     @Test func storedKeysRevealALibraryAfterARestart() {

@@ -9,6 +9,11 @@ struct RulePatterns {
     /// False for patterns that end at the first separator.
     var areNarrow: Bool = true
 
+    /// The word after one of these, or after its plural, is probably a host's name.
+    private static let roles: [String] = [
+        "host", "hostname", "machine", "server", "node", "pod", "instance", "process", "worker", "consumer", "heartbeat",
+    ]
+
     /// This machine's name, in full and without its domain.
     static var localHosts: [String] {
         var buffer: [CChar] = Array(repeating: 0, count: 256)
@@ -51,6 +56,12 @@ struct RulePatterns {
             if start > 0, let marker = markers.first(where: { pattern[start...].starts(with: $0) }) {
                 return pattern[..<start] + marker + KeyPrefix.any
             }
+            let rest: ArraySlice<UInt8> = pattern[start...].drop(while: RulePatterns.isInWord).dropFirst()
+            if !rest.isEmpty && RulePatterns.isRole(pattern[start..<rest.startIndex - 1])
+                && !markers.contains(where: { rest.starts(with: $0) })
+            {
+                return pattern[..<rest.startIndex] + KeyPrefix.any
+            }
         }
         return pattern
     }
@@ -61,6 +72,11 @@ struct RulePatterns {
         if host.isEmpty || rest.first.map(RulePatterns.isInWord) == true { return false }
         let digits: Int = rest.dropFirst().prefix { (0x30...0x39).contains($0) }.count
         return start > 0 || host.contains(".") || digits > 1 && rest.count > 1 + digits
+    }
+
+    private static func isRole(_ bytes: ArraySlice<UInt8>) -> Bool {
+        let word: String = String(decoding: bytes, as: UTF8.self).lowercased()
+        return roles.contains { word == $0 || word == $0 + "s" || word == $0 + "es" }
     }
 
     private static func isInWord(_ byte: UInt8) -> Bool { (0x30...0x39).contains(byte) || (0x61...0x7A).contains(byte | 0x20) }

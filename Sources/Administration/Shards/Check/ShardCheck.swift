@@ -18,6 +18,7 @@ struct ShardCheck {
     private var report: WorkloadReport = WorkloadReport()
     private var prefixes: [PrefixSize] = []
     private var copiedBytesMax: Int = 8 << 20
+    private var hosts: [String] = RulePatterns.localHosts
     private var slots: SlotSizes?
     /// By large slot: one of its keys.
     private var examples: [Int: [UInt8]] = [:]
@@ -62,7 +63,7 @@ struct ShardCheck {
         }
         rules = changed
         advice = PlacementAdvice(
-            report.sightings, sizes: prefixes, rules: rules, copiedBytesMax: copiedBytesMax, hosts: RulePatterns.localHosts)
+            report.sightings, sizes: prefixes, rules: rules, copiedBytesMax: copiedBytesMax, hosts: hosts)
     }
 
     // MARK: measuring
@@ -106,6 +107,7 @@ struct ShardCheck {
                     "the commands and scripts on node \(node.id) were not checked: \(error.message)", isFinding: needsAll)
             }
         }
+        if !report.sightings.isEmpty { hosts += ClientHosts.names(service) }
         if let (node, seconds) = report.seconds.min(by: { ($0.value, $0.key) < ($1.value, $1.key) }),
             seconds < ShardCheck.shortWatchSeconds
         {
