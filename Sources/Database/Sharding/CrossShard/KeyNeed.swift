@@ -51,6 +51,11 @@ struct KeyNeed {
     /// A value that no command of the transaction changes. Earlier releases ignore its argument.
     static var readValue: KeyNeed { KeyNeed(kind: .value, argument: [1]) }
 
+    /// The same, but a script or SORT_RO may also read other keys with its tag.
+    static var readTag: KeyNeed { KeyNeed(kind: .value, argument: [2]) }
+
+    var readsTag: Bool { kind == .value && argument == [2] }
+
     /// Only XREAD asks for `stream`.
     var isOnlyRead: Bool { kind == .stream || kind == .value && !argument.isEmpty }
 

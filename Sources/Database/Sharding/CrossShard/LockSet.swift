@@ -59,7 +59,7 @@ struct LockSet: Equatable {
         for range in TransactionItem.Reader(arguments)?.ranges ?? [] {
             inner.take(arguments.views, from: range.lowerBound, count: range.count)
             guard let command = execution.table.command(for: inner.views)?.takeUnretainedValue() else { continue }
-            add(command, inner, isShared: sharesReads && command.scope(of: inner) == .read, execution)
+            add(command, inner, isShared: sharesReads && execution.onlyReads(command, inner), execution)
         }
     }
 

@@ -176,13 +176,18 @@ final class OpenTransaction {
     }()
     private lazy var replyingShardCount: Int = plan.shards.count { shard in replyingSteps.contains { $0.hasCommand(in: shard) } }
 
-    private lazy var gathersOnlyReads: Bool = {
+    /// What to ask for each gathered key if no gathered command writes; otherwise nil.
+    private func needOfReads(_ execution: Execution) -> KeyNeed? {
+        if execution.clusterVersion < .sharedLocks { return nil }
         let arguments: Arguments = Arguments()
-        return plan.steps.filter(\.isGathered).allSatisfy { step in
+        var need: KeyNeed = .readValue
+        for step in plan.steps where step.isGathered {
             arguments.take(request.arguments.views, from: step.range.lowerBound, count: step.range.count)
-            return step.command.readsOnlyNamedKeys(arguments)
+            if !execution.onlyReads(step.command, arguments) { return nil }
+            if step.command.mayUseUnnamedKeys { need = .readTag }
         }
-    }()
+        return need
+    }
 
     func hasCommands(in shard: ShardID) -> Bool { plan.steps.contains { $0.hasCommand(in: shard) } }
 
@@ -218,11 +223,12 @@ final class OpenTransaction {
             }
             share.wholeBytesMax = TransactionLimit(execution, announced: request.limit).bytes / max(1, senders.count)
         }
+        let readNeed: KeyNeed? = needOfReads(execution)
         for (index, owner) in plan.gatheredKeys where owner == shard {
             share.gatheredKeys.append(request.arguments[index].array)
             if share.bytesMax != nil {
                 let need: KeyNeed = KeyNeed(kind: plan.overwrittenKeys.contains(index) ? .standIn : .value)
-                share.needs.append(gathersOnlyReads && execution.clusterVersion >= .sharedLocks ? .readValue : need)
+                share.needs.append(readNeed ?? need)
             }
         }
         // The value of a fetched key follows its placeholder, if it has one, and so replaces that.

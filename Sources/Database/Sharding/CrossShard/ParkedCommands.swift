@@ -91,7 +91,7 @@ final class ParkedCommands {
         -> LockSet?
     {
         let sharesReads: Bool = execution.clusterVersion >= .sharedLocks
-        let isRead: Bool = sharesReads && command?.scope(of: arguments) == .read
+        let isRead: Bool = sharesReads && command.map { execution.onlyReads($0, arguments) } == true
         if let command, command.placement == .firstKey {
             let tag: UInt64 = LockSet.tag(of: arguments[1], execution)
             if isRead { return locks.excludesReads(of: tag, at: execution.now) ? LockSet(readTags: [tag]) : nil }

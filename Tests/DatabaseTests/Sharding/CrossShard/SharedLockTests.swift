@@ -77,7 +77,8 @@ import Testing
     }
 
     @Test(arguments: [
-        ("sunion b a", false), ("xread streams b a 0 0", false), ("sunionstore f b a", true), ("eval_ro return 2 b a", true),
+        ("sunion b a", false), ("xread streams b a 0 0", false), ("sunionstore f b a", true), ("eval_ro return 2 b a", false),
+        ("fcall_ro f 2 b a", false), ("eval return 2 b a", true), ("fcall f 2 b a", true),
     ])
     func gatheredKeysAreSharedIfNoneCanChange(command: String, isExclusive: Bool) {
         cluster.start(command)
@@ -85,6 +86,42 @@ import Testing
         expectEqual([waits("type b"), waits("type a", in: 2)], [isExclusive, isExclusive])
         cluster.settle()
         #expect(cluster.isIdle)
+    }
+
+    /// The script may fetch any key with the tag, and its home would remove one that has expired by its own clock.
+    @Test func readOnlyScriptAcrossShardsLocksAShardWithTTLsExclusively() {
+        for command in ["set {a}x 1 ex 100", "set {b}x 2"] { cluster.run(command) }
+        cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited, allowsFragments: true)
+        cluster.start("eval_ro return(redis.call('mget','{a}x','{b}x')) 2 b a")
+        deliver((0, 2))
+        expectEqual([waits("get {b}x"), waits("get {a}x", in: 2)], [false, true])
+        expectEqual(cluster.run("set {b}x 3"), "")
+        expectEqual(cluster.settle().sorted(), ["+OK", ":0|*2|$1|1|$1|2"])
+        #expect(cluster.isIdle)
+    }
+
+    @Test(arguments: ["eval_ro return(redis.call('exists','{b}x')) 1 b", "sort_ro b by {b}*"])
+    func readOfUnnamedKeysIsSharedUntilTheShardsFirstExpiry(command: String) {
+        cluster.run("set {b}x 1 px 100")
+        cluster.startMulti(command, "exists a")
+        expectEqual(waits("get {b}x"), false)
+        cluster.advance(milliseconds: 100, in: [0])
+        expectEqual(waits("get {b}x"), true)
+        cluster.settle()
+        #expect(cluster.isIdle)
+    }
+
+    @Test func scriptWithTheFlagNoWritesSharesItsLocks() {
+        let source: String = "#!lua flags=no-writes\nreturn 1"
+        let words: [[UInt8]] = ["eval", source, "1", "b"].map { Array($0.utf8) }
+        let digits: String = Array(source.utf8).withView { SHA1.hash($0) }.map { String(256 + Int($0), radix: 16).dropFirst() }
+            .joined()
+        cluster.start("mget b a")
+        expectEqual(cluster[0].send(.command, words, from: nil, connection: 1), ":1")
+        cluster.startMulti("evalsha \(digits) 1 b", "exists c")
+        expectEqual(cluster[0].state.transactions.locks.holderCount, 2)
+        expectEqual(waits("get b"), false)
+        expectEqual(cluster.run("eval return(1) 1 b"), "")
     }
 
     @Test func gatheredKeyThatGetsATTLDuringTheWaitIsLockedExclusively() {
