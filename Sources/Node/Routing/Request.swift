@@ -52,6 +52,8 @@ final class StoredRequest {
     /// It has come back because other replies have taken the memory for its own.
     var awaitsMemory: Bool = false
     var exceedsAllowance: Bool = false
+    /// As in `TransactionOptions`.
+    var copiesElements: Bool = false
 
     init(_ item: CommandBatch.Item, _ words: [[UInt8]], watched: [ShardID] = [], from shard: ShardID, error: String? = nil) {
         self.item = item

@@ -67,6 +67,7 @@ final class CrossShardCommands {
         // The wait has copied a single command's arguments already.
         let words: [[UInt8]] = (request.isBlock ? nil : connection.requests.call?.words) ?? request.arguments.copies
         let stored: StoredRequest = StoredRequest(request.item, words, watched: request.watched, from: shards.own.shard)
+        stored.copiesElements = request.bounced?.copiesElements == true
         let mayBeGrouped: Bool = groups.suits(request, of: connection) && commonVersion(of: all) >= .writeGroups
         if mayBeGrouped && groups.hold(command, stored, in: all, of: connection) { return .taken }
         if request.isBlock || !waits.begin(command, stored, for: connection) {
@@ -110,8 +111,9 @@ final class CrossShardCommands {
         let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
         let hasOptions: Bool = !isOldFormat && replica.clusterVersion >= .transactionOptions
         // The limits depend on the shards, which only the plan tells.
-        sender.encode(
-            request, limit: nil, options: hasOptions ? TransactionOptions(workBytes: 0, home: home) : nil, into: arguments)
+        var options: TransactionOptions = TransactionOptions(workBytes: 0, home: home)
+        options.copiesElements = request.copiesElements
+        sender.encode(request, limit: nil, options: hasOptions ? options : nil, into: arguments)
         let decoded: TransactionRequest = decode(arguments)
         let plan: TransactionPlan
         do throws(TransactionPlan.Refusal) {
@@ -124,7 +126,13 @@ final class CrossShardCommands {
         }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
-        let allowsFragments: Bool = hasOptions && plan.hasGatheredCommands && commonVersion(of: plan.shards) >= .fragmentedValues
+        let takesFragments: Bool = hasOptions && commonVersion(of: plan.shards) >= .fragmentedValues
+        // The slots have moved to an older shard since the refusal.
+        if request.copiesElements && !takesFragments {
+            request.copiesElements = false
+            return transact(command, request, scripts: scripts, for: connection)
+        }
+        let allowsFragments: Bool = takesFragments && plan.hasGatheredCommands
         if home == nil && plan.hasGatheredCommands {
             let resume: (ShardID, ClientConnection) -> Void = { [unowned self] in
                 transact(command, request, scripts: scripts, at: $0, for: $1)
@@ -139,9 +147,9 @@ final class CrossShardCommands {
         }
         if hasOptions {
             let bytes: Int = sender.workBytes(of: plan.shards)
-            sender.encode(
-                request, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard),
-                options: TransactionOptions(workBytes: bytes, home: home, allowsFragments: allowsFragments), into: arguments)
+            options = TransactionOptions(workBytes: bytes, home: home, allowsFragments: allowsFragments)
+            options.copiesElements = request.copiesElements
+            sender.encode(request, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard), options: options, into: arguments)
         }
         context.statistics.crossShardTransactions += 1
         sources.supply(scripts, to: shards[plan.home])
@@ -157,6 +165,12 @@ final class CrossShardCommands {
             if case .moved = outcome { return bounced.retry(request, of: id) }
             if case .reply(let error, nil) = outcome, ErrorText.isOtherReplies(error) {
                 request.awaitsMemory = true
+                return bounced.retry(request, of: id)
+            }
+            if takesFragments && !request.copiesElements, case .reply(let error, nil) = outcome,
+                CrossShardParameters.refusesElements(error)
+            {
+                request.copiesElements = true
                 return bounced.retry(request, of: id)
             }
             if !publishers.isEmpty, case .reply(_, .some) = outcome, let client = clients.open(id.rawValue) {

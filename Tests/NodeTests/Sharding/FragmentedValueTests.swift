@@ -24,6 +24,24 @@ import Testing
         return (cluster, client)
     }
 
+    @Test(arguments: [0, 1]) func largeElementTravelsWithItsValue(origin: Int) throws {
+        let cluster = try MiniCluster.serving(shards: 2)
+        cluster.skip(milliseconds: 2_000)
+        let large: String = String(repeating: "x", count: 500)
+        func call(_ commands: String...) -> String {
+            let client = cluster.connect(cluster.machines[origin])
+            cluster.send(commands.map { $0 + "\r\n" }.joined(), client, cluster.machines[origin])
+            cluster.run(milliseconds: 300)
+            return cluster.take(client, cluster.machines[origin]).split(separator: "\r\n").joined(separator: " ")
+        }
+        expectEqual(call("CONFIG SET cross-shard-max-bytes 200", "RPUSH b y \(large)", "SADD {b}s \(large)"), "+OK :2 :1")
+        expectEqual(call("LMOVE b a RIGHT LEFT", "LLEN b", "LLEN a"), "$500 \(large) :1 :1")
+        expectEqual(call("BLMOVE a b LEFT LEFT 0", "LLEN b", "LLEN a"), "$500 \(large) :2 :0")
+        expectEqual(call("SMOVE {b}s {a}s \(large)", "SCARD {b}s", "SCARD {a}s"), ":1 :0 :1")
+        expectEqual(
+            call("WATCH b", "MULTI", "INCR {a}n", "LMOVE b a LEFT LEFT", "EXEC"), "+OK +OK +QUEUED +QUEUED *2 :1 $500 \(large)")
+    }
+
     @Test(arguments: commands) func transferContinuesAfterAFailover(command: String, reply: String) throws {
         let (cluster, client) = try start(command, nodes: 3)
         try cluster.failOver(shard: 1)

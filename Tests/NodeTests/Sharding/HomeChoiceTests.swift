@@ -48,11 +48,9 @@ import Testing
         expectEqual(commits, [1, 2, 0])
     }
 
-    @Test func largeElementsAreRefusedWithARule() {
-        for reply in [cluster.call("LMOVE a f RIGHT LEFT"), cluster.call("MULTI", "INCR c", "LMOVE a f RIGHT LEFT", "EXEC")] {
-            #expect(reply.contains("CROSSSLOT the ") && reply.contains(", or add a rule: kvctl shard pin "))
-        }
-        expectEqual(cluster.call("EXISTS c f"), ":0")
+    @Test func moveOfALargeElementRunsAtItsList() {
+        expectEqual(cluster.call("LMOVE a f RIGHT LEFT", "LLEN a", "LLEN f"), "\(large) :1 :1")
+        expectEqual(commits, [0, 0, 1])
     }
 
     @Test func blockingCommandInOnceIsRefusedWithARule() {

@@ -1,3 +1,5 @@
+import Base
+
 /// The limits of commands across shards (docs/guides/sharding.md).
 package struct CrossShardParameters: Equatable, Sendable {
     package static let timeoutRange: ClosedRange<Int64> = 10...60_000
@@ -41,6 +43,12 @@ package struct CrossShardParameters: Equatable, Sendable {
     package func refusal(ofLarge what: String) -> String {
         ErrorText.needsOneShard(
             "the \(what) of a command across shards are over the limit of \(bytesMax) bytes (cross-shard-max-bytes)")
+    }
+
+    /// Whether a reply is that refusal for the elements that a transaction moves.
+    package static func refusesElements(_ reply: ByteView) -> Bool {
+        let start: String = "CROSSSLOT the elements of a command across shards"
+        return ["", TransactionItem.abortPrefix].contains { reply.rawBuffer.starts(with: "-\($0)\(start)".utf8) }
     }
 }
 

@@ -5,11 +5,13 @@ import Base
 ///
 ///     UInt8 home, or 255 | UInt32 `bytesMax`, plus `runFlag` if `isRun` and `groupFlag` if `isGroup`
 ///
-/// No request is both a run and a group. Since cluster version 7, both flags together stand for `allowsFragments`.
+/// No request is both a run and a group. Since cluster version 7, both flags together stand for `allowsFragments`, and a first byte
+/// of 254 before the home for `copiesElements`.
 package struct TransactionOptions {
     /// The size of the largest MULTI block.
     private static let bytesLimit: Int = 576 << 20
     private static let noHome: UInt8 = 255
+    private static let copiesElementsMark: UInt8 = 254
     static let runFlag: UInt32 = 1 << 31
     private static let groupFlag: UInt32 = 1 << 30
 
@@ -26,6 +28,8 @@ package struct TransactionOptions {
     /// All its shards can send and receive `ValueTransfers`, so only their memory limits its values. They also vote again for
     /// `FetchedKeys`.
     let allowsFragments: Bool
+    /// Its elements have been too large for a vote, so it has no element commands, and their values travel like any others.
+    package var copiesElements: Bool = false
 
     /// - Parameter workBytes: the least `MemoryBudget.workBytes` of the origin and the transaction's shards.
     package init(workBytes: Int, home: ShardID? = nil, isRun: Bool = false, isGroup: Bool = false, allowsFragments: Bool = false)
@@ -38,7 +42,11 @@ package struct TransactionOptions {
     }
 
     init?(_ reader: inout ByteReader) {
-        guard let shard = reader.integer(UInt8.self), let bytes = reader.integer(UInt32.self) else { return nil }
+        let first: UInt8? = reader.integer(UInt8.self)
+        copiesElements = first == TransactionOptions.copiesElementsMark
+        guard let shard = copiesElements ? reader.integer(UInt8.self) : first, let bytes = reader.integer(UInt32.self) else {
+            return nil
+        }
         home = shard == TransactionOptions.noHome ? nil : ShardID(Int(shard))
         bytesMax = min(TransactionOptions.bytesLimit, Int(bytes & ~TransactionOptions.runFlag & ~TransactionOptions.groupFlag))
         let flags: UInt32 = bytes & (TransactionOptions.runFlag | TransactionOptions.groupFlag)
@@ -48,6 +56,7 @@ package struct TransactionOptions {
     }
 
     func append(to buffer: ByteBuffer) {
+        if copiesElements { buffer.append(byte: TransactionOptions.copiesElementsMark) }
         buffer.append(byte: home.map { UInt8($0.rawValue) } ?? TransactionOptions.noHome)
         let flags: UInt32 =
             (isRun || allowsFragments ? TransactionOptions.runFlag : 0)

@@ -203,7 +203,7 @@ package struct TransactionPlan {
             for key in step.keys { users[rules.tag(of: arguments[key]).array, default: []].append(position) }
         }
         // A vote can only describe keys that no earlier command may change.
-        for (position, step) in steps.enumerated() where request.options != nil && step.isGathered {
+        for (position, step) in steps.enumerated() where request.options?.copiesElements == false && step.isGathered {
             guard step.keys.allSatisfy({ users[rules.tag(of: arguments[$0]).array]?.first == position }) else { continue }
             let inner: Arguments = Arguments()
             inner.take(arguments.views, from: step.range.lowerBound, count: step.range.count)
