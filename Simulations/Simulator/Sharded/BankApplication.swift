@@ -2,7 +2,7 @@ import Base
 import Database
 
 /// A bank in each shard, and one with an account in every shard. Clients move money with WATCH and MULTI, with a plain MULTI, or with
-/// a script. The balances of a bank always add up to 0.
+/// a script, which may declare only other keys with the accounts' tags. The balances of a bank always add up to 0.
 final class BankApplication: Application {
     override class var name: String { "banks" }
 
@@ -11,6 +11,17 @@ final class BankApplication: Application {
 
     /// Its last key gets a value above the lowest limit of `LimitsApplication`, so the home may have to stage its results.
     private static let scriptWithReceipt: String = "redis.call('SET',table.remove(KEYS),string.rep('r',800),'PX',20) " + script
+
+    /// These get the accounts in ARGV. The first call names them all, so a refusal precedes the writes.
+    private static let undeclaredRead: String = "return redis.call('MGET',unpack(ARGV,2))"
+    private static let undeclaredTransfer: String =
+        "redis.call('MGET',unpack(ARGV,2)) redis.call('DECRBY',ARGV[2],ARGV[1]) redis.call('INCRBY',ARGV[3],ARGV[1]) "
+        + undeclaredRead
+    /// The errors for such a script while the origin knows of a shard below cluster version 7, or the home is one.
+    private static let versionErrors: [String] = [
+        "CROSSSLOT a script can use undeclared keys", "ERR across shards a script may only use",
+        "ERR in a sharded cluster a script may only use the keys that it declares or, if",
+    ]
 
     private lazy var banks: [[String]] = Self.banks(world)
     /// By connection: the accounts that it watches, and their balances.
@@ -34,7 +45,9 @@ final class BankApplication: Application {
         var accounts: [String] = client.random.chance(2, in: 3) ? banks[banks.count - 1] : client.random.choice(of: banks)
         client.random.permute(&accounts)
         let count: Int = accounts.count
-        switch client.random.index(below: 4) {
+        switch client.random.index(below: 5) {
+        case 4 where machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .newest >= .severalScriptTags }):
+            useUndeclared(accounts, amount, from: client, to: buffer)
         case 0:
             let keys: [String] = accounts + (client.random.chance(1, in: 3) ? ["receipt" + client.random.choice(of: tags)] : [])
             send(
@@ -53,6 +66,17 @@ final class BankApplication: Application {
                 if let reply, reply != .null { _ = try Self.balances(in: reply.elements?.last ?? reply, count: count) }
             }
         default: watch(accounts, from: client, to: buffer)
+        }
+    }
+
+    /// Each declared key only continues the name of an account, so it has that account's tag under any rules.
+    private func useUndeclared(_ accounts: [String], _ amount: Int64, from client: Client, to buffer: ByteBuffer) {
+        let call: [String] =
+            client.random.chance(1, in: 2) ? ["EVAL", Self.undeclaredTransfer] : ["EVAL_RO", Self.undeclaredRead]
+        let keys: [String] = accounts.map { $0 + ":lock" }
+        send(call + ["\(keys.count)"] + keys + ["\(amount)"] + accounts, from: client, to: buffer) { reply throws(Violation) in
+            guard let reply, !Self.versionErrors.contains(where: reply.isError) else { return }
+            _ = try Self.balances(in: reply, count: accounts.count)
         }
     }
 
