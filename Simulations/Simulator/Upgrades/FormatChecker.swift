@@ -68,7 +68,9 @@ final class FormatChecker: Component {
                 if arguments.count - 1 > known.internalCommands[code] ?? -1 {
                     return "internal command \(code) with \(arguments.count - 1) arguments"
                 }
-                if let kinds = known.messageKinds[code], !kinds.contains(arguments[1][0]) {
+                if let kinds = known.messageKinds[code], !kinds.contains(arguments[1][0]),
+                    known.ignoredMessageKinds[code]?.contains(arguments[1][0]) != true
+                {
                     return "message \(arguments[1][0]) of internal command \(code)"
                 }
             }

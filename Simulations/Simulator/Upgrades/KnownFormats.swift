@@ -8,6 +8,8 @@ struct KnownFormats {
     var internalCommands: [UInt8: Int]
     /// The values of the first argument, for the internal commands in which it selects a message.
     var messageKinds: [UInt8: Set<UInt8>]
+    /// Those that a shard sends without knowing the receiver's version. Below their version, every release ignores them.
+    let ignoredMessageKinds: [UInt8: Set<UInt8>] = [201: [42]]
     var systemKeys: Set<UInt8>
     var frames: Set<UInt8>
     /// The names in a state file's header.

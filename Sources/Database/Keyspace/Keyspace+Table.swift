@@ -33,6 +33,7 @@ extension Keyspace {
     @inline(never)
     private func countBySlot(_ key: ByteView, hash: UInt64, change: Int) {
         moving?.note(key, hash: hash, change: change)
+        strays?.note(key, hash: hash, change: change)
         if slotCounts?.note(key, change: change) == false { slotCounts = nil }
     }
 
@@ -194,6 +195,7 @@ extension Keyspace {
         count = 0
         moving?.count = 0
         outgoing?.count = 0
+        strays?.removeAll()
         slotCounts = nil
         entryBytes = 0
         expiringCollectionBytes = 0

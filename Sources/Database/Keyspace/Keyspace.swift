@@ -51,9 +51,11 @@ package final class Keyspace {
     /// For `ReadMark`. Not replicated.
     var removals: RemovalVersions = RemovalVersions()
     /// Set during a move of slots.
-    var moving: MovingKeys? { didSet { countsBySlot = moving != nil || slotCounts != nil } }
-    var slotCounts: SlotCounts? { didSet { countsBySlot = moving != nil || slotCounts != nil } }
-    /// Whether one of those two must hear of inserts and removals. Otherwise they cost one test.
+    var moving: MovingKeys? { didSet { followCounters() } }
+    var slotCounts: SlotCounts? { didSet { followCounters() } }
+    /// Set in a shard once a prefix is pinned.
+    var strays: StrayKeys.Counter? { didSet { followCounters() } }
+    /// Whether one of those three must hear of inserts and removals. Otherwise they cost one test.
     private(set) var countsBySlot: Bool = false
 
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
@@ -81,6 +83,8 @@ package final class Keyspace {
         }
         directory.deallocate()
     }
+
+    private func followCounters() { countsBySlot = moving != nil || slotCounts != nil || strays != nil }
 
     func setSeed(_ seed: UInt64) {
         check(count == 0, "only an empty keyspace gets another seed")

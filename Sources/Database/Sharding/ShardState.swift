@@ -69,6 +69,7 @@ package final class ShardState {
     package let transactions: CrossShardTransactions
     package let moves: SlotMoves = SlotMoves()
     let bounces: Bounces
+    let strayKeys: StrayKeys = StrayKeys()
     package let scriptCalls: ScriptCalls = ScriptCalls()
     package private(set) var repair: RepairState = .healthy
     /// Whether it has replaced a lost shard, and still waits for the others. Its settings may be out of date until then.

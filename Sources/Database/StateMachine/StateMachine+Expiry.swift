@@ -22,6 +22,7 @@ extension StateMachine {
 
     private var nextShardTimeout: Int64? {
         guard let shard = execution.shard else { return nil }
+        if shard.strayKeys.isWalking && shard.record.status != .left { return 0 }
         guard let move = shard.moves.nextTimeout else { return shard.transactions.nextTimeout(execution) }
         return min(move, shard.transactions.nextTimeout(execution) ?? .max)
     }

@@ -330,6 +330,7 @@ import RESP
         if let shard = execution.shard {
             shard.moves.saveChanges(execution)
             if shard.isChangingRules { RuleChanger(execution).saveFailure() }
+            shard.strayKeys.endEntry(shard, execution)
         }
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)

@@ -78,6 +78,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case placement = 43
     /// The large replies that a node has not confirmed yet. Since cluster version 7.
     case unconfirmedReplies = 44
+    /// The pinned prefixes under which a shard has keys with other tags (`StrayKeys`). Since cluster version 7.
+    case strayKeys = 45
     /// Why a shard serves no clients (`RepairState`).
     case shardRepair = 48
 }

@@ -74,6 +74,7 @@ enum SystemTables {
         BackupSystemTable.self,
         ShardSystemTable.self,
         PlacementSystemTable.self,
+        StrayKeySystemTable.self,
         OutboxSystemTable.self,
         ParkedCommandSystemTable.self,
         ShareSystemTable.self,

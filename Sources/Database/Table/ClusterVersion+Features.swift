@@ -158,6 +158,10 @@ extension ClusterVersion {
     @inlinable package static var staleRepliesInSeal: Self { seventh }
     /// A script may use any key with the hash tag of any declared key, also across shards.
     @inlinable package static var severalScriptTags: Self { seventh }
+    /// A script in one shard may also use other tags in the slots of its keys.
+    @inlinable package static var sameSlotKeys: Self { seventh }
+    /// A script's KEYS or SCAN on a pinned prefix fails if another shard has keys with that prefix.
+    @inlinable package static var strayKeyReports: Self { seventh }
     /// A leader reports the calls of their scripts to guests with tracking clients or monitors.
     @inlinable package static var scriptCallReports: Self { seventh }
     /// Every shard counts the subscribers of channels and patterns, and a guest's subscribers resume by name.

@@ -131,6 +131,8 @@ import Testing
         absent.append(.unconfirmedReplies)
         // It needs cluster version 7. `SubscriberCountTests` corrupts it.
         absent.append(.subscriberCount)
+        // It needs cluster version 7. `StrayKeyTests` corrupts it.
+        absent.append(.strayKeys)
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

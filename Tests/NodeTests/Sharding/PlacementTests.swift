@@ -56,6 +56,15 @@ import Testing
             """)
     }
 
+    @Test func scriptDoesNotMissAKeyWithItsOwnTag() {
+        let script: String = #"EVAL "return redis.call('keys','q:*')" 1 q:1"#
+        first.expect("SET q:{c} 1 => +OK")
+        place("PIN q:* a")
+        second.expect("\(script) => -ERR this script's pattern could miss keys…shard 1…kvctl shard pin a…")
+        place("PIN c a")
+        second.expect("\(script) => [q:{c}]")
+    }
+
     @Test func scriptWithoutDeclaredKeysRunsAtItsFirstKey() {
         func increment(_ key: String) -> String { #"EVAL "return redis.call('incr',ARGV[1])" 0 \#(key)"# }
         let pipeline = ["{a}n", "{c}n", "{a}n", "{b}n", "{c}n"].map(increment) + ["GET {c}n"]

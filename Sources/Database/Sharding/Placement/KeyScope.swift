@@ -53,7 +53,7 @@ package struct KeyScope {
         switch command.placement {
         case .firstKey where command.kind == .shardPublish && shard.gathering != nil:
             return .refused("ERR a script with keys in several shards can't call SPUBLISH")
-        case .firstKey, .keys: return verdict(onKeys: command.routingKeys(in: arguments), arguments)
+        case .firstKey, .keys: return verdict(onKeysOf: command, arguments)
         case .allShards where isWide: return verdict(onAllKeys: command, arguments)
         default: return .refused(KeyScope.otherShardsError)
         }
@@ -62,16 +62,45 @@ package struct KeyScope {
     private static let otherShardsError: StaticString =
         "ERR in a sharded cluster a script can't call a command that involves other shards"
 
-    private func verdict(onKeys indexes: [Int], _ arguments: Arguments) -> Verdict {
+    private func verdict(onKeysOf command: Command, _ arguments: Arguments) -> Verdict {
+        let indexes: [Int] = command.routingKeys(in: arguments)
         if isWide, shard.declaredKeys.isOpen, let first = indexes.first,
             let verdict = take(
                 rules.tag(of: arguments[first]), from: arguments[first], isHeld: execution.isHeld(arguments[first]))
         {
             return verdict
         }
-        let foreign: Int? = indexes.first { !shard.declaredKeys.contains(arguments[$0], execution) || !provide(arguments[$0]) }
-        return foreign.map { refusal(ofUndeclared: arguments[$0]) } ?? .allowed
+        for index in indexes {
+            let key: ByteView = arguments[index]
+            if shard.declaredKeys.contains(key, execution) {
+                if !provide(key) { return refusal(ofUndeclared: key) }
+            } else if !sharesSlot(rules.tag(of: key)) || !owns(key) {
+                return refusal(ofUndeclared: key)
+            } else if isLocked(rules.tag(of: key), for: command, arguments) {
+                return .refused(KeyScope.lockedError, advice: advice(toJoin: key, isPrefix: false, with: scriptKeys))
+            }
+        }
+        return .allowed
     }
+
+    /// Whether an undeclared tag is in the slot of one of the script's keys, where Redis Cluster allows it. A share has all its locks
+    /// before the decision, and so can't use such a tag.
+    @inline(never)
+    private func sharesSlot(_ tag: ByteView) -> Bool {
+        if execution.clusterVersion < .sameSlotKeys || shard.isRunningShare { return false }
+        let slot: Int = KeySlot.of(tag: tag)
+        return scriptKeys.contains { $0.withView { rules.slot(of: $0) } == slot }
+    }
+
+    /// The script has waited only for the locks of its declared tags.
+    private func isLocked(_ tag: ByteView, for command: Command, _ arguments: Arguments) -> Bool {
+        guard let locks = execution.heldLocks else { return false }
+        let lock: UInt64 = hash(tag, seed: execution.seed)
+        return command.scope(of: arguments) == .read ? locks.excludesReads(of: lock, at: execution.now) : locks.isHeld(lock)
+    }
+
+    private static let lockedError: StaticString =
+        "ERR the script uses an undeclared key that a transaction across shards has locked; pass every key in KEYS, or "
 
     /// Whether the script can have a key of one of its tags.
     private func provide(_ key: ByteView) -> Bool {
@@ -90,16 +119,29 @@ package struct KeyScope {
             if shard.declaredKeys.isOpen, let verdict = take(tag, from: prefix, isHeld: false) { return verdict }
             if shard.declaredKeys.contains(tag: hash(tag, seed: execution.seed), execution) {
                 // Only the keys that it names travel.
-                if shard.gathering == nil || shard.owns(KeySlot.of(tag: tag)) { return .allowed }
+                if shard.gathering == nil || shard.owns(KeySlot.of(tag: tag)) { return verdict(onStraysUnder: prefix, tag: tag) }
                 return .refused(
                     "ERR across shards a script's pattern may only match keys of the shard that runs it; ",
                     advice: advice(toJoin: prefix, isPrefix: true, with: scriptKeys))
+            }
+            if !prefix.isEmpty && sharesSlot(tag) {
+                if !isLocked(tag, for: command, arguments) { return verdict(onStraysUnder: prefix, tag: tag) }
+                return .refused(KeyScope.lockedError, advice: advice(toJoin: prefix, isPrefix: true, with: scriptKeys))
             }
         }
         if prefix.isEmpty { return .refused(KeyScope.otherShardsError) }
         return .refused(
             "ERR in a sharded cluster a script's pattern may only match keys with the script's hash tag; ",
             advice: advice(toJoin: prefix, isPrefix: true, with: scriptKeys))
+    }
+
+    private func verdict(onStraysUnder prefix: ByteView, tag: ByteView) -> Verdict {
+        // An empty prefix has a tag only if all keys have it.
+        guard !prefix.isEmpty, let other = shard.strayKeys.shard(withStraysUnder: prefix, execution) else { return .allowed }
+        return .refused(
+            "ERR this script's pattern could miss keys that have its pinned prefix but a hash tag of their own; ",
+            advice: "shard \(other) has such keys; delete them, or pin their hash tags with: kvctl shard pin "
+                + "\(PlacementRule.shellWord(tag.array)) <hash tag>")
     }
 
     /// Gives a script without declared keys its tag. Returns nil if it has it now.

@@ -110,6 +110,33 @@ package struct PlacementRules: Equatable {
         return agrees(.empty) ? common : nil
     }
 
+    // MARK: stray keys
+
+    var hasPinnedPrefix: Bool { table?.entries.contains { $0.isPrefix && !$0.tag.isEmpty } ?? false }
+
+    /// Nil unless the longest prefix that the key begins with is pinned, and the key's braces give it another tag.
+    func prefixNumber(ofStray key: ByteView) -> Int? {
+        guard let table, KeySlot.tag(of: key).count < key.count,
+            let number = table.entries.firstIndex(where: { $0.isPrefix && key.begins(with: $0.name) })
+        else { return nil }
+        let pinned: ByteView = table.entries[number].tag
+        return pinned.isEmpty || pinned.equals(tag(of: key)) ? nil : number
+    }
+
+    func prefix(numbered number: Int) -> [UInt8]? { table?.entries.dropFirst(number).first?.name.array }
+
+    /// The prefixes of rules that can be the longest one of a key that begins with these bytes.
+    func prefixes(deciding start: ByteView) -> [[UInt8]] {
+        var found: [[UInt8]] = []
+        for entry in table?.entries ?? [] where entry.isPrefix {
+            if start.begins(with: entry.name) { return found + [entry.name.array] }
+            if entry.name.begins(with: start) { found.append(entry.name.array) }
+        }
+        return found
+    }
+
+    // MARK: changes
+
     /// Whether other rules would give the key another tag.
     package func differs(from other: PlacementRules, for key: ByteView) -> Bool { !tag(of: key).equals(other.tag(of: key)) }
 

@@ -41,6 +41,7 @@ final class PlacementStore {
         let earlier: PlacementRules = execution.rules
         execution.configuration.setRules(change.proposed)
         change.proposed = earlier
+        execution.shard?.strayKeys.hasFirstPrefix = !earlier.hasPinnedPrefix
         if change.movesKeys { generation = change.id }
         staleRepliesExpiry = execution.nowMilliseconds + Int64(execution.indexes.onceReplies.limits.seconds) * 1000
     }

@@ -152,6 +152,7 @@ package struct ReplacementPlan {
         execution.setShardRecord(record(identity: identity, lastUserID: machine.shard?.record.lastUserID ?? machine.changes))
         machine.startFeeds()
         sponsor.placement.withView { execution.indexes.placement.adopt($0, execution) }
+        execution.shard?.strayKeys.reset(execution)
         removeForeignKeys(from: machine, oldRules: oldRules)
         for other in slots.shards where other != shard {
             let own: UInt64? = healthy.first { $0.record.shard == other }?.record.identity

@@ -75,6 +75,9 @@ struct ShardMessage {
         /// The payload is the latest of those times.
         case rulesCommitted = 41
 
+        /// From any shard, since cluster version 7. The payload is its report (`StrayKeys`). The number 1 asks for the receiver's.
+        case strayKeys = 42
+
         /// From shard 0, since cluster version 6: the live import whose generation is the number has ended. A payload of 1 ends any.
         case importEnded = 27
 

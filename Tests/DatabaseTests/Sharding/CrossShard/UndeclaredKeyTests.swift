@@ -15,6 +15,21 @@ import Testing
         #expect(ThreeShards()[0].run(script).contains("if those all have one hash tag"))
     }
 
+    /// `t16962` has the slot of `b`.
+    @Test func scriptUsesAnotherTagOfItsSlotUnlessThatIsLocked() {
+        let script: String = "eval return(redis.call('incr','{t16962}n')+#redis.call('keys','{t16962}*')) 1 b"
+        let cluster: ThreeShards = .withOptions()
+        expectEqual(cluster[0].run(script), ":2")
+        cluster.start("mget t16962 a")
+        expectEqual(cluster[0].run("eval return(redis.call('get','{t16962}n')) 1 b"), "$1|1")
+        #expect(cluster[0].run(script).contains("a transaction across shards has locked"))
+        cluster.settle()
+        expectEqual(cluster[0].run(script), ":3")
+        cluster.startMulti(script, "get a")
+        #expect(cluster.settle().joined().contains("other keys with their hash tags"))
+        #expect(ThreeShards()[0].run(script).contains("pass every key in KEYS"))
+    }
+
     @Test(arguments: [false, true], [false, true]) func keysOfAllShardsAreChangedOnce(reloads: Bool, hasOptions: Bool) {
         let cluster: ThreeShards = hasOptions ? .withFragments(reloads: reloads) : .upgraded(reloads: reloads)
         for command in ["set {a}n 10", "set {b}n 20", "rpush {b}log old", "set {c}next {a}n"] { cluster.run(command) }
