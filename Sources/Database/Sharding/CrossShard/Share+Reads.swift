@@ -54,7 +54,7 @@ extension Share {
 
 extension Command {
     /// Scripts and SORT may read other keys with the same hash tag, whose expiry times are not known in advance.
-    var mayUseUnnamedKeys: Bool { runsScript || access == .sort }
+    var mayUseUnnamedKeys: Bool { runsScript || work == .sort }
 }
 
 extension Execution {

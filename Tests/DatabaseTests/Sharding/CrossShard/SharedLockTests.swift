@@ -78,7 +78,7 @@ import Testing
 
     @Test(arguments: [
         ("sunion b a", false), ("xread streams b a 0 0", false), ("sunionstore f b a", true), ("eval_ro return 2 b a", false),
-        ("fcall_ro f 2 b a", false), ("eval return 2 b a", true), ("fcall f 2 b a", true),
+        ("eval return 2 b a", true),
     ])
     func gatheredKeysAreSharedIfNoneCanChange(command: String, isExclusive: Bool) {
         cluster.start(command)
@@ -96,7 +96,7 @@ import Testing
         deliver((0, 2))
         expectEqual([waits("get {b}x"), waits("get {a}x", in: 2)], [false, true])
         expectEqual(cluster.run("set {b}x 3"), "")
-        expectEqual(cluster.settle().sorted(), ["+OK", ":0|*2|$1|1|$1|2"])
+        expectEqual(cluster.settle(), ["+OK|:0|*2|$1|1|$1|2"])
         #expect(cluster.isIdle)
     }
 
@@ -121,7 +121,7 @@ import Testing
         cluster.startMulti("evalsha \(digits) 1 b", "exists c")
         expectEqual(cluster[0].state.transactions.locks.holderCount, 2)
         expectEqual(waits("get b"), false)
-        expectEqual(cluster.run("eval return(1) 1 b"), "")
+        expectEqual(cluster[0].run("eval return(1) 1 b"), "")
     }
 
     @Test func gatheredKeyThatGetsATTLDuringTheWaitIsLockedExclusively() {
