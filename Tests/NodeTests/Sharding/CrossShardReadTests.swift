@@ -39,6 +39,13 @@ import Testing
         expectEqual(rounds("MGET b c", "*2 1 \(value)"), 1)
     }
 
+    /// A read mark covers only the keys that a command names.
+    @Test func blockWithAPatternOfSortTakesLocks() {
+        let before = node(0).context.statistics.crossShardTransactions
+        _ = cluster.call("MULTI", "SORT_RO f BY {f}*", "GET c", "EXEC")
+        expectEqual(node(0).context.statistics.crossShardTransactions, before + 1)
+    }
+
     @Test func expiryIsAChangeBeforeTheKeyIsRemoved() {
         expectEqual(cluster.call("DEBUG SET-ACTIVE-EXPIRE 0", "PEXPIRE c 500", "MGET b c"), "+OK :1 *2 1 2")
         cluster.skip(milliseconds: 1_000)

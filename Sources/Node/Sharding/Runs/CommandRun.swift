@@ -157,7 +157,7 @@ final class CommandRun {
 extension Command {
     /// Whether it names all its keys, and runs in their shard with no help from the client's node.
     var suitsRun: Bool {
-        (placement == .firstKey || placement == .keys) && body != nil && !isNodeSpecific && access != .sort && access != .migrate
+        (placement == .firstKey || placement == .keys) && body != nil && !isNodeSpecific && work != .sort && access != .migrate
             && !flags.contains(.pubsub) && !flags.contains(.admin) && !flags.contains(.blocking)
     }
 }
