@@ -61,6 +61,15 @@ enum PollReplies {
         zero(if: areAbsent(1..<execution.arguments.count, execution), execution)
     }
 
+    /// EXPIRE and its variants, without options and with a time that can't overflow.
+    static func expiry(_ execution: Execution) -> Bool {
+        let arguments: Arguments.Views = execution.arguments
+        guard arguments.count == 3, execution.polled(arguments[1]).isAbsent, let time = parseInteger(arguments[2]) else {
+            return false
+        }
+        return zero(if: time.magnitude < 1 << 50, execution)
+    }
+
     /// SETNX.
     static func insertion(_ execution: Execution) -> Bool {
         guard case .value = execution.polled(execution.arguments[1]) else { return false }

@@ -9,12 +9,12 @@ enum ExpiryCommands {
             "expire", "key:k seconds:i [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
             since: "1.0.0", complexity: "O(1)", summary: "Sets a key's TTL in seconds.",
-            body: .write(expire, reply: .short, work: .argumentsAndReply)),
+            body: .write(expire, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.expiry)),
         CommandDefinition(
             "expireat", "key:k unix-time-seconds:t [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
             since: "1.2.0", complexity: "O(1)", summary: "Sets a key's expiry time, as Unix time in seconds.",
-            body: .write(expireat, reply: .short, work: .argumentsAndReply)),
+            body: .write(expireat, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.expiry)),
         CommandDefinition(
             "expiretime", "key:k",
             arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,
@@ -29,12 +29,12 @@ enum ExpiryCommands {
             "pexpire", "key:k milliseconds:i [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
             since: "2.6.0", complexity: "O(1)", summary: "Sets a key's TTL in milliseconds.",
-            body: .write(pexpire, reply: .short, work: .argumentsAndReply)),
+            body: .write(pexpire, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.expiry)),
         CommandDefinition(
             "pexpireat", "key:k unix-time-milliseconds:t [NX | XX | GT | LT]",
             arity: -3, [.write, .fast], [.keyspace], keys: [.key(1, [.readWrite, .update])], group: .generic,
             since: "2.6.0", complexity: "O(1)", summary: "Sets a key's expiry time, as Unix time in milliseconds.",
-            body: .write(pexpireat, reply: .short, work: .argumentsAndReply)),
+            body: .write(pexpireat, reply: .short, work: .argumentsAndReply).polled(by: PollReplies.expiry)),
         CommandDefinition(
             "pexpiretime", "key:k",
             arity: 2, [.readonly, .fast], [.keyspace], keys: [.key(1, [.readOnly, .access])], group: .generic,

@@ -75,7 +75,7 @@ import Testing
             "RPOP jobs", "LPOP jobs", "LPOP other 2", "LMPOP 2 jobs other LEFT", "LMOVE jobs busy LEFT RIGHT",
             "RPOPLPUSH jobs busy",
             "ZPOPMIN due", "ZPOPMAX due 2", "ZMPOP 1 due MIN", "SPOP none", "SPOP other 2", "ZREMRANGEBYSCORE zset 0 4",
-            "ZREM zset b", "SREM set b", "HDEL hash b", "HSETNX hash a 2", "DEL none other", "UNLINK none",
+            "ZREM zset b", "SREM set b", "HDEL hash b", "HSETNX hash a 2", "DEL none other", "UNLINK none", "EXPIRE none 10",
             "SET lock me NX PX 30000", "SET none me XX", "SETNX lock me", "CL.THROTTLE idle 5 1 60 0",
             "XREAD BLOCK 100 STREAMS events 0", "EVALSHA \(hash) 1 used", "EVAL \"return redis.call('GET', KEYS[1])\" 1 lock",
             "EVAL \"return redis.call('RPOP', KEYS[1])\" 1 jobs", "FCALL peek 1 lock",
