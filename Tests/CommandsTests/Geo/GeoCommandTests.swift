@@ -43,7 +43,9 @@ import Testing
         let members: [String] = (0..<600).map { "13.\(random.index(below: 30) + 35) 52.\(random.index(below: 30) + 35) m\($0)" }
         machine.call("geoadd s " + members.joined(separator: " "))
         func names(_ options: String) -> [Substring] {
-            machine.call("geosearch s fromlonlat 13.5 52.5 \(shape)\(options)").split(separator: "|").filter { $0.first == "m" }
+            machine.call("geosearch s fromlonlat 13.5 52.5 \(shape)\(options)").split(separator: "\r\n").filter {
+                $0.first == "m"
+            }
         }
         let all: [Substring] = names("")
         #expect(all.count > 100)
