@@ -101,11 +101,12 @@ final class Shutdown: NodeComponent {
 
     /// Tells the state machine that this node's connections are closing, so that it pops no more elements for them. Pending
     /// deliveries get time to be sent first, and so does an EXEC that may come back and still needs its watches.
+    /// A poll that misses may block, so it must reach the log first too.
     private func endIncarnation() {
         // A command that is going into the log in fragments could subscribe or block after the end.
         if large.isBusy { return }
         if context.now.instant + .milliseconds(1_000) < activeDeadline,
-            clients.all.contains(where: { !$0.deliveries.isEmpty || $0.watchPlace == .handedOver && !$0.isIdle })
+            clients.all.contains(where: { !$0.deliveries.isEmpty || $0.hasPolls || $0.watchPlace == .handedOver && !$0.isIdle })
         {
             return
         }
