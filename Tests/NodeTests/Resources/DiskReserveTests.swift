@@ -130,8 +130,9 @@ import Testing
             for operation in refused { console.report(.diskRefused(number: operation.number, reason: "full")) }
         }
         func stall() {
-            for _ in 0..<100 where !console.node.components.replication.disk.log.isOutOfSegments {
-                console.ask("DEL k", expectsReply: false)
+            // Deleting the same missing key again and again would bypass the log.
+            for number in 0..<100 where !console.node.components.replication.disk.log.isOutOfSegments {
+                console.ask("DEL k\(number)", expectsReply: false)
                 run(0)
             }
             console.report(.diskSpace(free: 0, fileSystem: 0))
@@ -163,7 +164,7 @@ import Testing
         let console = try Console()
         console.ask("SETRANGE large 500000 a")
         console.report(.diskSpace(free: 1, fileSystem: 1))
-        let written: [UInt64] = ["DEL other", "DEL other", "DEL large", "DEL other"].map { command in
+        let written: [UInt64] = ["DEL other", "DEL other", "DEL large", "DEL third"].map { command in
             console.ask(command)
             for _ in 0..<30 { console.wait(505) }
             return console.node.stateFilesWritten
