@@ -29,6 +29,9 @@ final class Conversation {
     /// The version that the last reply came from.
     private(set) var answeredVersion: Int = 0
 
+    /// A logged operation that a reply has matched, although it may belong to a repetition of that request.
+    private var ambiguous: (operation: StoreOperation, answer: Answer)?
+
     var cache: ClientCache = ClientCache()
     var login: LoginRecord = LoginRecord()
     var wait: ReplyWait = ReplyWait()
@@ -114,6 +117,7 @@ final class Conversation {
             // Only the KILL commands reach the store without a confirmed login.
             if received != nil && request.words.last != "KILL" { login.isConfirmed = true }
             let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
+            if let received, takeRepeated(received, operation, request, by: client) { return (operation, false) }
             guard case (.executed(operation, let answer), let version)? = inbox.outputs.first else {
                 if try takeLocalAbort(received, operation, request, inbox) { return nil }
                 if let received {
@@ -126,6 +130,7 @@ final class Conversation {
             }
             inbox.outputs.removeFirst()
             answeredVersion = version
+            if ambiguous?.operation != operation { ambiguous = nil }
             try checkLocalWatches(operation, answer, at: version, request, inbox)
             session.noteExecuted(operation, answer)
             if let answer {
@@ -141,6 +146,43 @@ final class Conversation {
             return (operation, true)
         }
     }
+
+    /// Of equal writes in a pipeline, the first may have bypassed the log and a later one not. The log doesn't tell which one it has.
+    /// Returns whether the reply is explained in that way.
+    private func takeRepeated(_ received: TypedReply, _ operation: StoreOperation, _ request: Request, by client: ClientID)
+        -> Bool
+    {
+        let inbox: ModelTimeline.Inbox = timeline.inbox(of: client)
+        defer { if ambiguous?.operation == operation && !isRepeated(request) { ambiguous = nil } }
+        var logged: Answer?
+        if case .executed(operation, let answer)? = inbox.outputs.first?.output { logged = answer }
+        let isLogged: Bool = logged.map { received.matches($0, usesRESP3: session.usesRESP3) } ?? false
+        if !isLogged, let ambiguous, ambiguous.operation == operation,
+            received.matches(ambiguous.answer, usesRESP3: session.usesRESP3)
+        {
+            return true
+        }
+        guard let logged, isRepeated(request), !isReadOnly(operation),
+            (try? compareRead(received, operation, request, by: client, before: inbox.outputs.first)) != nil
+        else { return false }
+        noteLocalWatches(operation, request, isCertain: false, inbox)
+        if isLogged {
+            inbox.outputs.removeFirst()
+            session.noteExecuted(operation, logged)
+            ambiguous = (operation, logged)
+        }
+        return true
+    }
+
+    private func isReadOnly(_ operation: StoreOperation) -> Bool {
+        let model: Model = timeline[timeline.latestVersion]
+        switch operation.content {
+        case .command(let words): return model.isReadOnly(words)
+        case .transaction(let commands, _, _): return commands.allSatisfy(model.isReadOnly)
+        }
+    }
+
+    private func isRepeated(_ request: Request) -> Bool { (0..<requests.count).contains { requests[$0].words == request.words } }
 
     private func compareRead(
         _ received: TypedReply, _ operation: StoreOperation, _ request: Request, by client: ClientID,
