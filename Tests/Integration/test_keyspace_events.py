@@ -1,4 +1,4 @@
-"""Keyspace events are the same as Redis's, for every command that writes and each outcome that makes a difference."""
+"""Keyspace events are the same as Redis's, for the writes of Redis 7.0 and each outcome that makes a difference."""
 
 import time
 from pathlib import Path
