@@ -13,9 +13,9 @@ import Testing
         let cluster: ThreeShards = .withFragments(reloads: reloads)
         cluster.start("eval \(time)\treturn(t-redis.call('get','c')) 2 b c")
         cluster.advance(milliseconds: 10)
-        cluster.run("eval \(time)\treturn(t) 1 f")
+        cluster[0].run("eval \(time)\treturn(t) 1 f")
         cluster.advance(milliseconds: 10)
-        cluster.run("eval \(time)\tredis.call('set','c',string.format('%d',t)) 1 c")
+        cluster[1].run("eval \(time)\tredis.call('set','c',string.format('%d',t)) 1 c")
         cluster.advance(milliseconds: 10)
         expectEqual(cluster.settle(), [":0|:10000"])
     }
