@@ -21,7 +21,9 @@ func profileFlags() -> [String] {
             llvm.append("-enable-split-machine-functions")
         #endif
     }
-    return ["-Xfrontend", frontend] + llvm.flatMap { ["-Xllvm", $0] }
+    // Merged functions have no name. The rare parts of two of them would both be called `.cold`, and the compiler then writes an
+    // object file without relocations and reports no error.
+    return ["-Xfrontend", frontend, "-Xfrontend", "-disable-llvm-merge-functions-pass"] + llvm.flatMap { ["-Xllvm", $0] }
 }
 
 /// Warnings are errors everywhere, because warnings that stay get ignored.
