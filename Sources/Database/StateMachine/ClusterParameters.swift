@@ -2,7 +2,8 @@ import Base
 import RESP
 import Structures
 
-/// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a line to `all`.
+/// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a field to `Values`, a line with its
+/// `version:` to `all`, and a row to `ParameterTable`.
 package struct ClusterParameter: Sendable {
     /// The values of all parameters.
     package struct Values: Equatable {

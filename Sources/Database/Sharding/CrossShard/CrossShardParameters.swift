@@ -47,7 +47,7 @@ package struct CrossShardParameters: Equatable, Sendable {
 
     /// Whether a reply is that refusal for the elements that a transaction moves.
     package static func refusesElements(_ reply: ByteView) -> Bool {
-        let start: String = "CROSSSLOT the elements of a command across shards"
+        let start: String = ErrorText.text(.crossSlot, "the elements of a command across shards")
         return ["", TransactionItem.abortPrefix].contains { reply.rawBuffer.starts(with: "-\($0)\(start)".utf8) }
     }
 }
