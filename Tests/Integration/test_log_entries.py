@@ -6,8 +6,8 @@ from pathlib import Path
 import pytest
 from harness import run
 
-RUNS = 40
-# On a busy machine, a client sometimes misses the few milliseconds in which a confirmation waits for its next command.
+ROUNDS, RUNS = 5, 10
+# The nodes add entries of their own.
 SLACK = 0.3
 LIMITER = "if tonumber(redis.call('GET', KEYS[1])) >= 10 then return 0 end return redis.call('INCR', KEYS[1])"
 UNCHANGING = {
@@ -25,14 +25,20 @@ BLOCKING_ADDS_ONE = pytest.mark.xfail(
 )
 
 
-def per_run(leader, action, field="raft_last_index", runs=RUNS):
-    """How much a counter of the leader grows with each call of `action`, after a few that teach the node what to expect."""
+def per_run(leader, action, field="raft_last_index"):
+    """How much a counter of the leader grows with each call of `action`, after a few that teach the node what to expect.
+
+    The lowest round counts. A busy machine only adds entries: a confirmation waits just 5 ms for the client's next command.
+    """
     for _ in range(3):
         action()
-    before = int(leader.info()[field])
-    for _ in range(runs):
-        action()
-    return (int(leader.info()[field]) - before) / runs
+    counts = []
+    for _ in range(ROUNDS):
+        before = int(leader.info()[field])
+        for _ in range(RUNS):
+            action()
+        counts.append((int(leader.info()[field]) - before) / RUNS)
+    return min(counts)
 
 
 @pytest.fixture(params=["leader", "follower"])
@@ -69,17 +75,20 @@ def test_a_check_and_set_takes_one_entry(cluster, connection):
 
 
 def test_pops_from_a_backlog_take_one_entry(cluster, connection):
-    connection.ask("RPUSH", "jobs", *range(20 * RUNS))
+    connection.ask("RPUSH", "jobs", *range(20 * ROUNDS * RUNS))
     pop, leader = ["BRPOP", "jobs", 1], cluster.leader()
     assert per_run(leader, lambda: connection.ask(*pop)) <= 1 + SLACK
     assert per_run(leader, lambda: connection.ask_all([pop] * 16)) <= 1 + SLACK
 
 
-def test_a_large_value_takes_three_syncs(cluster):
+def test_a_large_value_takes_three_syncs(new_cluster):
+    # The tests' small segments would each take a write of their own.
+    cluster = new_cluster(segment_bytes=None)
+    cluster.start()
     leader, value = cluster.leader(), b"v" * (4 << 20)
     with leader.connect() as connection:
         syncs = per_run(
-            leader, lambda: connection.ask("SET", "key", value), "disk_writes", runs=10
+            leader, lambda: connection.ask("SET", "key", value), "disk_writes"
         )
     assert syncs <= 3 + SLACK
 

@@ -36,11 +36,15 @@ import Testing
     }
 
     @Test func statefulClientsPassWithoutAPlantedBug() {
-        var options = StatefulClientTests.options(1, nil)
-        options.favouredFeatures = [BlockingFeature.name, TransactionFeature.name, PubSubFeature.name, CachingFeature.name]
-        let report = Simulation(options).run()
-        let seen = report.statistics
-        #expect(report.violation == nil, "\(report.summary)")
-        #expect(seen.given > 0 && seen.transactions > 0 && seen.messages > 0 && seen.invalidations > 0)
+        // Every run must pass. Which seed reaches all four features changes with the code.
+        for seed in 1...5 as ClosedRange<UInt64> {
+            var options = StatefulClientTests.options(seed, nil)
+            options.favouredFeatures = [BlockingFeature.name, TransactionFeature.name, PubSubFeature.name, CachingFeature.name]
+            let report = Simulation(options).run()
+            let seen = report.statistics
+            #expect(report.violation == nil, "\(report.summary)")
+            if seen.given > 0 && seen.transactions > 0 && seen.messages > 0 && seen.invalidations > 0 { return }
+        }
+        Issue.record("no run has used all four features")
     }
 }

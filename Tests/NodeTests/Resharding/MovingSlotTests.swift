@@ -33,19 +33,19 @@ import Testing
             ["INCR {c}2", "SET g x", "INCR {c}2", "EVALSHA \(hash) 0", "EVALSHA \(hash) 1 c"]: ":1 +OK :2 :7 :7",
             ["MSET {c}3 1 g x", "SELECT 1", "GET {c}3", "SELECT 0", "GET {c}3"]: "+OK +OK nil +OK 1",
             ["CLIENT REPLY SKIP", "MSET {c}4 1 g x", "GET {c}4"]: "1",
-            ["DEL c", "WATCH {g}w", "MULTI", "INCR {c}5", "EXEC"]: ":0 +OK +OK +QUEUED [:1]",
-            ["DEL c", "MULTI", "EVALSHA \(hash) 0", "EXEC", "KEYS none"]: ":0 +OK +QUEUED [:7] []",
-            ["DEL c", "SSUBSCRIBE c", "SUNSUBSCRIBE"]: ":0 [ssubscribe c :1] [sunsubscribe c :0]",
+            ["SET c x", "WATCH {g}w", "MULTI", "INCR {c}5", "EXEC"]: "+OK +OK +OK +QUEUED [:1]",
+            ["SET c x", "MULTI", "EVALSHA \(hash) 0", "EXEC", "KEYS none"]: "+OK +OK +QUEUED [:7] []",
+            ["SET c x", "SSUBSCRIBE c", "SUNSUBSCRIBE"]: "+OK [ssubscribe c :1] [sunsubscribe c :0]",
             ["KV.ONCE id BLPOP {c}6 {g}6 0.001"]: aborts ? "nil" : "-CROSSSLOT…",
-            ["MULTI", "DEL c", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED [:0 nil]",
-            ["MULTI", "DEL c {g}x", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED [:0 nil]",
+            ["MULTI", "DEL {c}7", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED [:0 nil]",
+            ["MULTI", "DEL {c}7 {g}x", "CLIENT GETNAME", "EXEC"]: "+OK +QUEUED +QUEUED [:0 nil]",
         ]
         seal()
         let (clients, direct) = (Console(cluster, on: origin), Console(cluster, on: 1, to: .cluster))
         let early: [String] = rows.enumerated().map {
             clients.ask($1.key.joined(separator: "\r\n"), as: $0 + 1, expectsReply: false)
         }
-        direct.expect("DEL c =>")
+        direct.expect("SET c x =>")
         cluster.run(milliseconds: 10)
         if aborts { source.expect("KV.SHARD ABORT => +OK") }
         cluster.paused = []
@@ -54,7 +54,7 @@ import Testing
             let replies: [String] = [early[index], clients.ask("", as: index + 1)].filter { !$0.isEmpty }
             expectLines([replies.joined(separator: " ")], row.value)
         }
-        direct.expect(aborts ? "=> :0" : "=> -MOVED 7365 10.0.2.1:7200")
+        direct.expect(aborts ? "=> +OK" : "=> -MOVED 7365 10.0.2.1:7200")
         let (moved, aborted): (Int, Int) = aborts ? (0, 1) : (1, 0)
         expectFields(source.info("sharding"), "shard_slots_moved_out:\(moved) shard_moves_aborted:\(aborted)")
         expectFields(target.info("sharding"), "shard_slots_moved_in:\(moved)")

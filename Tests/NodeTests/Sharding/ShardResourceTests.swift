@@ -72,15 +72,16 @@ import Testing
     @Test func pipelineWhoseRepliesMayBeLargeStartsSlowly() throws {
         let client = cluster.connect(origin)
         let connection = try #require(origin.node?.components.clients.table[client])
+        expectEqual(cluster.ask("SET a x", origin), "+OK\r\n")
         for _ in 0..<2 {
-            cluster.send(String(repeating: "LPOP a\r\n", count: 500), client, origin)
+            cluster.send(String(repeating: "GETSET a x\r\n", count: 500), client, origin)
             var rounds: Set<Int> = []
             for _ in 0..<100 {
                 rounds.insert(connection.requests.count(.logged))
                 cluster.settle(rounds: 1)
             }
             expectEqual(rounds, [16, 32, 64, 128, 4, 0])
-            expectEqual(cluster.take(client, origin), String(repeating: "$-1\r\n", count: 500))
+            expectEqual(cluster.take(client, origin), String(repeating: "$1\r\nx\r\n", count: 500))
         }
     }
 
