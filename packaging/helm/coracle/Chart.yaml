@@ -1,0 +1,6 @@
+apiVersion: v2
+name: coracle
+description: A Raft-replicated store that speaks the Redis protocol, with TLS and scheduled backups
+type: application
+version: 1.0.0
+kubeVersion: ">=1.27.0-0"

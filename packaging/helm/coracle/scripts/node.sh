@@ -1,0 +1,16 @@
+#!/bin/sh
+trap 'exit 0' TERM
+if [ -n "${PAUSED:-}" ]; then echo "kvd is paused for a restore"; fi
+until [ -z "${PAUSED:-}" ] && [ -e "$KVD_TLS_KEY_FILE" ]; do sleep 1; done
+# These files give a new cluster its users. They don't change those of an existing one.
+if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"; fi
+if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
+# kvd takes this shell's process id, and reloads its certificates on SIGHUP.
+checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }
+loaded=$(checksum)
+while sleep 5; do
+    current=$(checksum)
+    if [ "$current" != "$loaded" ]; then kill -HUP $$; fi
+    loaded=$current
+done &
+exec kvd --config /etc/coracle/kvd.conf "$@"

@@ -1,0 +1,88 @@
+{{/* The StatefulSet of a shard. packaging/kubernetes/shards and restore use the same names. */}}
+{{- define "coracle.set" -}}
+{{ if eq (int .) 0 }}coracle{{ else }}coracle-shard-{{ . }}{{ end }}
+{{- end }}
+
+{{/* The pods of a shard, separated by spaces. A node's id is its pod's ordinal plus one. */}}
+{{- define "coracle.pods" -}}
+{{ range $n := until 3 }}{{ if $n }} {{ end }}{{ include "coracle.set" $ }}-{{ add (mul $ 10000) $n }}{{ end }}
+{{- end }}
+
+{{/* The node id of a pod. */}}
+{{- define "coracle.id" -}}
+{{ splitList "-" . | last | atoi | add1 }}
+{{- end }}
+
+{{/* The entries of KVD_PEERS for a shard. */}}
+{{- define "coracle.peers" -}}
+{{ range $n, $pod := include "coracle.pods" . | splitList " " }}{{ if $n }},{{ end }}{{ include "coracle.id" $pod }}={{ $pod }}.$(DOMAIN):7101{{ end }}
+{{- end }}
+
+{{/*
+A container's command. It takes the root context and the names of files in scripts/, which run as one script.
+They are not in the image, so the manifests also suit the image of an earlier release. Kubernetes reads $$ as $.
+*/}}
+{{- define "coracle.command" -}}
+command:
+  - sh
+  - -c
+  - |
+    {{- range rest . }}
+    {{- (first $).Files.Get (printf "scripts/%s.sh" .) | trimPrefix "#!/bin/sh\n" | trim | replace "$$" "$$$$" | nindent 4 }}
+    {{- end }}
+  - sh
+{{- end }}
+
+{{/* The settings of all pods. */}}
+{{- define "coracle.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext:
+  runAsNonRoot: true
+  runAsUser: 7001
+  runAsGroup: 7001
+  fsGroup: 7001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: { type: RuntimeDefault }
+{{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- with get $.Values $key }}
+{{ $key }}: {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The settings of all containers. */}}
+{{- define "coracle.container" -}}
+image: {{ .Values.image }}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: { drop: [ALL] }
+{{- end }}
+
+{{/* The variables, mounts and volumes with which kvctl logs in (scripts/login.sh). They take the name of the user's secret. */}}
+{{- define "coracle.login.env" -}}
+- { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: {{ . }}, key: username, optional: true } } }
+- { name: KVCTL_PASSWORD_FILE, value: /run/coracle/own/password }
+- { name: KVCTL_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
+{{- end }}
+
+{{- define "coracle.login.mounts" -}}
+- { name: client, mountPath: /run/coracle/client, readOnly: true }
+- { name: user, mountPath: /run/coracle/user, readOnly: true }
+- { name: own, mountPath: /run/coracle/own }
+{{- end }}
+
+{{- define "coracle.login.volumes" -}}
+- { name: own, emptyDir: { medium: Memory } }
+# 288 is the mode 0440.
+- { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
+- { name: user, secret: { secretName: {{ . }}, defaultMode: 288, optional: true } }
+{{- end }}
+
+{{/* The resources of a container that runs only a shell. */}}
+{{- define "coracle.shell.resources" -}}
+resources:
+  requests: { cpu: 10m, memory: 16Mi }
+  limits: { memory: 128Mi }
+{{- end }}

@@ -1,0 +1,157 @@
+{{- range $shard := until (int .Values.shards) }}
+{{- $name := include "coracle.set" $shard }}
+{{- $labels := printf "{ app.kubernetes.io/name: %s, app.kubernetes.io/component: node }" $name }}
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: {{ $name }}
+spec:
+  serviceName: coracle-nodes
+  # This must match KVD_PEERS. Scaling alone does not change the cluster's members.
+  replicas: 3
+  {{- if $shard }}
+  ordinals: { start: {{ mul $shard 10000 }} }
+  {{- end }}
+  # The first pod can't become ready without the others.
+  podManagementPolicy: Parallel
+  minReadySeconds: 10
+  selector:
+    matchLabels: {{ $labels }}
+  template:
+    metadata:
+      labels: {{ $labels }}
+      annotations: { kubectl.kubernetes.io/default-container: kvd }
+    spec:
+      {{- include "coracle.pod" $ | nindent 6 }}
+      terminationGracePeriodSeconds: 30
+      {{- if $.Values.nodes.separateMachines }}
+      affinity:
+        # Two nodes on one machine would fail together. Remove this on a test cluster with fewer than three machines.
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: {{ $labels }}
+      {{- end }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          # DoNotSchedule needs three zones, and leaves a pod pending if its volume shares a zone with that of another.
+          whenUnsatisfiable: {{ $.Values.nodes.zoneSpread }}
+          {{- if eq $.Values.nodes.zoneSpread "DoNotSchedule" }}
+          minDomains: 3
+          {{- end }}
+          labelSelector:
+            matchLabels: {{ $labels }}
+      containers:
+        - name: kvd
+          {{- include "coracle.container" $ | nindent 10 }}
+          {{- include "coracle.command" (list $ "login" "node") | nindent 10 }}
+          env:
+            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
+            - { name: KVD_CLUSTER_ID, valueFrom: { secretKeyRef: { name: coracle-nodes, key: cluster-id } } }
+            - { name: KVD_ID_FROM_HOSTNAME, value: "yes" }
+            - { name: KVD_PEERS, value: "{{ include "coracle.peers" 0 }}{{ if $shard }},{{ include "coracle.peers" $shard }}{{ end }}" }
+            {{- if $shard }}
+            - { name: KVD_NEW_SHARD, value: "yes" }
+            {{- end }}
+            - { name: KVD_DATA, value: /var/lib/coracle/data }
+            - { name: KVD_LISTEN, value: "*:7001" }
+            - { name: KVD_PEER_LISTEN, value: "*:7101" }
+            # Not the usual 7201, which was the HTTP port in release 0.4.0.
+            - { name: KVD_CLUSTER_LISTEN, value: "*:7202" }
+            - { name: KVD_HTTP, value: "*:7401" }
+            - { name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN)" }
+            - { name: KVD_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
+            - { name: KVD_TLS_CERT_FILE, value: /run/coracle/own/node.pem }
+            - { name: KVD_TLS_KEY_FILE, value: /run/coracle/own/node.pem }
+            # Not 'mutual': the kubelet's probes have no client certificate.
+            - { name: KVD_HTTP_TLS, value: required }
+            # The script 'restore' sets these two.
+            - { name: PAUSED, valueFrom: { configMapKeyRef: { name: {{ $name }}-paused, key: paused, optional: true } } }
+            - name: KVD_PEER_CERT_CLUSTER_ID
+              valueFrom: { secretKeyRef: { name: coracle-nodes, key: certificate-cluster-id, optional: true } }
+            # For 'kubectl exec POD -- kvctl'.
+            {{- include "coracle.login.env" "coracle-admin" | nindent 12 }}
+            {{- range $.Values.nodes.env }}
+            - {{ toJson . }}
+            {{- end }}
+          ports:
+            - { name: client, containerPort: 7001 }
+            - { name: peer, containerPort: 7101 }
+            - { name: cluster, containerPort: 7202 }
+            - { name: https, containerPort: 7401 }
+          # The node keeps serving until the service has stopped sending it connections. On SIGTERM, it transfers its leadership.
+          lifecycle:
+            preStop: { exec: { command: [sleep, "5"] } }
+          # A node that loads its data passes /health for as long as it advances. The hour is for releases up to 0.5.0, which don't.
+          startupProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /health }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 1800
+          # Not /ready: a restart does not help a node that lacks a quorum.
+          livenessProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /health }
+            periodSeconds: 10
+            timeoutSeconds: 5
+            failureThreshold: 6
+          readinessProbe:
+            httpGet: { scheme: HTTPS, port: https, path: /ready }
+            periodSeconds: 2
+            timeoutSeconds: 2
+            failureThreshold: 2
+          # kvd reads the memory limit from its cgroup. There is no CPU limit, because throttling delays Raft heartbeats.
+          resources:
+            {{- toYaml $.Values.nodes.resources | nindent 12 }}
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/coracle }
+            {{- include "coracle.login.mounts" . | nindent 12 }}
+        # All pods of a StatefulSet mount the same secrets, and a subPath mount is never updated. So this container, which
+        # opens no port, keeps copying the pod's own key to kvd.
+        - name: certificate
+          {{- include "coracle.container" $ | nindent 10 }}
+          {{- include "coracle.command" (list $ "certificate") | nindent 10 }}
+          env:
+            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          {{- include "coracle.shell.resources" . | nindent 10 }}
+          volumeMounts:
+            - { name: certificates, mountPath: /run/coracle/certificates, readOnly: true }
+            - { name: nodes, mountPath: /run/coracle/nodes, readOnly: true }
+            - { name: own, mountPath: /run/coracle/own }
+      volumes:
+        {{- include "coracle.login.volumes" "coracle-admin" | nindent 8 }}
+        - { name: nodes, secret: { secretName: coracle-nodes, defaultMode: 288 } }
+        - name: certificates
+          projected:
+            defaultMode: 288
+            sources:
+              {{- range include "coracle.pods" $shard | splitList " " }}
+              - secret:
+                  name: {{ . }}-tls
+                  optional: true
+                  items: [{ key: tls.crt, path: {{ . }}.crt }, { key: tls.key, path: {{ . }}.key }]
+              {{- end }}
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        {{- with $.Values.nodes.storageClass }}
+        storageClassName: {{ quote . }}
+        {{- end }}
+        resources:
+          requests: { storage: {{ $.Values.nodes.storage }} }
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: {{ $name }}
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: {{ $labels }}
+{{- end }}

@@ -1,0 +1,65 @@
+# Create the secrets first (docs/guides/containers.md). The objects have fixed names, so give each cluster its own namespace.
+
+# Required: the image that you built from packaging/Containerfile, with its tag.
+image: ""
+imagePullSecrets: []
+
+# Each shard is a StatefulSet of three nodes. Run 'kvctl shard add' after you raise this, and 'kvctl shard remove' BEFORE you lower it.
+shards: 1
+
+# These apply to all pods.
+nodeSelector: {}
+tolerations: []
+priorityClassName: ""
+
+nodes:
+  # kvd reads the memory limit from its cgroup. There is no CPU limit, because throttling delays Raft heartbeats.
+  resources:
+    requests: { cpu: "1", memory: 2Gi }
+    limits: { memory: 2Gi }
+  # Kubernetes can't change these two in an existing StatefulSet. An empty class is the default one.
+  storage: 10Gi
+  storageClass: ""
+  # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }.
+  env: []
+  # Set this to false on a test cluster with fewer than three machines.
+  separateMachines: true
+  # With DoNotSchedule, a pod stays pending rather than share a zone with another node of its shard.
+  zoneSpread: ScheduleAnyway
+
+backup:
+  every: 1h
+  keep: 24
+  # More options of 'kvctl snapshot schedule', such as [--keep-daily, "14"].
+  options: []
+  storage: 80Gi
+  storageClass: ""
+  # These two also apply to the Jobs. A restore needs 1.3 times the memory that one shard uses.
+  env: []
+  resources:
+    requests: { cpu: 100m, memory: 256Mi }
+    limits: { memory: 4Gi }
+
+# A Certificate for each pod. The issuer must accept URI names, and the secret coracle-client must contain its CA.
+certManager:
+  enabled: false
+  # The cluster id that the certificates name. Don't change it after a restore.
+  clusterId: ""
+  issuerRef: { kind: Issuer, name: coracle }
+
+# For the Prometheus Operator.
+podMonitor:
+  enabled: false
+  # The labels by which your Prometheus selects PodMonitors.
+  labels: {}
+
+networkPolicy:
+  enabled: false
+  # The pods that may connect to the client and cluster ports.
+  clients:
+    - namespaceSelector:
+        matchLabels: { coracle-client: "true" }
+  # The pods that may read the HTTP port.
+  monitoring:
+    - namespaceSelector:
+        matchLabels: { kubernetes.io/metadata.name: monitoring }
