@@ -2,6 +2,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: coracle
+# You can add network-policy.yaml and pod-monitor.yaml.
 resources: [services.yaml, nodes.yaml, shards.yaml, backup.yaml]
 images:
   - name: coracle

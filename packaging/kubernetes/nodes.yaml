@@ -1,3 +1,13 @@
+# Generated from the Helm chart by packaging/helm/render. You can edit a copy.
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  name: coracle
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
@@ -14,10 +24,10 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+      annotations: { kubectl.kubernetes.io/default-container: kvd }
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
         runAsUser: 7001
@@ -25,6 +35,7 @@ spec:
         fsGroup: 7001
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: { type: RuntimeDefault }
+      terminationGracePeriodSeconds: 30
       affinity:
         # Two nodes on one machine would fail together. Remove this on a test cluster with fewer than three machines.
         podAntiAffinity:
@@ -32,9 +43,44 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          # DoNotSchedule needs three zones, and leaves a pod pending if its volume shares a zone with that of another.
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
       containers:
         - name: kvd
           image: coracle
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+          command:
+            - sh
+            - -c
+            - |
+              set -eu
+              # Without the user's secret, as in a cluster from release 0.5.0, kvctl logs in as 'default'.
+              if [ -n "${KVCTL_USER:-}" ]; then login=user; else login=client; fi
+              ln -sf /run/coracle/$login/password /run/coracle/own/password
+              trap 'exit 0' TERM
+              if [ -n "${PAUSED:-}" ]; then echo "kvd is paused for a restore"; fi
+              until [ -z "${PAUSED:-}" ] && [ -e "$KVD_TLS_KEY_FILE" ]; do sleep 1; done
+              # These files give a new cluster its users. They don't change those of an existing one.
+              if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"; fi
+              if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
+              # kvd takes this shell's process id, and reloads its certificates on SIGHUP.
+              checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }
+              loaded=$(checksum)
+              while sleep 5; do
+                  current=$(checksum)
+                  if [ "$current" != "$loaded" ]; then kill -HUP $$$$; fi
+                  loaded=$current
+              done &
+              exec kvd --config /etc/coracle/kvd.conf "$@"
+            - sh
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
@@ -45,21 +91,31 @@ spec:
             - { name: KVD_DATA, value: /var/lib/coracle/data }
             - { name: KVD_LISTEN, value: "*:7001" }
             - { name: KVD_PEER_LISTEN, value: "*:7101" }
+            # Not the usual 7201, which was the HTTP port in release 0.4.0.
+            - { name: KVD_CLUSTER_LISTEN, value: "*:7202" }
             - { name: KVD_HTTP, value: "*:7401" }
             - { name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN)" }
-            - { name: KVD_REQUIREPASS_FILE, value: /run/coracle/client/password }
             - { name: KVD_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
-            - { name: KVD_TLS_CERT_FILE, value: "/run/coracle/nodes/$(POD).crt" }
-            - { name: KVD_TLS_KEY_FILE, value: "/run/coracle/nodes/$(POD).key" }
+            - { name: KVD_TLS_CERT_FILE, value: /run/coracle/own/node.pem }
+            - { name: KVD_TLS_KEY_FILE, value: /run/coracle/own/node.pem }
             # Not 'mutual': the kubelet's probes have no client certificate.
             - { name: KVD_HTTP_TLS, value: required }
+            # The script 'restore' sets these two.
+            - { name: PAUSED, valueFrom: { configMapKeyRef: { name: coracle-paused, key: paused, optional: true } } }
+            - name: KVD_PEER_CERT_CLUSTER_ID
+              valueFrom: { secretKeyRef: { name: coracle-nodes, key: certificate-cluster-id, optional: true } }
             # For 'kubectl exec POD -- kvctl'.
-            - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/client/password }
+            - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-admin, key: username, optional: true } } }
+            - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/own/password }
             - { name: KVCTL_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
           ports:
             - { name: client, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
+            - { name: cluster, containerPort: 7202 }
             - { name: https, containerPort: 7401 }
+          # The node keeps serving until the service has stopped sending it connections. On SIGTERM, it transfers its leadership.
+          lifecycle:
+            preStop: { exec: { command: [sleep, "5"] } }
           # A node that loads its data passes /health for as long as it advances. The hour is for releases up to 0.5.0, which don't.
           startupProbe:
             httpGet: { scheme: HTTPS, port: https, path: /health }
@@ -79,20 +135,76 @@ spec:
             failureThreshold: 2
           # kvd reads the memory limit from its cgroup. There is no CPU limit, because throttling delays Raft heartbeats.
           resources:
-            requests: { cpu: "1", memory: 2Gi }
-            limits: { memory: 2Gi }
+            limits:
+              memory: 2Gi
+            requests:
+              cpu: "1"
+              memory: 2Gi
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/coracle }
+            - { name: client, mountPath: /run/coracle/client, readOnly: true }
+            - { name: user, mountPath: /run/coracle/user, readOnly: true }
+            - { name: own, mountPath: /run/coracle/own }
+        # All pods of a StatefulSet mount the same secrets, and a subPath mount is never updated. So this container, which
+        # opens no port, keeps copying the pod's own key to kvd.
+        - name: certificate
+          image: coracle
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: { drop: [ALL] }
+          command:
+            - sh
+            - -c
+            - |
+              set -eu
+              trap 'exit 0' TERM
+              umask 077
+              cd /run/coracle
+              while true; do
+                  # Up to release 0.5.0, all certificates were in the secret coracle-nodes.
+                  if [ -s "certificates/$POD.crt" ]; then pair=certificates/$POD; else pair=nodes/$POD; fi
+                  # The key and the certificate share a file, so that one rename replaces both.
+                  if [ -s "$pair.crt" ] && { cat "$pair.key" && echo && cat "$pair.crt"; } >own/next.pem; then
+                      mv own/next.pem own/node.pem
+                  else
+                      echo "waiting for a certificate in the secret $POD-tls"
+                  fi
+                  sleep 5 &
+                  wait
+              done
+            - sh
+          env:
+            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+          resources:
+            requests: { cpu: 10m, memory: 16Mi }
+            limits: { memory: 128Mi }
           volumeMounts:
-            - { name: data, mountPath: /var/lib/coracle }
+            - { name: certificates, mountPath: /run/coracle/certificates, readOnly: true }
             - { name: nodes, mountPath: /run/coracle/nodes, readOnly: true }
-            - { name: client, mountPath: /run/coracle/client, readOnly: true }
+            - { name: own, mountPath: /run/coracle/own }
       volumes:
+        - { name: own, emptyDir: { medium: Memory } }
         # 288 is the mode 0440.
-        - { name: nodes, secret: { secretName: coracle-nodes, defaultMode: 288 } }
         - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
+        - { name: user, secret: { secretName: coracle-admin, defaultMode: 288, optional: true } }
+        - { name: nodes, secret: { secretName: coracle-nodes, defaultMode: 288 } }
+        - name: certificates
+          projected:
+            defaultMode: 288
+            sources:
+              - secret:
+                  name: coracle-0-tls
+                  optional: true
+                  items: [{ key: tls.crt, path: coracle-0.crt }, { key: tls.key, path: coracle-0.key }]
+              - secret:
+                  name: coracle-1-tls
+                  optional: true
+                  items: [{ key: tls.crt, path: coracle-1.crt }, { key: tls.key, path: coracle-1.key }]
+              - secret:
+                  name: coracle-2-tls
+                  optional: true
+                  items: [{ key: tls.crt, path: coracle-2.crt }, { key: tls.key, path: coracle-2.key }]
   volumeClaimTemplates:
     - metadata:
         name: data
@@ -100,12 +212,3 @@ spec:
         accessModes: [ReadWriteOnce]
         resources:
           requests: { storage: 10Gi }
----
-apiVersion: policy/v1
-kind: PodDisruptionBudget
-metadata:
-  name: coracle
-spec:
-  maxUnavailable: 1
-  selector:
-    matchLabels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }

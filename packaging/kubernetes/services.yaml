@@ -1,3 +1,4 @@
+# Generated from the Helm chart by packaging/helm/render. You can edit a copy.
 # A DNS name for each pod. Both services cover the nodes of all shards, whose name labels differ.
 apiVersion: v1
 kind: Service
@@ -11,7 +12,10 @@ spec:
   ports:
     - { name: client, port: 7001 }
     - { name: peer, port: 7101 }
-    - { name: https, port: 7401 }
+    - { name: cluster, port: 7202 }
+    - { name: https, port: 7401, targetPort: https }
+    # The HTTP port of release 0.4.0. The service is headless, so this serves only clients that look up its endpoints.
+    - { name: https-old, port: 7201, targetPort: https }
 ---
 # The address for applications. It leads to any ready node, because every node serves every command.
 apiVersion: v1
@@ -22,3 +26,4 @@ spec:
   selector: { app.kubernetes.io/component: node }
   ports:
     - { name: client, port: 6379, targetPort: client }
+    - { name: cluster, port: 7202, targetPort: cluster }
