@@ -1,17 +1,20 @@
-"""A stand-in for a container engine: each container is a process with its own network namespace, IP address and host name."""
+"""A stand-in for a container engine: each container is a process with its own mounts, process ids, IP address and host name."""
 
 import contextlib
 import os
+import shlex
+import signal
 import socket
 import struct
 import threading
 from pathlib import Path
 
-from harness import Process, run, shell
-from harness.guides import PATH
+from harness import BIN, Process, built, run, shell, until
 
 GATEWAY = "10.0.0.254"
-IMAGE_CONFIGURATION = "data {}\nlisten 0.0.0.0:7001\npeer-listen 0.0.0.0:7101\nsegment-bytes 1048576\n"
+IMAGE_CONFIGURATION = "data /var/lib/coracle\nlisten 0.0.0.0:7001\npeer-listen 0.0.0.0:7101\nsegment-bytes 1048576\n"
+# The image takes these directories from this machine.
+SYSTEM = ["/bin", "/dev", "/lib", "/lib64", "/opt", "/sbin", "/usr"]
 
 
 class Engine:
@@ -25,6 +28,11 @@ class Engine:
         shell(f"""echo nameserver {GATEWAY} >/run/resolv.conf; resolv=$(readlink -m /etc/resolv.conf)
             case $resolv in /run/*) mkdir -p "${{resolv%/*}}"; touch "$resolv";; esac
             mount --bind /run/resolv.conf "$resolv" """)
+        Path("image/etc/coracle").mkdir(parents=True)
+        Path("image/etc/coracle/kvd.conf").write_text(IMAGE_CONFIGURATION)
+        Path("image/etc/hosts").write_text("127.0.0.1 localhost\n")
+        shell("cp /etc/resolv.conf /etc/ld.so.cache image/etc")
+        built("kvd")
         self.dns = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
         self.dns.bind((GATEWAY, 53))
         self.is_closed = False
@@ -54,37 +62,54 @@ class Engine:
         header = query[:2] + struct.pack(">5H", 0x8580 if address else 0x8583, 1, bool(record), 0, 0)
         return header + query[12 : end + 5] + record
 
-    def start(self, hostname, words, environment, mounts):
-        """Starts a container. Without `words`, it runs the image's entry point."""
-        return Container(self.network, next(self.free_hosts), hostname, words, environment, mounts)
+    def start(self, hostname, words, environment, mounts, host=None, name=None):
+        """Without `words`, the container runs the image's entry point. The containers of a pod share a `host`."""
+        words = words or ["kvd", "--config", "/etc/coracle/kvd.conf"]
+        return Container(self.network, host or next(self.free_hosts), hostname, name or hostname, words, environment, mounts)
 
 
 class Container:
-    def __init__(self, network, host, hostname, words, environment, mounts):
-        self.network, self.host, self.ip, self.hostname, self.mounts = network, host, network.ip(host), hostname, mounts
-        self.environment = {name: self.outside(value) for name, value in environment.items()} | {"PATH": PATH}
-        for directory in mounts.values():
+    """Its first process has id 1, and only its `mounts` are writable. They map its paths to directories of the test."""
+
+    def __init__(self, network, host, hostname, name, words, environment, mounts):
+        self.ip, self.environment = network.ip(host), environment | {"PATH": "/image:/usr/sbin:/usr/bin:/sbin:/bin"}
+        image = {path: path for path in SYSTEM if os.path.exists(path)} | {"/etc": "image/etc", "/image": BIN}
+        root = Path(f"roots/{host}-{name}").absolute()
+        started = Path(f"{root}.started")
+        for inside, directory in (image | mounts | {"/proc": "/proc"}).items():
             os.makedirs(directory, exist_ok=True)
-        if not words:
-            Path(f"{hostname}.conf").write_text(IMAGE_CONFIGURATION.format(self.outside("/var/lib/coracle")))
-            words = ["kvd", "--config", f"{hostname}.conf"]
-        self.process = Process(*self.command(words), log=Path(f"{hostname}.log").absolute(), env=self.environment)
+            os.makedirs(f"{root}{inside}", exist_ok=True)
+        started.unlink(missing_ok=True)
+        table = [f"{root} {root} none bind,ro", f"proc {root}/proc proc defaults"]
+        for options, some in (("bind,ro", image), ("bind", mounts)):
+            table += [f"{os.path.realpath(directory)} {root}{inside} none {options}" for inside, directory in some.items()]
+        Path(f"{root}.fstab").write_text("\n".join(table) + "\n")
+        script = f"""hostname {hostname}; mount --no-mtab --all --fstab {root}.fstab
+            exec 3>{started} chroot {root} sh -c 'echo yes >&3; exec "$@" 3>&-' sh "$@" """
+        isolated = ["unshare", "--uts", "--mount", "--pid", "--kill-child", "sh", "-ec", script, "sh"]
+        self.process = Process(*network.prefix(host), *isolated, *words, log=Path(f"{name}.log").absolute(), env=self.environment)
+        until(f"{name} has started", lambda: self.process.poll() is not None or started.read_text())
+        assert started.read_text(), self.process.output()
+        self.pid = None
+        with contextlib.suppress(OSError, ValueError):
+            self.pid = int(Path(f"/proc/{self.process.pid}/task/{self.process.pid}/children").read_text())
 
-    def outside(self, word):
-        """Replaces a path in a volume with the directory that stands for that volume."""
-        for inside, directory in self.mounts.items():
-            if word == inside or word.startswith(inside + "/"):
-                return os.path.abspath(directory) + word[len(inside) :]
-        return word
+    def prefix(self):
+        """Put this before a command to run it in the container."""
+        variables = [f"{name}={value}" for name, value in self.environment.items()]
+        shared = ["--uts", "--net", "--mount", "--pid", "--root", "--wd"]
+        return ["nsenter", f"--target={self.pid}", *shared, "env", "-i", *variables]
 
-    def command(self, words):
-        named = ["unshare", "--uts", "sh", "-c", 'hostname "$0" && exec "$@"', self.hostname]
-        return [*self.network.prefix(self.host), *named, *map(self.outside, words)]
+    def write_launcher(self, path):
+        """A shell script that runs its arguments in the container."""
+        Path(path).write_text(f'exec {shlex.join(self.prefix())} "$@"\n')
 
     def execute(self, words, code=0):
-        return run(*self.command(words), code=code, env=self.environment)
+        return run(*self.prefix(), *words, code=code)
 
     def stop(self, seconds):
-        self.process.terminate()
-        assert self.process.wait(seconds) == 0, f"{self.hostname} did not exit cleanly"
-        self.network.cut(self.host)
+        """Returns the exit code."""
+        if self.process.poll() is None:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(self.pid, signal.SIGTERM)
+        return self.process.wait(seconds)

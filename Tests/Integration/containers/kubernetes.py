@@ -1,123 +1,185 @@
-"""A stand-in for Kubernetes, on top of `Engine`. It works in the current directory."""
+"""A real Kubernetes control plane in the test's private network, with a stand-in for the kubelets. It works in the current directory."""
 
+import contextlib
+import functools
 import http.client
-import re
+import json
+import os
+import secrets
 import shutil
 import ssl
+import threading
 from pathlib import Path
 
-import redis
-import yaml
-from harness import ROOT, block, until
+from harness import ROOT, Process, require, shell, until
+from harness.guides import PATH
+
+from .engine import GATEWAY
+from .kubelet import Kubelet
+
+TOOLS = ROOT / ".build/kubernetes/bin"
+MACHINES = {"a1": "a", "a2": "a", "a3": "a", "b1": "b", "c1": "c"}
+CONTROLLERS = """statefulset,deployment,replicaset,job,endpointslice,garbagecollector,serviceaccount,\
+persistentvolume-binder,pvc-protection"""
+
+# The API server passes these two commands on to a kubelet. Here they use the files that `Kubelet` writes.
+KUBECTL = """#!/bin/sh
+case " $* " in *" exec "* | *" logs "*) ;; *) exec {kubectl} "$@" ;; esac
+container=default
+while [ $# -gt 0 ]; do
+    case $1 in
+    -n | --namespace) shift ;;
+    --container) container=$2; shift ;;
+    exec | logs) command=$1 ;;
+    --stdin) has_input=yes ;;
+    --) shift; break ;;
+    *) pod=$1 ;;
+    esac
+    shift
+done
+[ $command = exec ] || exec cat "{directory}/$pod.$container.log"
+[ -n "$has_input" ] || exec </dev/null
+exec sh "{directory}/launchers/$pod.$container" "$@"
+"""
+
+
+def tool(name):
+    return shutil.which(name, path=TOOLS) or require(name, "run Tests/Integration/install --full")
+
+
+def tool_environment(directory):
+    """For `shell`. With their own home and configuration, helm and kubectl can't reach another cluster."""
+    directory = Path(directory).absolute()
+    (directory / "bin").mkdir()
+    (directory / "bin/helm").symlink_to(tool("helm"))
+    (directory / "bin/kubectl").write_text(KUBECTL.format(kubectl=tool("kubectl"), directory=directory))
+    (directory / "bin/kubectl").chmod(0o755)
+    unset = {name: "" for name in os.environ if name.startswith(("HELM_", "KUBERNETES_", "XDG_"))}
+    return unset | {"HOME": str(directory), "KUBECONFIG": str(directory / "kubeconfig"), "PATH": f"{directory}/bin:{PATH}"}
+
+
+class API:
+    def __init__(self, token):
+        self.headers = {"Authorization": f"Bearer {token}"}
+        self.context = ssl.create_default_context(cafile="control/apiserver.crt")
+
+    def open(self, method, path, body=None):
+        connection = http.client.HTTPSConnection(GATEWAY, 6443, context=self.context)
+        kind = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        connection.request(method, path, body and json.dumps(body), self.headers | {"Content-Type": kind, "Connection": "close"})
+        return connection.getresponse()
+
+    def ask(self, method, path, body=None):
+        """Returns None if the object is gone."""
+        with self.open(method, path, body) as response:
+            reply = json.load(response)
+        if response.status in (404, 409):
+            return None
+        assert response.status < 300, reply
+        return reply
+
+    def watch(self, path, changed=lambda _: None):
+        """Returns a dictionary of the objects by name, which stays current."""
+        objects, response = {}, self.open("GET", f"{path}?watch=true&resourceVersion=0&timeoutSeconds=86400")
+
+        def follow():
+            with response, contextlib.suppress(OSError, http.client.HTTPException):
+                for event in map(json.loads, response):
+                    assert event["type"] != "ERROR", event
+                    name = event["object"]["metadata"]["name"]
+                    if event["type"] == "DELETED":
+                        del objects[name]
+                    else:
+                        objects[name] = event["object"]
+                        changed(event["object"])
+
+        threading.Thread(target=follow, daemon=True).start()
+        return objects
 
 
 class Kubernetes:
-    """The part of the StatefulSet controller, the kubelet and the cluster's DNS that the manifests rely on."""
+    """Five machines in three zones, with local volumes. Pods run only in the namespace `coracle`."""
 
-    def __init__(self, engine):
-        shutil.copytree(ROOT / "packaging/kubernetes", ".", dirs_exist_ok=True)
-        self.engine, self.pods = engine, {}
-        self.apply()
-        self.secrets = dict(
-            re.findall(r"create secret generic (\S+) --from-file (\S+)", block("containers.md", "Start the cluster"))
+    def __init__(self, engine, cleanup):
+        self.engine, environment, token = engine, tool_environment("."), secrets.token_hex(16)
+        self.shell = functools.partial(shell, env=environment | {"IMAGE": "coracle:test"})
+        self.shell(f"""mkdir control; cd control; echo {token},admin,admin,system:masters >tokens
+            openssl ecparam -name prime256v1 -genkey -noout -out accounts.key""")
+        kubeconfig = {
+            "clusters": [
+                {
+                    "name": "test",
+                    "cluster": {"server": f"https://{GATEWAY}:6443", "certificate-authority": "control/apiserver.crt"},
+                }
+            ],
+            "users": [{"name": "test", "user": {"token": token}}],
+            "contexts": [{"name": "test", "context": {"cluster": "test", "user": "test"}}],
+            "current-context": "test",
+        }
+        Path("kubeconfig").touch(0o600)
+        Path("kubeconfig").write_text(json.dumps({"apiVersion": "v1", "kind": "Config"} | kubeconfig))
+
+        def start(name, options):
+            cleanup.enter_context(Process(tool(name), *options.split(), log=f"{name}.log", env=environment | {"GOGC": "400"}))
+
+        start("etcd", "--data-dir control/etcd --unsafe-no-fsync")
+        # The watch cache needs a newer etcd than some distributions have.
+        start(
+            "kube-apiserver",
+            f"""--etcd-servers http://127.0.0.1:2379 --bind-address {GATEWAY} --advertise-address {GATEWAY} --cert-dir control
+            --endpoint-reconciler-type none --token-auth-file control/tokens --service-cluster-ip-range 10.96.0.0/16
+            --watch-cache=false
+            --service-account-issuer test --service-account-key-file control/accounts.key --enable-priority-and-fairness=false
+            --service-account-signing-key-file control/accounts.key --disable-admission-plugins TaintNodesByCondition""",
         )
-        self.nodes = self.objects["StatefulSet", "coracle"]
-        self.container = self.nodes["template"]["spec"]["containers"][0]
-        self.names = [f"coracle-{ordinal}" for ordinal in range(self.nodes["replicas"])]
-        service = self.objects["Service", self.nodes["serviceName"]]
-        assert service["clusterIP"] == "None" and service["publishNotReadyAddresses"]
-        assert self.nodes["podManagementPolicy"] == "Parallel"
+        self.api = until("the API server has a certificate", lambda: API(token), seconds=180, every=0.2)
+        until("the API server is ready", lambda: self.api.open("GET", "/readyz").read() == b"ok", seconds=180, every=0.5)
+        common = "--kubeconfig kubeconfig --leader-elect=false --secure-port 0"
+        start("kube-controller-manager", f"{common} --controllers {CONTROLLERS}")
+        start("kube-scheduler", common)
+        self.add_machines()
+        self.kubelet = cleanup.enter_context(contextlib.closing(Kubelet(engine, self.api)))
 
-    def apply(self):
-        kustomization = yaml.safe_load(Path("kustomization.yaml").read_text())
-        self.namespace = kustomization["namespace"]
-        self.objects = {
-            (one["kind"], one["metadata"]["name"]): one["spec"]
-            for file in kustomization["resources"]
-            for one in yaml.safe_load_all(Path(file).read_text())
+    def add_machines(self):
+        default = {"storageclass.kubernetes.io/is-default-class": "true"}
+        storage = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
+        self.create("/apis/storage.k8s.io/v1/storageclasses", {"name": "local", "annotations": default}, **storage)
+        for machine, zone in MACHINES.items():
+            labels = {"kubernetes.io/hostname": machine, "topology.kubernetes.io/zone": zone}
+            # The machines of zone a are the largest, so the scheduler would prefer them.
+            capacity = {"cpu": "64", "memory": "256Gi"} if zone == "a" else {"cpu": "8", "memory": "32Gi"}
+            self.create("/api/v1/nodes", {"name": machine, "labels": labels}, status={"capacity": capacity | {"pods": "100"}})
+            here = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}]}
+            for name in (f"{machine}-{number}" for number in range(5)):
+                volume = {
+                    "storageClassName": "local",
+                    "capacity": {"storage": "100Gi"},
+                    "accessModes": ["ReadWriteOnce"],
+                    "local": {"path": os.path.abspath(f"volumes/{name}")},
+                    "nodeAffinity": {"required": {"nodeSelectorTerms": [here]}},
+                }
+                self.create("/api/v1/persistentvolumes", {"name": name}, spec=volume)
+
+    def create(self, path, metadata, **fields):
+        assert self.api.ask("POST", path, {"metadata": metadata, **fields})
+
+    def define(self, group, kind):
+        """Lets the API server store a custom resource, without checking its fields."""
+        schema = {"openAPIV3Schema": {"type": "object", "x-kubernetes-preserve-unknown-fields": True}}
+        names = {"kind": kind, "plural": f"{kind.lower()}s"}
+        versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
+        spec = {"group": group, "scope": "Namespaced", "names": names, "versions": versions}
+        self.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {"name": f"{names['plural']}.{group}"}, spec=spec)
+
+    def endpoints(self, service, port):
+        """The addresses to which a service's port leads, by pod."""
+        ports = self.api.ask("GET", f"/api/v1/namespaces/coracle/services/{service}")["spec"]["ports"]
+        name = next(one["name"] for one in ports if one["port"] == port)
+        path = f"/apis/discovery.k8s.io/v1/namespaces/coracle/endpointslices?labelSelector=kubernetes.io/service-name={service}"
+        return {
+            endpoint["targetRef"]["name"]: (endpoint["addresses"][0], target["port"])
+            for part in self.api.ask("GET", path)["items"]
+            for endpoint in part["endpoints"] or []
+            for target in part["ports"]
+            if target["name"] == name and endpoint["conditions"]["ready"]
         }
-        sets = {
-            name: spec["template"]["metadata"]["labels"] for (kind, name), spec in self.objects.items() if kind == "StatefulSet"
-        }
-        for name, labels in sets.items():
-            assert all(
-                self.objects["Service", service]["selector"].items() <= labels.items() for service in ("coracle", "coracle-nodes")
-            )
-            assert self.objects["PodDisruptionBudget", name]["selector"]["matchLabels"] == labels
-            assert list(sets.values()).count(labels) == 1, "each shard has its own disruption budget"
-
-    def start(self, name, workload):
-        pod, environment = workload["template"]["spec"], {}
-        container = pod["containers"][0]
-
-        def expand(text):
-            return re.sub(r"\$\((\w+)\)", lambda match: environment[match[1]], text)
-
-        for variable in container["env"]:
-            source = variable.get("valueFrom", {})
-            if secret := source.get("secretKeyRef"):
-                value = Path(self.secrets[secret["name"]], secret["key"]).read_text()
-            elif field := source.get("fieldRef"):
-                value = {"metadata.name": name, "metadata.namespace": self.namespace}[field["fieldPath"]]
-            else:
-                value = expand(variable["value"])
-            environment[variable["name"]] = value
-        secrets = {
-            volume["name"]: self.secrets[volume["secret"]["secretName"]] for volume in pod["volumes"] if "secret" in volume
-        }
-        mounts = {
-            mount["mountPath"]: secrets.get(mount["name"], f"{mount['name']}-{name}") for mount in container["volumeMounts"]
-        }
-        words = [expand(word) for word in container.get("command", []) + container.get("args", [])]
-        self.pods[name] = self.engine.start(name, words, environment, mounts)
-
-    def host(self, name):
-        return f"{name}.{self.nodes['serviceName']}.{self.namespace}.svc"
-
-    def publish(self, name):
-        self.engine.names[self.host(name)] = self.pods[name].ip
-
-    def probe(self, name, kind):
-        return self.probe_response(name, kind)[0] == 200
-
-    def probe_response(self, name, kind):
-        """Like the kubelet, it connects to the pod's IP address, verifies no certificate and presents none."""
-        assert self.pods[name].process.poll() is None, f"{name} has exited"
-        request = self.container[kind]["httpGet"]
-        assert request["scheme"] == "HTTPS"
-        port = next(port["containerPort"] for port in self.container["ports"] if port["name"] == request["port"])
-        context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-        connection = http.client.HTTPSConnection(
-            self.pods[name].ip, port, timeout=self.container[kind]["timeoutSeconds"], context=context
-        )
-        try:
-            connection.request("GET", request["path"])
-            response = connection.getresponse()
-            return response.status, response.read().decode()
-        except OSError as error:
-            return None, str(error)
-        finally:
-            connection.close()
-
-    def wait(self, name, kind):
-        until(f"{name} passes its {kind}", lambda: self.probe(name, kind), every=0.1)
-
-    def replace(self, name, loses_volume=False):
-        self.pods[name].stop(self.nodes["template"]["spec"]["terminationGracePeriodSeconds"])
-        if loses_volume:
-            shutil.rmtree(f"data-{name}")
-        self.start(name, self.nodes)
-        # Until here, DNS still has the old address, as a cache would.
-        self.wait(name, "startupProbe")
-        self.publish(name)
-        self.wait(name, "readinessProbe")
-
-    def client(self, host):
-        tls = {"ssl": True, "ssl_ca_certs": "client/ca.crt", "ssl_check_hostname": True}
-        options = {"socket_timeout": 20, "socket_connect_timeout": 1, "decode_responses": True, "protocol": 2, "retry": None}
-        return redis.Redis(host, 7001, password=Path("client/password").read_text(), **tls, **options)
-
-    def is_healthy(self):
-        name, words = re.search(r"exec (\S+) -- (.*)", block("containers.md", "Start the cluster", 1)).groups()
-        return self.pods[name].execute(words.split(), code=None).code == 0

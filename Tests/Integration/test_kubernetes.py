@@ -1,0 +1,484 @@
+"""The Helm chart and the Kustomize files in packaging/, with the commands of docs/guides/containers.md.
+
+The API server, the controllers and the scheduler are real. No kubelet, cert-manager, Prometheus Operator or network plugin runs.
+"""
+
+import contextlib
+import functools
+import os
+import re
+import shutil
+import socket
+import ssl
+import threading
+from pathlib import Path
+
+import pytest
+import redis
+import yaml
+from containers.engine import Engine
+from containers.kubelet import fetch
+from containers.kubernetes import MACHINES, Kubernetes, tool_environment
+from harness import ROOT, Namespaces, block, kvctl, run, shell, until
+
+pytestmark = pytest.mark.full
+
+guide = functools.partial(block, "containers.md")
+CHART, KUSTOMIZE = ROOT / "packaging/helm/coracle", ROOT / "packaging/kubernetes"
+RELEASES = {"0.4.0": "fcf4dfe2", "0.5.0": "303c14ab"}
+UPGRADE = "Upgrade from release 0.4.0 or 0.5.0"
+AUTHORITY = block("encryption.md", "Make certificates")
+SECRETS = guide("Create the secrets") + AUTHORITY + guide("Create the secrets", 1)
+CERTIFICATES = AUTHORITY + guide("Issue the certificates")
+RESTRICT = "kubectl label namespace coracle pod-security.kubernetes.io/{enforce,warn}=restricted\n"
+APPLY = guide("Start the cluster", 1).replace("apply", "apply --validate=strict --warnings-as-errors")
+NODES = [f"coracle-{ordinal}" for ordinal in range(3)]
+SHARD_1 = [f"coracle-shard-1-{ordinal}" for ordinal in range(10000, 10003)]
+
+
+# Rendering
+
+
+@pytest.fixture
+def tools(tmp_path):
+    """Runs a script that uses helm or kubectl without a cluster."""
+    return functools.partial(shell, env=tool_environment(tmp_path), cwd=tmp_path)
+
+
+def objects(text):
+    return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(text) if one}
+
+
+def render(tools, values, **options):
+    return tools(f"helm template coracle {CHART} --namespace coracle --set image=coracle {values}", **options)
+
+
+def test_kustomize_files_are_generated_from_the_chart(tools, tmp_path):
+    tools(f"mkdir generated; {CHART.parent}/render generated")
+    generated = {path.name: path.read_text() for path in (tmp_path / "generated").iterdir()}
+    written = {path.name: path.read_text() for path in KUSTOMIZE.glob("*.yaml") if path.stem not in ("kustomization", "shards")}
+    assert written == generated, "run packaging/helm/render"
+
+
+@pytest.mark.parametrize("shards", [1, 12])
+def test_kustomize_and_helm_deploy_the_same_objects(tools, shards):
+    tools(f"cp -r {KUSTOMIZE} copy; cd copy; ./shards {shards} >shards.yaml")
+    kustomized = objects(tools("kubectl kustomize copy"))
+    for one in kustomized.values():
+        assert one["metadata"].pop("namespace") == "coracle"
+    (image,) = yaml.safe_load((KUSTOMIZE / "kustomization.yaml").read_text())["images"]
+    assert kustomized == objects(render(tools, f"--set shards={shards},image={image['newName']}:{image['newTag']}"))
+
+
+@pytest.mark.parametrize(
+    ("values", "named"),
+    [("image=", "image"), ("shards=0", "shards"), ("nodes.storge=1Gi", "storge"), ("certManager.enabled=true", "clusterId")],
+)
+def test_chart_refuses_wrong_values(tools, values, named):
+    assert named in render(tools, f"--set {values}", code=1)
+
+
+def admitted(policy, namespace, labels):
+    """The ports of a node that a pod may use. `namespace` has the labels of its namespace, or is None for the cluster's own."""
+
+    def matches(peer):
+        if "namespaceSelector" in peer:
+            return peer["namespaceSelector"]["matchLabels"].items() <= (namespace or {}).items()
+        return namespace is None and peer["podSelector"]["matchLabels"].items() <= labels.items()
+
+    rules = [rule for rule in policy["spec"]["ingress"] if not rule.get("from") or any(map(matches, rule["from"]))]
+    return {port["port"] for rule in rules for port in rule["ports"]}
+
+
+def test_network_policy_admits_each_pod_only_to_its_ports(tools):
+    rendered = objects(render(tools, "--set shards=2,networkPolicy.enabled=true"))
+    policy = rendered["NetworkPolicy", "coracle"]
+    for (kind, _), one in rendered.items():
+        if kind in ("StatefulSet", "Deployment", "CronJob"):
+            labels = one["spec"].get("jobTemplate", one)["spec"]["template"]["metadata"]["labels"]
+            is_node = kind == "StatefulSet"
+            assert (policy["spec"]["podSelector"]["matchLabels"].items() <= labels.items()) == is_node
+            assert admitted(policy, None, labels) == ({"client", "peer"} if is_node else {"client"})
+    assert admitted(policy, {"coracle-client": "true"}, {}) == {"client", "cluster"}
+    assert admitted(policy, {"kubernetes.io/metadata.name": "monitoring"}, {}) == {"https"}
+    assert admitted(policy, {}, {"app.kubernetes.io/component": "node"}) == set()
+    closed = render(tools, "--set networkPolicy.enabled=true --set-json 'networkPolicy.clients=[],networkPolicy.monitoring=[]'")
+    assert admitted(objects(closed)["NetworkPolicy", "coracle"], {"coracle-client": "true"}, {}) == set()
+
+
+# Running
+
+
+class Deployment(Kubernetes):
+    """Coracle in a Kubernetes cluster, as its operator and its applications see it."""
+
+    def client(self, pod="coracle-0", port="client", kind=redis.Redis, **options):
+        secret = self.kubelet.secret("coracle-client")
+        login = {"username": secret.get("username", b"default").decode(), "password": secret["password"].decode()}
+        tls = {"ssl": True, "ssl_ca_data": secret["ca.crt"].decode(), "ssl_check_hostname": True}
+        common = {"socket_timeout": 20, "socket_connect_timeout": 1, "decode_responses": True, "protocol": 2}
+        retry = {"retry": None} if kind is redis.Redis else {}
+        return kind(host(pod), self.kubelet.pods[pod].address(port)[1], **login | tls | common | retry | options)
+
+    def kvctl(self, words, pod="coracle-0", **options):
+        return self.shell(f"kubectl -n coracle exec {pod} -- kvctl --server localhost:7001 {words}", **options)
+
+    def wait_until_healthy(self, pods=NODES):
+        def is_ready(name):
+            return name in self.kubelet.pods and self.kubelet.pods[name].is_ready
+
+        until("the pods are ready", lambda: all(map(is_ready, pods)), seconds=120, every=0.2)
+        until(
+            "all nodes are available", lambda: self.kvctl("health --all && echo passed", code=None).endswith("passed\n"), every=1
+        )
+
+    def wait_for_rollout(self):
+        self.shell("kubectl -n coracle rollout status statefulset/coracle")
+        self.wait_until_healthy()
+
+    def wait_for_backup(self, nodes):
+        """Waits for a complete snapshot from a new backup pod."""
+
+        def snapshots():
+            found = self.kubelet.claim("coracle-backups").glob("coracle/*/manifest")
+            return {path.parent for path in found if re.search(r"-\d+$", path.parent.name)}
+
+        before = snapshots()
+        self.shell("kubectl -n coracle delete pods --selector app.kubernetes.io/component=backup")
+        snapshot = max(until("a new backup exists", lambda: snapshots() - before, every=0.5))
+        assert len(list(snapshot.glob("*.part"))) == nodes
+        kvctl("snapshot", "verify", snapshot)
+        return f"/backups/coracle/{snapshot.name}"
+
+    def lose_volumes(self, pods):
+        claims = " ".join(f"data-{pod}" for pod in pods)
+        self.shell(f"kubectl -n coracle delete pvc {claims} --wait=false; kubectl -n coracle delete pods {' '.join(pods)}")
+
+    def wait_until_served(self, pods):
+        """Waits until each node presents the certificate in its secret."""
+        context = ssl.create_default_context(cafile="ca.crt")
+
+        def presented(pod):
+            with (
+                socket.create_connection(self.kubelet.pods[pod].address("client"), 5) as plain,
+                context.wrap_socket(plain, server_hostname="coracle.coracle.svc") as secure,
+            ):
+                return secure.getpeercert(binary_form=True)
+
+        def is_served(pod):
+            return presented(pod) == ssl.PEM_cert_to_DER_cert(self.kubelet.secret(f"{pod}-tls")["tls.crt"].decode())
+
+        until("the nodes have reloaded their certificates", lambda: all(map(is_served, pods)), every=0.5)
+
+    def assert_only_own_keys(self):
+        for name in NODES:
+            found = self.shell(
+                f"kubectl exec {name} -- sh -c 'grep -Rl \"PRIVATE KEY\" /run/coracle /proc/*/root/run/coracle || :'"
+            )
+            assert set(re.findall(r"/run/coracle/\S+\.(?:pem|key)$", found, re.MULTILINE)) <= {
+                "/run/coracle/own/node.pem",
+                "/run/coracle/own/next.pem",
+            }
+            own = self.shell(f"kubectl exec {name} -- cat /run/coracle/own/node.pem")
+            assert own.count("BEGIN PRIVATE KEY") == 1
+            assert self.kubelet.secret(f"{name}-tls")["tls.key"].decode() in own
+
+    def assert_default_is_disabled(self):
+        assert self.kvctl("acl whoami") == "admin\n"
+        assert self.client().acl_whoami() == "app"
+        with pytest.raises(redis.AuthenticationError):
+            self.client(username="default").get("count")
+
+    def assert_clean_exits(self):
+        for pod in self.kubelet.history:
+            if "subdomain" in pod.spec:
+                assert not pod.crashes and not any(pod.exit_codes.values()), (pod.name, pod.crashes, pod.exit_codes)
+
+
+def host(pod):
+    return f"{pod}.coracle-nodes.coracle.svc"
+
+
+@pytest.fixture
+def kubernetes(tmp_path, monkeypatch, cleanup):
+    monkeypatch.chdir(tmp_path)
+    engine = cleanup.enter_context(contextlib.closing(Engine(cleanup.enter_context(Namespaces(70)))))
+    shutil.copytree(KUSTOMIZE, ".", dirs_exist_ok=True)
+    shutil.copytree(CHART, "chart")
+    return Deployment(engine, cleanup)
+
+
+class Writer(threading.Thread):
+    """Increments a counter during a `with` block, and repeats a request on the next node if its own fails."""
+
+    def __init__(self, kubernetes):
+        super().__init__(daemon=True)
+        self.kubernetes, self.replies, self.refusals, self.is_stopping = kubernetes, [], [], threading.Event()
+
+    def __enter__(self):
+        self.start()
+        self.wait_for_progress()
+        return self
+
+    def __exit__(self, failure, *_):
+        try:
+            if not failure:
+                self.wait_for_progress()
+        finally:
+            self.is_stopping.set()
+            self.join(60)
+        if not failure:
+            assert not self.refusals, "the application was locked out"
+            assert self.replies == list(range(1, len(self.replies) + 1)), "a write was lost or repeated"
+            for name in NODES:
+                assert self.kubernetes.client(name).get("count") == str(len(self.replies))
+
+    def run(self):
+        while not self.is_stopping.wait(0.1):
+            for name in NODES:
+                try:
+                    with self.kubernetes.client(name) as client:
+                        while True:
+                            self.replies.append(
+                                client.execute_command("KV.ONCE", f"request-{len(self.replies)}", "INCR", "count")
+                            )
+                            if self.is_stopping.wait(0.1):
+                                return
+                except (redis.AuthenticationError, redis.exceptions.NoPermissionError) as error:
+                    self.refusals.append(error)
+                except (redis.RedisError, OSError):
+                    continue
+
+    def wait_for_progress(self):
+        count = len(self.replies)
+        until("the client writes", lambda: len(self.replies) > count + 3)
+
+
+def issue_certificates(kubernetes):
+    """Does what cert-manager would do with each Certificate."""
+    for one in kubernetes.api.ask("GET", "/apis/cert-manager.io/v1/namespaces/coracle/certificates")["items"]:
+        spec, name = one["spec"], one["spec"]["commonName"]
+        names = ",".join([f"URI:{uri}" for uri in spec["uris"]] + [f"DNS:{dns}" for dns in spec["dnsNames"]])
+        usages = ",".join(usage.replace(" auth", "Auth") for usage in spec["usages"] if usage.endswith(" auth"))
+        kubernetes.shell(f"""{AUTHORITY}
+            certificate {name} -addext subjectAltName={names} -addext extendedKeyUsage={usages} -addext keyUsage=digitalSignature
+            kubectl create secret tls {spec["secretName"]} --cert {name}.crt --key {name}.key --dry-run=client -o yaml |
+                kubectl -n coracle apply --server-side -f -""")
+
+
+def scrape(kubernetes):
+    """Does what Prometheus would do with the PodMonitor."""
+    spec = kubernetes.api.ask("GET", "/apis/monitoring.coreos.com/v1/namespaces/coracle/podmonitors/coracle")["spec"]
+    (endpoint,) = spec["podMetricsEndpoints"]
+    authority, name = endpoint["tlsConfig"]["ca"]["secret"], endpoint["tlsConfig"]["serverName"]
+    context = ssl.create_default_context(cadata=kubernetes.kubelet.secret(authority["name"])[authority["key"]].decode())
+    return {
+        pod.name: fetch(pod.address(endpoint["port"]), endpoint["path"], context, name)[1]
+        for pod in kubernetes.kubelet.pods.values()
+        if spec["selector"]["matchLabels"].items() <= pod.object["metadata"]["labels"].items()
+    }
+
+
+@pytest.mark.first
+def test_helm_chart_spreads_nodes_renews_certificates_and_survives_restarts(kubernetes):
+    pods = kubernetes.kubelet.pods
+    kubernetes.define("cert-manager.io", "Certificate")
+    kubernetes.define("monitoring.coreos.com", "PodMonitor")
+    kubernetes.shell(SECRETS + RESTRICT + "helm lint --strict chart --set image=$IMAGE")
+    kubernetes.kubelet.publishes_names = False
+    options = " --set={certManager,podMonitor,networkPolicy}.enabled=true"
+    output = kubernetes.shell(
+        f"{guide('Start the cluster').strip()}{options} --set-string certManager.clusterId=$(cat cluster-id)"
+    )
+    assert "Warning" not in output
+
+    # The pods start before their certificates exist, and before their names resolve.
+    until("the pods run", lambda: all(name in pods and pods[name].status for name in NODES))
+    issue_certificates(kubernetes)
+    until("a node has asked for a name that does not exist yet", lambda: host("coracle-0") in kubernetes.engine.missed)
+    for name in NODES:
+        until(f"{name} has started", lambda name=name: pods[name].has_started)
+        assert pods[name].probe("livenessProbe")[0] == 200
+        assert pods[name].probe("readinessProbe")[0] == 503, "a node without a quorum is not ready"
+    kubernetes.kubelet.publishes_names = True
+    kubernetes.wait_until_healthy()
+    kubernetes.shell(guide("Start the cluster", 2))
+
+    assert sorted(MACHINES[pods[name].spec["nodeName"]] for name in NODES) == ["a", "b", "c"]
+    kubernetes.assert_only_own_keys()
+    kubernetes.assert_default_is_disabled()
+    for port, target in ((6379, "client"), (7202, "cluster")):
+        assert kubernetes.endpoints("coracle", port) == {name: pods[name].address(target) for name in NODES}
+    assert {name for name, text in scrape(kubernetes).items() if "coracle_health" in text} == set(NODES)
+
+    with Writer(kubernetes):
+        started, connection = len(kubernetes.kubelet.history), kubernetes.client(single_connection_client=True)
+        number = connection.client_id()
+        issue_certificates(kubernetes)
+        kubernetes.wait_until_served(NODES)
+        assert (len(kubernetes.kubelet.history), connection.client_id()) == (started, number), "a renewal restarts nothing"
+
+        old = [pods[name] for name in NODES]
+        kubernetes.shell(guide("Restart or upgrade"))
+        kubernetes.wait_for_rollout()
+        assert all(pod.drain_seconds >= 5 for pod in old), "a node serves during preStop"
+        kubernetes.lose_volumes(["coracle-2"])
+        kubernetes.wait_until_healthy()
+    kubernetes.wait_for_backup(nodes=3)
+    until("the nodes know of the backup", lambda: kubernetes.client().info("coracle")["last_backup_timestamp_seconds"] > 0)
+
+    kubernetes.shell(guide("Add shards"))
+    issue_certificates(kubernetes)
+    wait_for_new_shard(kubernetes)
+    kubernetes.assert_clean_exits()
+    kubernetes.shell("helm -n coracle uninstall coracle")
+    claims = kubernetes.api.ask("GET", "/api/v1/namespaces/coracle/persistentvolumeclaims")["items"]
+    assert sum("deletionTimestamp" not in claim["metadata"] for claim in claims) == 7, "the data and the backups stay"
+
+
+def wait_for_new_shard(kubernetes):
+    # Any node fails the probe until it knows a leader, so wait for the reason that follows.
+    pods, waiting = kubernetes.kubelet.pods, (503, "not ready: its shard has not been added\n")
+    until(
+        "the new shard waits to be added",
+        lambda: all(name in pods and pods[name].probe("readinessProbe") == waiting for name in SHARD_1),
+        every=0.5,
+    )
+
+
+@pytest.mark.first
+def test_jobs_replace_a_shard_and_restore_the_cluster(kubernetes):
+    keys, pods = {f"key:{number}": str(number) for number in range(200)}, kubernetes.kubelet.pods
+
+    def stored(pod="coracle-0"):
+        return dict(zip(keys, kubernetes.client(pod).mget(keys), strict=True))
+
+    kubernetes.shell(SECRETS + RESTRICT + CERTIFICATES + APPLY)
+    kubernetes.wait_until_healthy()
+    kubernetes.client().mset(keys)
+    unsharded = kubernetes.wait_for_backup(nodes=3)
+    kubernetes.shell(CERTIFICATES.replace("SHARDS=1", "SHARDS=2") + guide("Add shards", 1))
+    wait_for_new_shard(kubernetes)
+    kubernetes.shell(guide("Add shards", 2).replace("add 1", "add --observe 0 1"))
+    kubernetes.wait_until_healthy(NODES + SHARD_1)
+    kubernetes.wait_until_served(NODES + SHARD_1)
+    with kubernetes.client(port="cluster", kind=redis.RedisCluster) as cluster:
+        assert len(cluster.get_primaries()) == 2
+        assert {key: cluster.get(key) for key in keys} == keys
+    kubernetes.wait_for_backup(nodes=6)
+
+    # Mistakes stop no node.
+    running = {name: pods[name] for name in NODES + SHARD_1}
+    assert "usage:" in kubernetes.shell("./restore shard one /backups/coracle", code=64)
+    assert "so it is not lost" in kubernetes.shell(guide("Replace a lost shard"), code=1)
+    output = kubernetes.shell("./restore cluster /backups/missing", code=1)
+    assert "/backups/missing" in output and "no node's data was changed" in output
+    assert all(pods[name] is pod and pod.is_ready for name, pod in running.items())
+
+    kubernetes.lose_volumes(SHARD_1)
+    output = kubernetes.shell("./restore shard 1 --dry-run /backups/coracle")
+    assert "this was a dry run" in output and "Still paused: coracle-shard-1" in output
+    kubernetes.shell(guide("Replace a lost shard"))
+    kubernetes.wait_until_healthy(NODES + SHARD_1)
+    assert stored(SHARD_1[0]) == keys
+    assert all(pods[name] is running[name] for name in NODES), "the other shard keeps running"
+
+    keys["later"] = "yes"
+    kubernetes.client().set("later", "yes")
+    kubernetes.wait_for_backup(nodes=6)
+    kubernetes.shell(guide("Restore a backup"))
+    kubernetes.wait_until_healthy(NODES + SHARD_1)
+    assert stored() == keys
+    assert kubernetes.kubelet.secret("coracle-nodes")["cluster-id"] != Path("cluster-id").read_bytes()
+    assert len(list(kubernetes.kubelet.claim("data-coracle-0").glob("old.*"))) == 1
+    assert not (kubernetes.kubelet.claim("coracle-backups") / ".job").exists()
+
+    # The certificates survive a second restore. The shard that this backup lacks starts empty.
+    kubernetes.shell(f"./restore cluster {unsharded}")
+    kubernetes.wait_until_healthy()
+    wait_for_new_shard(kubernetes)
+    assert stored() == keys | {"later": None}
+    kubernetes.wait_for_backup(nodes=3)
+    kubernetes.assert_clean_exits()
+
+
+VALUES = """
+imagePullSecrets: [{name: registry}]
+tolerations: [{key: dedicated, operator: Exists}]
+nodeSelector: {topology.kubernetes.io/zone: b}
+priorityClassName: system-cluster-critical
+nodes:
+  {separateMachines: false, storage: 20Gi, storageClass: local, env: [{name: KVD_TIMEOUT, value: "900"}]}
+backup:
+  {every: 15m, keep: 96, options: [--keep-daily, 14], storageClass: local, env: [{name: TZ, value: UTC}]}
+"""
+
+
+def test_chart_values_take_effect_and_an_interrupted_restore_can_be_given_up(kubernetes):
+    Path("values.yaml").write_text(VALUES)
+    kubernetes.shell(SECRETS + RESTRICT + CERTIFICATES + guide("Start the cluster").strip() + " --values values.yaml")
+    kubernetes.wait_until_healthy()
+    assert {kubernetes.kubelet.pods[name].spec["nodeName"] for name in NODES} == {"b1"}
+    assert kubernetes.kvctl("config get timeout").split() == ["timeout", "900"]
+    kubernetes.shell("""helm template coracle chart --set image=$IMAGE,nodes.zoneSpread=DoNotSchedule |
+        kubectl create --dry-run=server --validate=strict --warnings-as-errors --filename -""")
+
+    snapshot = kubernetes.wait_for_backup(nodes=3)
+    kubernetes.client().set("later", "yes")
+    # After this line, the script waits for the pods' preStop.
+    output = kubernetes.shell(f"""./restore cluster {snapshot} >restore.log 2>&1 &
+        until grep -qs 'coracle-paused created' restore.log; do kill -0 $!; sleep 0.5; done
+        kill $!; wait $! || cat restore.log""")
+    assert "Still paused: coracle." in output
+    kubernetes.shell("./restore resume")
+    kubernetes.wait_until_healthy()
+    assert kubernetes.client().get("later") == "yes"
+    kubernetes.wait_for_backup(nodes=3)
+
+
+def deploy_release(kubernetes, commit):
+    """Follows that release's guide. The programs are the current ones."""
+
+    def released(path):
+        return run("git", "show", f"{commit}:{path}", cwd=ROOT).stdout
+
+    for name in ("kustomization", "services", "nodes", "shards", "backup"):
+        Path(f"{name}.yaml").write_text(released(f"packaging/kubernetes/{name}.yaml"))
+    section = released("docs/guides/containers.md").split("### Create the secrets\n")[1]
+    scripts = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
+    last = next(index for index, script in enumerate(scripts) if "kubectl apply" in script)
+    authority = AUTHORITY if "node_certificate" in section else ""
+    kubernetes.shell(scripts[0] + authority + "".join(scripts[1 : last + 1]))
+    kubernetes.wait_until_healthy()
+
+
+@pytest.mark.first
+@pytest.mark.parametrize("release", RELEASES)
+def test_new_manifests_apply_over_a_release_without_locking_anyone_out(kubernetes, release):
+    deploy_release(kubernetes, RELEASES[release])
+    pods = kubernetes.kubelet.pods
+    assert "manifests of an earlier release" in kubernetes.shell(guide("Restore a backup"), code=1)
+    with Writer(kubernetes):
+        for path in KUSTOMIZE.iterdir():
+            if path.name != "kustomization.yaml":
+                shutil.copy(path, path.name)
+        kubernetes.shell(APPLY)
+        kubernetes.wait_for_rollout()
+        assert all("certificate" in pods[name].containers for name in NODES)
+        assert kubernetes.kvctl("acl whoami") == "default\n"
+        assert not kubernetes.api.ask("GET", "/apis/networking.k8s.io/v1/networkpolicies")["items"]
+        for port in (7201, 7401):
+            assert [fetch(address, "/ready")[0] for address in kubernetes.endpoints("coracle-nodes", port).values()] == [200] * 3
+        kubernetes.wait_for_backup(nodes=3)
+
+        kubernetes.shell(guide(UPGRADE) + guide("Create the secrets") + guide(UPGRADE, 1))
+        kubernetes.shell(guide("Restart or upgrade") + CERTIFICATES)
+        old = ",".join(f'"{name}": null' for name in os.listdir("nodes") if name != "cluster-id")
+        kubernetes.shell(f"""kubectl -n coracle patch secret coracle-nodes --patch '{{"data": {{{old}}}}}'""")
+        kubernetes.wait_for_rollout()
+        kubernetes.wait_until_served(NODES)
+        kubernetes.shell(guide(UPGRADE, 2))
+        kubernetes.assert_default_is_disabled()
+        kubernetes.assert_only_own_keys()
+        kubernetes.wait_for_backup(nodes=3)
+    kubernetes.assert_clean_exits()
