@@ -92,8 +92,8 @@ func fuzzer() -> Target {
     let target: Target = program(
         "kvfuzz", path: "Simulations/kvfuzz",
         [
-            "ArgumentParsing", "Base", "RESP", "HTTP", "Lua", "Consensus", "DistributedSnapshot", "Storage", "Structures",
-            "Database", "Compression", "Forms", "Harness",
+            "ArgumentParsing", "Base", "RESP", "HTTP", "JSON", "Lua", "Consensus", "DistributedSnapshot", "Storage",
+            "Structures", "Database", "Compression", "Forms", "Harness",
         ])
     if Context.environment["CORACLE_FUZZ_PARSERS_ONLY"] == "1" {
         target.exclude = ["DatabaseFuzz.swift", "FrameFuzz.swift", "StateFileFuzz.swift", "StateFuzz.swift"]
@@ -135,6 +135,7 @@ let package = Package(
         library("RESP", ["Base"], optimized),
         library("Consensus", ["Base"], optimized),
         library("Lua", ["Base"]),
+        library("JSON", ["Base", "RESP"]),
         library("Structures", ["Base", "RESP"]),
         library("Database", ["Base", "RESP", "Structures"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),

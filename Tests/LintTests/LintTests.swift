@@ -7,7 +7,7 @@ import Testing
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
-        "Commands", "Scripting", "Restoring", "Structures", "Health", "Compression",
+        "Commands", "Scripting", "Restoring", "Structures", "Health", "Compression", "JSON",
     ]
 
     /// What each module may import. Dependencies point down only.
@@ -22,6 +22,7 @@ import Testing
         "DistributedSnapshot": ["Base"],
         "HTTP": ["Base"],
         "Health": ["Base"],
+        "JSON": ["Base", "RESP"],
         "Lua": ["Base"],
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "Structures", "DistributedSnapshot", "HTTP", "Health", "Storage"],
