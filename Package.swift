@@ -218,6 +218,7 @@ let package = Package(
         tests("BaseTests", ["Base"]),
         tests("RESPTests", ["Base", "RESP"]),
         tests("HTTPTests", ["Base", "HTTP"]),
+        tests("JSONTests", ["Base", "RESP", "JSON"]),
         tests("HealthTests", ["Health"]),
         tests("ConsensusTests", ["Base", "Consensus"]),
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
