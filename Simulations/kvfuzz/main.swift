@@ -44,6 +44,8 @@ func fuzzTargets() -> [NamedFuzzTarget] {
         ("http", "The HTTP request parser.", { HTTPFuzz() }),
         ("snapshot", "The decoder of distributed snapshot messages.", { SnapshotFuzz() }),
         ("rdb", "The RDB reader used by RESTORE and import.", { RDBFuzz() }),
+        ("json", "The readers of JSON text, CBOR and stored JSON documents.", { JSONFuzz() }),
+        ("path", "JSON paths, their regular expressions, and the operations on their matches.", { PathFuzz() }),
         ("script", "The Lua engine and its libraries, with valid and corrupted programs.", { ScriptFuzz() }),
         ("log", "WAL recovery and the log inspector, with corrupted logs.", { LogFuzz() }),
         ("compressed", "The reader of compressed backup files, with corrupted files.", { CompressedFileFuzz() }),
