@@ -93,7 +93,9 @@ extension Raft {
             send(.preVoteResponse(granted: false), to: message.from)
         case .voteRequest:
             send(.voteResponse(granted: false), to: message.from)
-        case .append(let append):
+        case .append(var append):
+            // The response has the current term. The sender may lead that term after a restart, which resets its round numbers.
+            append.readRound = 0
             send(reject(append, hintIndex: .zero, hintTerm: .zero), to: message.from)
         case .heartbeat:
             send(.heartbeatResponse(readRound: 0), to: message.from)

@@ -134,6 +134,13 @@ import Testing
         expectEqual(member.appends(to: 2).map(\.readRound), [1])
     }
 
+    @Test func aRoundOfAnEarlierTermIsNotConfirmed() {
+        var member = Solo(term: 2)
+        member.receiveAppend(from: 2, term: 1, round: 9)
+        let outcome: Message.AppendResponse.Outcome = .rejected(previousIndex: .zero, hintIndex: .zero, hintTerm: .zero)
+        expectEqual(member.bodies(to: 2), [.appendResponse(.init(outcome: outcome, readRound: 0))])
+    }
+
     @Test func aFollowerConfirmsARoundWithoutWaitingForItsDisk() {
         var member = Solo(term: 1)
         member.receiveAppend(from: 2, term: 1, entries: [1], round: 9)
