@@ -194,6 +194,8 @@ final class StateInstaller: NodeComponent {
         context.statistics.keepCounts(ofReplaced: old)
         machine.takeLocalWatches(of: old, isTrusted: !replica.isDiverged)
         replica.replaceMachine(with: machine)
+        // A diverged node has no leader. This turn's proposal round may be over, and the next turn may lose the leader.
+        replica.trackLeader()
         adoptStateMachine()
         entries.stateFileInstalled(through: machine.appliedIndex)
         replica.sink.stateMachineReplaced(old)
