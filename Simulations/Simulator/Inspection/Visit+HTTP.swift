@@ -27,7 +27,8 @@ extension Visit {
         }
         let hasReason: Bool = mayRefuse || machine.isStopping || node.isRefusingCommands || world.options.changesMembers
         let mayBeStalled: Bool = uptime >= 5 && response.body.hasPrefix("not ready: it is stalled")
-        require(response.status == 503 && (hasReason || mayBeStalled), "the response is \(response)")
+        let isBusy: Bool = node.machine.isScriptSuspended && response.body.hasPrefix("not ready: it is running a long script")
+        require(response.status == 503 && (hasReason || mayBeStalled || isBusy), "the response is \(response)")
     }
 
     func takeReadiness() {
