@@ -15,7 +15,10 @@ struct KeyLookahead {
         // Without pipelining, a batch has only one or two items.
         if reader.items.remaining == 0 && !beginBatch() { return nil }
         var rest: ItemReader = reader.items
-        guard let (item, count) = CommandBatch.itemHeader(&rest), let nameBytes = rest.length() else { return nil }
+        // A wrong count ends at the reader's bounds below.
+        guard let (item, count) = CommandBatch.itemHeader(&rest, isWhole: false), let nameBytes = rest.length() else {
+            return nil
+        }
         let lengths: ItemReader = rest
         guard let keyBytes = count > 1 ? rest.length() : 0 else { return nil }
         var (total, index): (Int, Int) = (nameBytes &+ keyBytes, 2)
@@ -28,7 +31,8 @@ struct KeyLookahead {
         if count > 3 && scriptCalls.matches(bytes.slice(0, nameBytes)) {
             return (item.database, KeyLookahead.thirdArgument(of: bytes.dropFirst(nameBytes), lengths))
         }
-        return (item.database, bytes.slice(nameBytes, keyBytes))
+        // `total` includes both lengths.
+        return (item.database, ByteView(start: bytes.start + nameBytes, count: keyBytes))
     }
 
     @inline(never)
