@@ -161,7 +161,8 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "the script was stopped...", "node ... uses ... Its earlier writes stay.", executed: .partly,
                 cause: "A script ran out of memory.",
-                advice: "Retry only if the script is safe to repeat.")
+                advice: "Retry only if the script is safe to repeat. If it used an undeclared key in a sharded cluster, "
+                    + "[declare or pin its keys](../guides/scaling.md#repairing-a-refused-script) first.")
 
         // MARK: authentication and permissions
         case .noAuthentication:

@@ -190,7 +190,7 @@ extension InfoSection {
             .counter("polls", "Writes that were tried on the read path, because they probably change nothing.") {
                 $0.statistics.polls
             },
-            .counter("poll_misses", "Those of them that then needed the log.") { $0.statistics.pollMisses },
+            .counter("poll_misses", "Polls that then went through the log.") { $0.statistics.pollMisses },
             .counter("proposals_forwarded", "Commands forwarded to the leader.") { $0.statistics.proposalsForwarded },
             .gauge("proposals_waiting_bytes", "Bytes of commands proposed but not yet applied.") {
                 $0.node.proposer.queue.bytes
