@@ -26,6 +26,8 @@ struct KeyPrefetcher: ~Copyable {
     private let addresses: UnsafeMutablePointer<UnsafeRawPointer> = .allocate(capacity: KeyPrefetcher.depth)
     private var count: Int = 0
 
+    init() { addresses.initialize(repeating: UnsafeRawPointer(searches), count: KeyPrefetcher.depth) }
+
     deinit {
         searches.deallocate()
         addresses.deallocate()
@@ -47,7 +49,7 @@ struct KeyPrefetcher: ~Copyable {
     /// The first stage: requests the slots of the added keys.
     @inline(__always)
     func requestSlots() {
-        for slot in UnsafeBufferPointer(start: addresses, count: count) {
+        forEachAddress(count: count) { (slot: UnsafeRawPointer) in
             prefetch(slot, lines: 1)
             prefetch(slot + 8 * (Subtable.nearSlots - 1), lines: 1)
         }
@@ -65,11 +67,21 @@ struct KeyPrefetcher: ~Copyable {
             found &+= 1
         }
         count = 0
-        for entry in UnsafeBufferPointer(start: addresses, count: found) {
+        forEachAddress(count: found) { (entry: UnsafeRawPointer) in
             // The first 104 bytes of an allocation that is aligned to 8: two or three lines.
             prefetch(entry, lines: 2)
             prefetch(entry + 96, lines: 1)
         }
+    }
+
+    /// Rounds `count` up to whole steps, which need no loop. Requesting an old address again is harmless.
+    @inline(__always)
+    private func forEachAddress(count: Int, _ request: (UnsafeRawPointer) -> Void) {
+        let addresses: UnsafeMutablePointer<UnsafeRawPointer> = addresses
+        if count == 0 { return }
+        for index in 0..<KeyPrefetcher.step { request(addresses[index]) }
+        if count <= KeyPrefetcher.step { return }
+        for index in KeyPrefetcher.step..<KeyPrefetcher.depth { request(addresses[index]) }
     }
 }
 
