@@ -33,6 +33,8 @@ final class DiskSpace: NodeComponent {
     private var checkAt: Instant?
     /// `WriteAheadLog.writtenBytes` at the last measurement.
     private var writtenAtMeasurement: Int = 0
+    /// `WriteAheadLog.diskBytes` at the last measurement.
+    private var logBytesAtMeasurement: Int = 0
     /// `WriteAheadLog.writtenBytes` when the log ran out of segments; nil while it has one.
     private var writtenAtStall: Int?
     private var hasLoggedExhaustion: Bool = false
@@ -56,6 +58,7 @@ final class DiskSpace: NodeComponent {
     /// Takes the driver's measurement of free space. There are several per second.
     func measured(free: UInt64, fileSystem: UInt64) {
         (own.free, own.fileSystem) = (free + UInt64(archive.noteMeasurement()), fileSystem)
+        logBytesAtMeasurement = disk.log.diskBytes
         let segmentBytes: Int = context.options.log.segmentBytes
         // Writes before the next measurement need space both in the log and in the state file.
         let growth: Int = disk.log.writtenBytes - writtenAtMeasurement
@@ -157,9 +160,14 @@ final class DiskSpace: NodeComponent {
         return own.level != .sufficient
     }
 
+    /// The free space without the segments that were created since it was measured. Otherwise each evaluation would give the log the
+    /// same space again, and a log that fills the disk can't write the records that compact it.
+    private var remainingBytes: UInt64 { own.free - min(own.free, UInt64(max(0, disk.log.diskBytes - logBytesAtMeasurement))) }
+
     /// Recomputes this node's disk space level, and which writes are refused.
     func evaluate() {
         let (before, shared, log) = (own.level, reserve(on: own), disk.log)
+        let remaining: UInt64 = remainingBytes
         // With enough space, the log asks for the segment that it lacks at the end of this turn.
         let isOutOfSegments: Bool = log.isOutOfSegments && (before != .sufficient || lacksSegment)
         // Another attempt to create a segment does not end a stall until it has succeeded.
@@ -171,18 +179,18 @@ final class DiskSpace: NodeComponent {
         } else {
             // Hysteresis: a disk that was low needs 25 % more than the reserve to count as sufficient again.
             let wanted: UInt64 = before == .sufficient ? shared : shared + shared / 4
-            own.level = own.fileSystem != 0 && own.free < wanted || lacksSegment ? .low : .sufficient
+            own.level = own.fileSystem != 0 && remaining < wanted || lacksSegment ? .low : .sufficient
         }
         log.keepsFewSpares = own.level != .sufficient
         // The log must not take the space of the next state file. If that file does not fit anyway, the log may have the rest, so that
         // clients can delete data.
-        let free: Int = Int(clamping: own.free)
+        let free: Int = Int(clamping: remaining)
         let forLog: Int = free >= replica.usedMemory - store.writingBytes ? max(0, free - stateFileReserve) : free
         log.segmentsAllowed = own.level == .sufficient || own.fileSystem == 0 ? nil : forLog / context.options.log.segmentBytes
         if own.level != before {
             checkAt = checkAt ?? context.now.instant
             context.isTurnWanted = true
-            let numbers: String = "\(own.free >> 20) MiB are free, the reserve is \((shared >> 20) + 1) MiB, and \(usageText)"
+            let numbers: String = "\(remaining >> 20) MiB are free, the reserve is \((shared >> 20) + 1) MiB, and \(usageText)"
             if own.level == .sufficient {
                 hasLoggedExhaustion = false
                 context.log(.notice, "the disk has enough free space again: \(numbers)")

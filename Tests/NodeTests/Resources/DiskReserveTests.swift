@@ -108,6 +108,18 @@ import Testing
         expectEqual(allowed, [nil, 2, 1, 0, (used - 1) >> 16])
     }
 
+    @Test func newSegmentsCountBeforeTheNextMeasurement() throws {
+        let console = try Console { $0.log.segmentBytes = 1 << 16 }
+        let (space, log) = (console.node.components.replication.space, console.node.components.replication.disk.log)
+        let before: Int = log.diskBytes
+        console.report(.diskSpace(free: 8 << 16, fileSystem: 1))
+        for number in 0..<20 { console.ask("DEL k\(number)") }
+        let allowed: Int = try #require(log.segmentsAllowed)
+        space.evaluate()
+        #expect(log.diskBytes > before && allowed < 7)
+        expectEqual(log.segmentsAllowed, allowed)
+    }
+
     @Test func aNodeThatCannotCreateItsFirstSegmentExits() throws {
         let bench = try Bench()
         bench.context.lifecycle.isIncarnationDurable = false
