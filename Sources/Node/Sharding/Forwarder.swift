@@ -26,6 +26,8 @@ final class Forwarder: NodeComponent {
 
     /// Follows a change of the cluster's shards. Returns whether one has been removed.
     func followTopology() -> Bool {
+        // Reads that waited for this entry are served before the end of the turn.
+        if replica.shardState?.record.status == .left { closeClientsOfRemovedShard() }
         let removed: [ShardSession] = shards.followTopology()
         for session in removed {
             session.detach()

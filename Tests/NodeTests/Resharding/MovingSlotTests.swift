@@ -1,6 +1,6 @@
-import Node
 import Testing
 
+@testable import Node
 @testable import TestSupport
 
 /// KV.SHARD, and commands for the slot of `c` while it moves from shard 1 to shard 2. The key `g` stays in shard 1.
@@ -140,5 +140,27 @@ import Testing
             watchers.expect("\(client)> MULTI\r\nGET b\r\nEXEC => +OK +QUEUED \(reply)")
             watchers.expect("\(client)> MULTI\r\nGET a\r\nEXEC => +OK +QUEUED [nil]")
         }
+    }
+
+    @Test func removedShardServesNoReadInTheTurnOfItsRemoval() throws {
+        let cluster: MiniCluster = try .serving(shards: 2, nodes: 3)
+        cluster.skip(milliseconds: 1_500)
+        let leader: Int = try #require(
+            (3..<6).first { cluster.machines[$0].node?.components.replication.replica.canServe == true })
+        let follower: Int = leader == 3 ? 4 : 3
+        let (admin, reader) = (Console(cluster, on: leader), Console(cluster, on: follower))
+        admin.expect("KV.SHARD MOVE 8192-16383 0 => :…")
+        cluster.skip(milliseconds: 200)
+        cluster.paused = [follower]
+        admin.ask("KV.SHARD REMOVE", expectsReply: false)
+        cluster.run(milliseconds: 40)
+        // The follower gets its read index together with the commit of the removal.
+        cluster.paused = [leader]
+        reader.expect("ACL DRYRUN default PING =>")
+        cluster.paused = [follower]
+        cluster.run(milliseconds: 20)
+        cluster.paused = []
+        cluster.run(milliseconds: 20)
+        reader.expect("=> (closed)")
     }
 }
