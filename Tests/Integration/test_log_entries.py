@@ -19,8 +19,8 @@ UNCHANGING = {
 }
 # Valkey's syncs for one job.
 JOBS = {"rq": 15, "celery": 4.4, "bullmq": 4}
-BLOCKING_ADDS_ONE = pytest.mark.xfail(
-    reason="a worker that blocks takes an entry, which makes 5 for a job",
+TAKES_MORE = pytest.mark.xfail(
+    reason="a job takes 7: blocking takes one, and so do two runs of a script that find no job",
     raises=AssertionError,
 )
 
@@ -95,7 +95,7 @@ def test_a_large_value_takes_three_syncs(new_cluster):
 
 @pytest.mark.full
 @pytest.mark.parametrize(
-    "library", ["rq", "celery", pytest.param("bullmq", marks=BLOCKING_ADDS_ONE)]
+    "library", ["rq", "celery", pytest.param("bullmq", marks=TAKES_MORE)]
 )
 def test_a_job_takes_about_as_many_entries_as_valkey_syncs(cluster, library):
     program = Path(__file__).parent / "workloads" / "single_jobs.py"
