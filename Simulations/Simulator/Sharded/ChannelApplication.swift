@@ -20,6 +20,9 @@ final class ChannelApplication: Application {
         var received: [String] = []
         /// A gap has interrupted it, and another `Subscription` continues it.
         var isInterrupted: Bool = false
+        var client: Int?
+        /// `Machine.generation` of its node.
+        var generation: UInt64?
     }
 
     private static let plainChannel: String = "plain"
@@ -60,7 +63,10 @@ final class ChannelApplication: Application {
             send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
                 guard let reply else { return }
                 if reply.texts != [words[0].lowercased(), words[1]] { throw unexpected(reply, to: words[0]) }
-                subscriptions.append(Subscription(channel: words[1], link: link, since: numbers.count, lag: lag(of: link)))
+                subscriptions.append(
+                    Subscription(
+                        channel: words[1], link: link, since: numbers.count, lag: lag(of: link), client: client.index,
+                        generation: link.machines[1].map { machines[$0].generation }))
             }
         }
     }
@@ -107,11 +113,22 @@ final class ChannelApplication: Application {
         else { return false }
         let last: Subscription = subscriptions[place]
         if !options.movesSlots || !last.channel.hasPrefix("local") {
-            return last.received.isEmpty && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
+            return (last.received.isEmpty || mayReplayLate(place)) && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
         }
         subscriptions[place].isInterrupted = true
         subscriptions.append(Subscription(channel: last.channel, link: last.link, since: last.since, lag: last.lag))
         return last.received.allSatisfy { numbers[$0] ?? 0 < last.since }
+    }
+
+    /// If the node of a named client's previous subscription has crashed, its departure may be logged after the new subscription.
+    /// The replay, and so its gap, then follows newer messages.
+    private func mayReplayLate(_ place: Int) -> Bool {
+        let current: Subscription = subscriptions[place]
+        guard current.link.isNamed, current.client != nil,
+            let previous = subscriptions[..<place].last(where: { $0.client == current.client && $0.channel == current.channel }),
+            let machine = previous.link.machines[1]
+        else { return false }
+        return machines[machine].node == nil || machines[machine].generation != previous.generation
     }
 
     /// A node that installs a state file sends the missed messages from the history. If time has jumped, they may have expired.
