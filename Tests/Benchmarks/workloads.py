@@ -30,7 +30,7 @@ from harness import Connection, Ports, ReplyError, require, run
 from support import cpu_seconds, directory_on_disk, own_cpu_seconds, running_cluster, running_redis
 from support.load_clients import LoadClients, encoded_fill
 from support.loads import LOADS, Load
-from support.pages import workload_summary
+from support.pages import workloads as workload_summary
 
 # The heading, the field and the format of each column.
 COLUMNS: list[tuple[str, str, str]] = [

@@ -71,7 +71,7 @@ def throughput(lines: list[dict]) -> str:
     )
 
 
-def workload_summary(lines: list[dict]) -> str:
+def workloads(lines: list[dict]) -> str:
     def row(text: str, field: str, pick: Callable) -> list[str]:
         worst: dict = pick(lines, key=lambda line: line[field])
         return [text, f"{geometric_mean(line[field] for line in lines):.2f}", f"{worst[field]:.2f} (`{worst['load']}`)"]
@@ -83,15 +83,6 @@ def workload_summary(lines: list[dict]) -> str:
             row("Leader's CPU time per operation (lower is better)", "cpuRatio", max),
         ],
     )
-
-
-def workloads(lines: list[dict]) -> str:
-    def row(line: dict) -> list[str]:
-        ratios = (f"{line[field]:.2f}" for field in ("throughputRatio", "cpuRatio"))
-        return [f"`{line['load']}`", number(line["perSecond"]), *ratios, number(line["leaderMicroseconds"])]
-
-    heads = ["Load", "Operations/s", "Throughput ratio", "CPU ratio", "Leader's CPU, µs per operation"]
-    return f"{workload_summary(lines)}\n\n{table(heads, map(row, lines))}"
 
 
 def sharding(lines: list[dict]) -> str:
@@ -174,7 +165,7 @@ def readme_workloads(run: dict, lines: list[dict]) -> str:
     return f"""\
 Caches, collections, queues, locks, rate limits and pub/sub, measured the same way at commit {run["commit"]}:
 
-{workload_summary(lines)}"""
+{workloads(lines)}"""
 
 
 def block_pattern(name: str) -> re.Pattern:
