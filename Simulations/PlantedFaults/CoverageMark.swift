@@ -42,6 +42,7 @@ package struct CoverageMark: Sendable {
         // Storage.
         .init("segmentsLetGo", "Segments are released."),
         .init("frameWithoutSegment", "A frame waits for a segment."),
+        .init("compactionOvertakesEntry", "On a nearly full disk, a compaction is written before a pending entry."),
         .init("tornFrame", "Recovery cuts off a torn frame."),
         .init("crashWhileRecycling", "A crash happened between releasing a segment and recycling it."),
         .init("crashWhileCreating", "A crash left a partly created segment."),

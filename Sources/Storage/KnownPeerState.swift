@@ -95,26 +95,30 @@ extension WriteAheadLog {
     /// Appends whether this node lost data and is resyncing.
     package func append(isResyncing: Bool) {
         if self.isResyncing == isResyncing { return }
+        let before: UInt64 = resyncFlags
         self.isResyncing = isResyncing
-        appendResyncFlags()
+        appendResyncFlags(replacing: before)
         if isResyncing { acknowledge(.resyncState) }
     }
 
     /// Appends whether this node's state has diverged and was not replaced yet.
     package func append(isDiverged: Bool) {
         if self.isDiverged == isDiverged { return }
+        let before: UInt64 = resyncFlags
         self.isDiverged = isDiverged
-        appendResyncFlags()
+        appendResyncFlags(replacing: before)
     }
 
-    private func appendResyncFlags() {
-        let flags = (isResyncing ? LogFormat.resyncingFlag : 0) | (isDiverged ? LogFormat.divergedFlag : 0)
-        appendRecord(RecordHeader(type: .standing, index: flags))
+    var resyncFlags: UInt64 { (isResyncing ? LogFormat.resyncingFlag : 0) | (isDiverged ? LogFormat.divergedFlag : 0) }
+
+    func appendResyncFlags(replacing before: UInt64) {
+        appendRecord(RecordHeader(type: .standing, index: resyncFlags))
+        building?.replacedFlags |= before
     }
 
-    /// Appends the peer states and flags again, before the segments that hold them are removed.
-    func rewritePeerStates() {
+    /// Appends the peer states and `flags`, before the segments that hold the earlier records are removed.
+    func rewritePeerStates(flags: UInt64) {
         for knownState in knownPeers { append(record: knownState) }
-        if isResyncing || isDiverged { appendResyncFlags() }
+        if flags != 0 { appendRecord(RecordHeader(type: .standing, index: flags)) }
     }
 }

@@ -29,6 +29,8 @@ final class PendingFrame {
     var durable: [WriteAheadLog.Durable] = []
     /// Segments that are no longer needed when the frame is durable, oldest first.
     var retiredSegments: [LogSegment] = []
+    /// The flags that the frame's `standing` records replace. They hold until the frame is durable.
+    var replacedFlags: UInt64 = 0
 
     /// - Parameter capacity: the block's initial size in bytes. It grows as needed.
     init(capacity: Int, secret: LogSecret) {
@@ -49,6 +51,7 @@ final class PendingFrame {
         self.sequence = sequence
         recordCount = 0
         recordsChecksum = 0
+        replacedFlags = 0
         entries.clear()
         durable.clear()
         retiredSegments.clear()

@@ -51,16 +51,90 @@ extension WriteAheadLog {
         for slot in groups.indices {
             if let state = groups[slot].hardState { appendHardState(state, slot: slot) }
             if groups[slot].base > .zero { appendBase(slot: slot) }
-            if groups[slot].commitHint > .zero {
-                appendRecord(RecordHeader(type: .commitHint, group: groups[slot].group, index: groups[slot].commitHint.rawValue))
+            if groups[slot].commitHint > .zero { appendCommitHint(slot: slot) }
+        }
+        appendTrimmed(retiring: Array(free), flags: resyncFlags)
+        if keepsFewSpares { moveCompactionToFront() }
+    }
+
+    private func appendCommitHint(slot: Int) {
+        appendRecord(RecordHeader(type: .commitHint, group: groups[slot].group, index: groups[slot].commitHint.rawValue))
+    }
+
+    /// Appends the node's own records, and then the one that releases `retired`.
+    private func appendTrimmed(retiring retired: [LogSegment], flags: UInt64) {
+        if let incarnation { appendRecord(RecordHeader(type: .incarnation, index: incarnation.rawValue)) }
+        rewritePeerStates(flags: flags)
+        appendRecord(RecordHeader(type: .trimmed, index: segments[0].firstSequence))
+        building?.retiredSegments.append(contentsOf: retired)
+    }
+}
+
+// On a full disk, the entries that wait before a compaction may need the space that it frees. So the compaction overtakes them.
+
+extension WriteAheadLog {
+    /// Whether a frame that is not being written yet releases segments.
+    var isCompactionPending: Bool {
+        building?.retiredSegments.isEmpty == false || waiting.contains { !$0.retiredSegments.isEmpty }
+    }
+
+    /// Replaces the pending frames by a small one that compacts the log, and others with the pending entries.
+    ///
+    /// It is safe to make a hard state, an incarnation, a peer's state or a warning flag durable early. A commit hint or a cleared
+    /// flag depends on the entries before it, and so comes last.
+    func moveCompactionToFront() {
+        closeBuilding()
+        var frames: [PendingFrame] = waiting.reversed()
+        let (wasSealed, flags) = (endsInSeal, frames.reduce(resyncFlags) { $0 | $1.replacedFlags })
+        nextSequence = waiting[0].sequence
+        let retired: [LogSegment] = waiting.flatMap(\.retiredSegments)
+        waiting = []
+
+        for slot in groups.indices {
+            let log: GroupLog = groups[slot]
+            if let state = log.hardState { appendHardState(state, slot: slot) }
+            if log.locations.isEmpty && writing?.frame.entries.contains(where: { $0.group == log.group }) != true {
+                // The written entries after the base, if any, were replaced or discarded by pending records.
+                appendRecord(
+                    RecordHeader(type: .restart, group: log.group, index: log.base.rawValue, term: log.baseTerm.rawValue))
+            } else if log.base > .zero {
+                appendBase(slot: slot)
             }
         }
-        if let incarnation {
-            appendRecord(RecordHeader(type: .incarnation, index: incarnation.rawValue))
+        appendTrimmed(retiring: retired, flags: flags)
+        closeBuilding()
+
+        // Events keep their place, so that further compactions can follow. An entry that was dropped is never written, so the
+        // events after it wait for the entries that replace it.
+        var (events, isComplete): ([Durable], Bool) = ([], true)
+        while let frame = frames.popLast() {
+            isComplete = appendRemainingEntries(of: frame) && isComplete
+            if isComplete { lastPendingFrame.durable += frame.durable } else { events += frame.durable }
         }
-        rewritePeerStates()
-        appendRecord(RecordHeader(type: .trimmed, index: segments[0].firstSequence))
-        building?.retiredSegments.append(contentsOf: free)
+        for slot in groups.indices where groups[slot].commitHint > groups[slot].base { appendCommitHint(slot: slot) }
+        if flags != resyncFlags { appendResyncFlags(replacing: flags) }
+        lastPendingFrame.durable += events
+        if wasSealed { seal() }
+    }
+
+    private var lastPendingFrame: PendingFrame { building ?? waiting[waiting.count - 1] }
+
+    /// Appends the entries of `frame` that are still part of the log. Returns whether those were all its entries.
+    private func appendRemainingEntries(of frame: PendingFrame) -> Bool {
+        var (offset, next, isComplete): (Int, Int, Bool) = (LogFormat.frameHeaderBytes, 0, true)
+        for _ in 0..<frame.recordCount {
+            let record: ByteView = frame.block.buffer.view.dropFirst(offset)
+            guard let header = RecordHeader.decode(verified: record) else { unreachable("a pending record can be read") }
+            if next < frame.entries.count && frame.entries[next].offset == offset {
+                markCoverage("compactionOvertakesEntry")
+                appendRecord(header, payload: header.payload(in: record))
+                next += 1
+            } else if header.type == .entry {
+                isComplete = false
+            }
+            offset += header.totalBytes
+        }
+        return isComplete
     }
 }
 

@@ -40,15 +40,7 @@ extension WriteAheadLog {
         guard let ready = spares.firstIndex(where: { $0.creation == nil && $0.file.byteCount >= needed }) else {
             let isComing = spares.contains { $0.file.byteCount >= needed }
             markCoverage("frameWithoutSegment")
-            if isComing { return false }
-            // A compaction frees space only after the frames before it, and the disk may have no room for a whole segment.
-            let compacts: Bool = building?.retiredSegments.isEmpty == false || waiting.contains { !$0.retiredSegments.isEmpty }
-            let sufficientBytes: Int = LogFormat.blocks(pendingBytes + WriteAheadLog.smallSegmentBytes)
-            if compacts, keepsFewSpares, !isDiskFull, sufficientBytes < options.segmentBytes {
-                create(byteCount: sufficientBytes, into: &operations)
-            } else {
-                requestSpare(byteCount: max(needed, options.segmentBytes), into: &operations)
-            }
+            if !isComing { requestSpare(byteCount: max(needed, options.segmentBytes), into: &operations) }
             return false
         }
         if isLastSpareKept { return false }
@@ -61,9 +53,7 @@ extension WriteAheadLog {
     private var isLastSpareKept: Bool {
         // The current segment cannot be removed until another one is in use.
         if !keepsFewSpares || segments.count < 2 { return false }
-        // A small spare may not hold the frames that wait before those records.
-        if spares.count(where: { $0.creation == nil && $0.file.byteCount >= options.segmentBytes }) > 1 { return false }
-        return !(waiting + [building].compactMap { $0 }).contains { !$0.retiredSegments.isEmpty }
+        return spares.count { $0.creation == nil } <= 1 && !isCompactionPending
     }
 
     /// Starts using a spare. Its header is durable before any frame is written.

@@ -63,8 +63,10 @@ package final class WriteAheadLog {
     var spares: [SpareSegment] = []
     /// The disk was too full for another segment. No more are requested until `allowNewSegments`.
     var isDiskFull = false
-    /// Disk space is low, so only the minimum of spare segments is kept.
-    package var keepsFewSpares = false
+    /// Disk space is low, so only the minimum of spare segments is kept, and a compaction is written before other pending records.
+    package var keepsFewSpares = false {
+        didSet { if keepsFewSpares && !oldValue && isCompactionPending { moveCompactionToFront() } }
+    }
     /// How many more segments may be created while disk space is reserved for the state file that will compact this log. Nil
     /// means no limit.
     package var segmentsAllowed: Int?
@@ -219,7 +221,7 @@ package final class WriteAheadLog {
         return frame
     }
 
-    private func closeBuilding() {
+    func closeBuilding() {
         guard let frame = building else { return }
         waiting.append(frame)
         building = nil

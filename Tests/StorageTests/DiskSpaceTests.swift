@@ -86,37 +86,68 @@ import Testing
         #expect(rig.log.isIdle && sizes(rig).count == 4 && rig.disk.errors.isEmpty)
     }
 
-    @Test func aSmallSpareDoesNotReplaceTheOneThatIsKept() throws {
-        let rig: LogRig = try LogRig(options: LogOptions(segmentBytes: 512 << 10))
-        let payload = [UInt8](repeating: 0, count: 300 << 10)
-        for (index, allowed): (UInt64, Int?) in [(1, nil), (2, 0), (3, 1), (4, 0)] {
-            (rig.log.segmentsAllowed, rig.log.keepsFewSpares) = (allowed, index > 2)
-            if rig.log.isIdle {
-                rig.append(entries: [Entry(term: Term(1), index: LogIndex(index), kind: .command, payload: payload)])
-            }
-            rig.settle()
-        }
-        #expect(rig.log.isOutOfSegments && sizes(rig).contains(256))
-        rig.log.compact(group: .first, through: LogIndex(2), term: Term(1))
-        rig.settle()
-        #expect(rig.log.isIdle && rig.disk.errors.isEmpty)
-    }
-
-    @Test func aCompactionGetsASegmentForTheFramesBeforeIt() throws {
-        let rig: LogRig = try LogRig(options: LogOptions(segmentBytes: 2 << 20))
-        let payload = [UInt8](repeating: 0, count: 600 << 10)
-        var index: UInt64 = 0
-        while rig.log.isIdle && index < 40 {
-            index += 1
-            rig.append(entries: [Entry(term: Term(1), index: LogIndex(index), kind: .command, payload: payload)])
-            rig.settle()
-            rig.log.segmentsAllowed = 0
+    /// The waiting entries need three segments, and the disk has room for none.
+    @Test(arguments: [false, true], [false, true]) func aCompactionFreesTheSpaceForTheEntriesBeforeIt(
+        isLowFirst: Bool, isInstalling: Bool
+    ) throws {
+        let rig: LogRig = try LogRig()
+        fill(rig, 1...14)
+        rig.log.segmentsAllowed = 0
+        #expect(rig.log.segmentRefused(try #require(stall(rig, 15...26))))
+        rig.log.keepsFewSpares = isLowFirst
+        let written: Int = rig.reported.count
+        if isInstalling {
+            rig.log.restart(group: .first, after: LogIndex(40), term: Term(2))
+        } else {
+            rig.log.compact(group: .first, through: LogIndex(14), term: Term(1))
         }
         rig.log.keepsFewSpares = true
-        #expect(rig.log.isOutOfSegments && sizes(rig).contains(256))
-        rig.log.compact(group: .first, through: LogIndex(index - 1), term: Term(1))
         rig.settle()
-        #expect(rig.log.isIdle && rig.disk.errors.isEmpty)
+        #expect(rig.reported.count > written && rig.disk.names.allSatisfy { $0 > "log-0000000000000004" })
+        rig.log.allowNewSegments()
+        rig.log.segmentsAllowed = nil
+        rig.settle()
+        expectEqual(rig.reported, (1...26).map { .persist(group: .first, sequence: $0) })
+        let found = try rig.recovered().found.state.groups[GroupID.first.rawValue]
+        expectEqual(found?.entries, isInstalling ? [] : (15...26).map { entry($0, bytes: 5000) })
+        expectEqual(found?.base, LogIndex(isInstalling ? 40 : 14))
+    }
+
+    /// Appends entries of two blocks each, and executes everything but the creation of a segment, whose number it returns.
+    private func stall(_ rig: LogRig, _ indexes: ClosedRange<UInt64>) -> UInt64? {
+        var creation: UInt64?
+        for index in indexes {
+            rig.append(entries: [entry(index, bytes: 5000)])
+            rig.flush()
+            while let next = rig.queue.first {
+                if case .create = next.action { creation = rig.queue.removeFirst().number } else { rig.step() }
+            }
+        }
+        return creation
+    }
+
+    @Test func aCompactionThatOvertakesEntriesLeavesWhatDependsOnThem() throws {
+        let rig: LogRig = try LogRig()
+        rig.log.append(isResyncing: true)
+        fill(rig, 1...6)
+        rig.log.keepsFewSpares = true
+        rig.log.append(
+            RaftEffects.Persist(sequence: 7, hardState: nil, entries: [entry(6, term: 2)], commitHint: LogIndex(6)), group: .first
+        )
+        rig.log.append(isResyncing: false)
+        rig.log.compact(group: .first, through: LogIndex(4), term: Term(1))
+        rig.flush()
+        while rig.disk.names.contains("log-0000000000000001") {
+            let found: LogRig = try rig.recovered()
+            let group = try #require(found.found.state.groups[GroupID.first.rawValue])
+            if group.entries.last != entry(6, term: 2) {
+                #expect(found.log.isResyncing && group.commitHint < LogIndex(6) && rig.reported.count == 7)
+            }
+            rig.step()
+        }
+        rig.settle()
+        let found: LogRig = try rig.recovered()
+        #expect(!found.log.isResyncing && found.found.state.groups[GroupID.first.rawValue]?.commitHint == LogIndex(6))
     }
 
     @Test func withLittleSpaceExtraSparesAreRemoved() throws {

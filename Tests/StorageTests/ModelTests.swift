@@ -31,8 +31,12 @@ struct LogModel {
     /// Makes the disk acknowledge some writes and then lose them. The model must detect this.
     private let isLying: Bool
 
-    init(seed: UInt64, isLying: Bool = false) throws {
+    /// Reports now and then that the disk is nearly full, so that compactions overtake other records.
+    private let runsLow: Bool
+
+    init(seed: UInt64, isLying: Bool = false, runsLow: Bool = false) throws {
         self.isLying = isLying
+        self.runsLow = runsLow
         generator = RandomGenerator(seed: seed)
         let segmentBytes = 4096 * (4 + generator.index(below: 12))
         options = LogOptions(
@@ -56,6 +60,8 @@ struct LogModel {
             case 36..<42: request()
             case 42..<48: completeBackground()
             case 48: try crash()
+            case 49..<53 where runsLow: log.keepsFewSpares = generator.chance(3, in: 4)
+            case 53..<58 where runsLow: compact()
             default: completeNext()
             }
             if generator.chance(3, in: 4) { _ = log.flush(into: &queue) }
@@ -210,7 +216,7 @@ struct LogModel {
             failures.append("life \(lives) was refused: \(error)")
             return
         }
-        if !states.contains(collector.state) {
+        if !states.contains(collector.state) && !(runsLow && isAllowedAfterOvertaking(collector.state)) {
             failures.append("restart \(lives): the recovered state is none of the \(states.count) allowed ones")
         }
         log = recovered
@@ -222,6 +228,22 @@ struct LogModel {
         sequences = [:]
         lives += 1
         if report.tornTail != nil { tornTails += 1 }
+    }
+
+    /// A compaction and the hard state may be ahead of the entries. Those must be the start of an allowed log, and include all
+    /// that were reported and never replaced.
+    private func isAllowedAfterOvertaking(_ found: LogState) -> Bool {
+        states.contains { $0.incarnation == found.incarnation }
+            && [0, 1].allSatisfy { (id: UInt32) in
+                let group = found.groups[id] ?? LogState.Group()
+                let allowed = states.map { $0.groups[id] ?? LogState.Group() }
+                let logs = allowed.map { $0.entries.filter { $0.index > group.base } }
+                let kept = logs[0].prefix { entry in
+                    allowed.allSatisfy { $0.base >= entry.index || $0.entries.contains(entry) }
+                }
+                return allowed.contains { $0.hardState == group.hardState } && allowed.contains { $0.base == group.base }
+                    && logs.contains { $0.starts(with: group.entries) } && group.entries.starts(with: kept)
+            }
     }
 }
 
@@ -240,6 +262,14 @@ struct LogModel {
         }
         // The histories must cover the rare paths.
         #expect(lives > 70 && tornTails > 4 && readEntries > 200, "\(lives) \(tornTails) \(readEntries)")
+    }
+
+    @Test func compactionsThatOvertakeEntriesSurviveCrashes() throws {
+        for seed in 1...40 as ClosedRange<UInt64> {
+            var model = try LogModel(seed: seed, runsLow: true)
+            try model.run(steps: 800)
+            #expect(model.failures.isEmpty, "seed \(seed): \(model.failures)")
+        }
     }
 
     /// An injected fault shows that the model can detect data loss.
