@@ -25,10 +25,26 @@ package final class PollPredictor {
 
     private struct Slot {
         var hash: UInt32 = 0
-        /// The runs through the log that have changed nothing, since the last change or miss.
+        /// The runs that have changed nothing, since the last change or miss.
         var streak: UInt16 = 0
+        /// The length of the last streak, and how many in a row had that length. An idle worker looks for work a fixed number of
+        /// times after each job, and then blocks.
+        var lastStreak: UInt16 = 0
+        var repeats: UInt16 = 0
         var backoff: UInt8 = 0
         var hits: UInt8 = 0
+
+        var expectsNoChange: Bool {
+            repeats >> backoff >= 2 && streak <= lastStreak ? streak < lastStreak : streak >> backoff >= 2
+        }
+
+        mutating func extendStreak() { if streak < .max { streak += 1 } }
+
+        mutating func endStreak() {
+            repeats = streak == lastStreak ? min(repeats, .max - 1) + 1 : 1
+            lastStreak = streak
+            streak = 0
+        }
     }
 
     /// A new command takes its slot from any other, which then needs two runs to get it back.
@@ -51,7 +67,7 @@ package final class PollPredictor {
     }
 
     package func expectsNoChange(_ key: Key) -> Bool {
-        place(of: key).map { slots[$0].streak >> slots[$0].backoff >= 2 } ?? false
+        place(of: key).map { slots[$0].expectsNoChange } ?? false
     }
 
     /// The command goes through the log, although it changes nothing.
@@ -59,17 +75,24 @@ package final class PollPredictor {
         if slots.isEmpty { slots = [Slot](repeating: Slot(), count: PollPredictor.slotCount) }
         let place: Int = Int(key.hash) & (PollPredictor.slotCount - 1)
         if slots[place].hash != key.hash { slots[place] = Slot(hash: key.hash) }
-        if slots[place].streak < .max { slots[place].streak += 1 }
+        slots[place].extendStreak()
     }
 
-    package func noteChanged(_ key: Key) { if let place = place(of: key) { slots[place].streak = 0 } }
+    package func noteChanged(_ key: Key) {
+        if let place = place(of: key), slots[place].streak > 0 { slots[place].endStreak() }
+    }
 
     /// A poll was answered, or has missed and goes through the log.
     package func notePoll(_ key: Key, isHit: Bool) {
         guard let place = place(of: key) else { return }
         if !isHit {
-            slots[place] = Slot(hash: key.hash, backoff: min(slots[place].backoff + 1, PollPredictor.backoffMax))
-        } else if slots[place].backoff > 0 {
+            slots[place].endStreak()
+            slots[place].backoff = min(slots[place].backoff + 1, PollPredictor.backoffMax)
+            slots[place].hits = 0
+            return
+        }
+        slots[place].extendStreak()
+        if slots[place].backoff > 0 {
             slots[place].hits = (slots[place].hits + 1) % PollPredictor.hitsPerMiss
             if slots[place].hits == 0 { slots[place].backoff -= 1 }
         }

@@ -149,6 +149,23 @@ import Testing
         expectEqual(info("poll_misses", on: leader), "1")
     }
 
+    @Test func aWorkerThatLooksTwiceAfterEachJobPollsBothTimes() {
+        let take: String = "EVAL \"return redis.call('RPOP', KEYS[1])\" 1 jobs"
+        let client: ShardedClient = ShardedClient(cluster, on: leader)
+        func work() {
+            client("LPUSH jobs a")
+            expectEqual((0..<3).map { _ in client(take) }, ["a", "$-1", "$-1"])
+        }
+        for _ in 0..<8 { work() }
+        let misses: String = info("poll_misses", on: leader)
+        expectEqual(entries { for _ in 0..<20 { work() } }, 40)
+        expectEqual(info("poll_misses", on: leader), misses)
+        // A backlog costs one miss.
+        client("LPUSH jobs a a a a a")
+        for _ in 0..<5 { expectEqual(client(take), "a") }
+        expectEqual(Int(info("poll_misses", on: leader)), Int(misses).map { $0 + 1 })
+    }
+
     @Test func aScriptThatOnlyReadsIsPolledWithAnyKey() {
         let script: String = "EVAL \"return redis.call('GET', KEYS[1])\" 1"
         let client: ShardedClient = poller("\(script) lock", on: follower)
