@@ -214,6 +214,7 @@ final class ScriptEngine {
         if limits.bytesMax < execution.scriptLimits.bytes { limits.stringBytesMax = min(limits.stringBytesMax, limits.bytesMax) }
         limits.boundsTableWork = execution.clusterVersion >= .boundedTableFunctions
         limits.pausesMatches = execution.clusterVersion >= .lenientScripts
+        limits.packsOneNaN = execution.clusterVersion >= .portableNaN
         engine.limits = limits
         engine.begin(seed: execution.random.next(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead, isTentative: execution.isRead && !isReadOnly)

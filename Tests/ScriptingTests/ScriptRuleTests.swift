@@ -21,6 +21,15 @@ import Testing
         }
     }
 
+    @Test func everyNaNIsPackedAlikeFromVersion7() {
+        let script = "local nan = 0/0 return {struct.pack('>df', nan, nan):byte(1, -1)}"
+        let negated = script.replacing("0/0", with: "-(0/0)")
+        let bytes = "*12\r\n" + [255, 248, 0, 0, 0, 0, 0, 0, 255, 192, 0, 0].map { ":\($0)\r\n" }.joined()
+        expectEqual([script, negated].map { LogDriver().call(["EVAL", $0, "0"]) }, [bytes, bytes])
+        #expect(
+            LogDriver(version: .sixth).call(["EVAL", script, "0"]) != LogDriver(version: .sixth).call(["EVAL", negated, "0"]))
+    }
+
     @Test func sourceLimitsDependOnReplicatedState() {
         let machine = LogDriver(version: .second)
         let padding = "local t = {" + String(repeating: "1e20,", count: 4097) + "} "

@@ -135,6 +135,8 @@ extension ClusterVersion {
     @inlinable package static var movingRuleChanges: Self { seventh }
     /// In a transaction across shards, TIME is the time of the execution and not of the lock.
     @inlinable package static var currentTimeInShares: Self { seventh }
+    /// `struct.pack` stores the same NaN on every processor.
+    @inlinable package static var portableNaN: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }

@@ -22,6 +22,8 @@ package struct Limits: Sendable {
     package var boundsTableWork: Bool = false
     /// Whether a long pattern match pauses, instead of failing with "pattern too complex". Off before cluster version 5.
     package var pausesMatches: Bool = false
+    /// Whether `struct.pack` stores the same bytes for every NaN. Before cluster version 7, the sign depends on the processor.
+    package var packsOneNaN: Bool = false
 
     /// The upper bound on any string's length, which is stored in 32 bits.
     static let stringBytesHardMax = 1 << 31

@@ -136,10 +136,12 @@ enum StructLibrary {
             try text.append(value.slice(0, size))
             if format.option == UInt8(ascii: "s") { try text.append(0) }
         case UInt8(ascii: "f"):
-            let bits = Float(try number(call, argument)).bitPattern
+            let value: Double = try number(call, argument)
+            let bits: UInt32 = isReplacedNaN(value, call) ? 0xFFC0_0000 : Float(value).bitPattern
             try text.append(bigEndian: format.isBigEndian ? bits : bits.byteSwapped)
         case UInt8(ascii: "d"):
-            let bits = try number(call, argument).bitPattern
+            let value: Double = try number(call, argument)
+            let bits: UInt64 = isReplacedNaN(value, call) ? 0xFFF8_0000_0000_0000 : value.bitPattern
             try text.append(bigEndian: format.isBigEndian ? bits : bits.byteSwapped)
         default:
             let number = try number(call, argument)
@@ -150,6 +152,11 @@ enum StructLibrary {
                 try text.append(position < 8 ? UInt8(truncatingIfNeeded: bits >> UInt64(position * 8)) : 0)
             }
         }
+    }
+
+    /// The sign of 0/0 differs between processors. Every NaN is stored as that of x86-64, as in cmsgpack.
+    private static func isReplacedNaN(_ value: Double, _ call: Call) -> Bool {
+        value.isNaN && call.heap.state.pointee.limits.packsOneNaN
     }
 
     private static func number(_ call: Call, _ argument: Int) throws(Failure) -> Double {
