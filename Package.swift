@@ -1,6 +1,19 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
+/// Whether to pass the compiler's internal flags, which any other version may rename or reject. CORACLE_TUNED=1 or 0 decides it by hand.
+let isTuned: Bool = {
+    #if compiler(>=6.3) && !compiler(>=6.4)
+        Context.environment["CORACLE_TUNED"] != "0"
+    #else
+        Context.environment["CORACLE_TUNED"] == "1"
+    #endif
+}()
+
+func tuning(_ flags: [String], _ condition: BuildSettingCondition? = nil) -> [SwiftSetting] {
+    isTuned ? [.unsafeFlags(flags, condition)] : []
+}
+
 /// The branch counts of common requests. `Tests/Benchmarks/run profile` records them.
 let profile: String = "requests.profdata"
 
@@ -26,25 +39,25 @@ func profileFlags() -> [String] {
     return ["-Xfrontend", frontend, "-Xfrontend", "-disable-llvm-merge-functions-pass"] + llvm.flatMap { ["-Xllvm", $0] }
 }
 
-/// Warnings are errors everywhere, because warnings that stay get ignored.
-///
-/// The optimizer's code motion passes are off: in Swift 6.3.1 one of them drops assignments to a local struct of several fields
-/// that is filled in a loop (docs/decisions/0003-code-motion.md; `SET key value NX` lost its NX).
+/// CI sets CORACLE_STRICT=1. Elsewhere, a new compiler's warning must not fail the build.
+let warnings: [SwiftSetting] = Context.environment["CORACLE_STRICT"] == "1" ? [.treatAllWarnings(as: .error)] : []
+
 let settings: [SwiftSetting] = [
-    .swiftLanguageMode(.v6),
-    .treatAllWarnings(as: .error),
-    .unsafeFlags(["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"]),
+    [.swiftLanguageMode(.v6)], warnings,
+    // In Swift 6.3.1, one of these passes drops assignments (docs/decisions/0003-code-motion.md).
+    tuning(["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"]),
     // Each compiler process reads its whole module and expands every @Test in it, so few large batches are faster than many small.
-    .unsafeFlags(["-driver-batch-size-limit", "200"], .when(configuration: .debug)),
+    tuning(["-driver-batch-size-limit", "200"], .when(configuration: .debug)),
     // Release builds skip work that debug builds, and so most tests, already do (docs/decisions/0055-release-builds.md).
-    .unsafeFlags(
+    [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))],
+    tuning(
         [
-            "-enforce-exclusivity=unchecked", "-Xfrontend", "-gline-tables-only",
+            "-Xfrontend", "-gline-tables-only",
             "-Xllvm", "-sil-disable-pass=send-non-sendable", "-Xllvm", "-sil-disable-pass=mandatory-redundant-load-elimination",
         ], .when(configuration: .release)),
     // Lets the linker place each function by itself (`server`).
-    .unsafeFlags(["-Xfrontend", "-function-sections"] + profileFlags(), .when(configuration: .release)),
-]
+    tuning(["-Xfrontend", "-function-sections"] + profileFlags(), .when(configuration: .release)),
+].flatMap { (group: [SwiftSetting]) in group }
 
 /// With CORACLE_STATIC=1 (`make archive`), the system libraries are linked statically too.
 let linking: LinkerSetting =
@@ -52,7 +65,9 @@ let linking: LinkerSetting =
     ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
 
 /// For code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
-let unoptimized: [SwiftSetting] = [.unsafeFlags(["-Onone", "-no-emit-module-separately-wmo"], .when(configuration: .release))]
+let unoptimized: [SwiftSetting] =
+    [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+    + tuning(["-no-emit-module-separately-wmo"], .when(configuration: .release))
 
 /// For small modules in which unoptimized tests would spend much of their time (docs/decisions/0055-release-builds.md).
 let optimized: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
@@ -105,7 +120,7 @@ func fuzzer() -> Target {
 }
 
 /// Tests compile faster with little debug information.
-let testSettings: [SwiftSetting] = settings + [.unsafeFlags(["-Xfrontend", "-gline-tables-only"])]
+let testSettings: [SwiftSetting] = settings + tuning(["-Xfrontend", "-gline-tables-only"])
 
 func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] = []) -> Target {
     .testTarget(

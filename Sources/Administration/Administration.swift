@@ -14,6 +14,7 @@
 // Snapshot/, Log/ and Recovery/.
 
 import ArgumentParsing
+import Base
 import Client
 import Glibc
 
@@ -21,6 +22,10 @@ import Glibc
 package func administer(_ arguments: [String]) -> Int32 {
     // Handle a closed pipe (`kvctl keys '*' | head`) as a write error instead of dying from SIGPIPE.
     signal(SIGPIPE, SIG_IGN)
+    guard OptimizerCheck.passes else {
+        Console.error(OptimizerCheck.failure)
+        return 1
+    }
     switch Tool.command.installed(Tool.installation).parse(arguments) {
     case .message(let text):
         Console.output(text)

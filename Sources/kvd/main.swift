@@ -2,8 +2,14 @@
 // shutdown, 1 if the node could not start, 64 for invalid options and 74 after a disk failure.
 
 import ArgumentParsing
+import Base
 import Posix
 import Server
+
+if !OptimizerCheck.passes {
+    ProcessInformation.writeError(OptimizerCheck.failure)
+    ProcessInformation.end(Startup.failed)
+}
 
 switch Options.command.installed(Options.installation).parse(Array(CommandLine.arguments.dropFirst())) {
 case .message(let text):
