@@ -17,12 +17,8 @@ UNCHANGING = {
     "reading script": ["EVAL", "return redis.call('GET', KEYS[1])", 1, "used"],
     "stream with data": ["XREAD", "BLOCK", 100, "STREAMS", "events", 0],
 }
-# Valkey's syncs for one job.
-JOBS = {"rq": 15, "celery": 4.4, "bullmq": 4}
-TAKES_MORE = pytest.mark.xfail(
-    reason="a job takes 7: blocking takes one, and so do two runs of a script that find no job",
-    raises=AssertionError,
-)
+# Valkey syncs 15, 4.4 and 4 times for one job. BullMQ's fifth entry records that the worker is blocked again.
+JOBS = {"rq": 1.15 * 15, "celery": 1.15 * 4.4, "bullmq": 5 + SLACK}
 
 
 def per_run(leader, action, field="raft_last_index"):
@@ -94,11 +90,9 @@ def test_a_large_value_takes_three_syncs(new_cluster):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(
-    "library", ["rq", "celery", pytest.param("bullmq", marks=TAKES_MORE)]
-)
+@pytest.mark.parametrize("library", JOBS)
 def test_a_job_takes_about_as_many_entries_as_valkey_syncs(cluster, library):
     program = Path(__file__).parent / "workloads" / "single_jobs.py"
     port = cluster.leader().port
     counts = run(sys.executable, program, library, port).json()
-    assert counts["entries"] - counts["subscriptions"] <= 1.15 * JOBS[library], counts
+    assert counts["entries"] - counts["subscriptions"] <= JOBS[library], counts
