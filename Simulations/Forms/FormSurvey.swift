@@ -45,18 +45,18 @@ package struct FormSurvey {
     }
 
     private mutating func note(_ value: CollectionValue, _ shape: inout Digest) {
-        switch value {
-        case let list as ListValue:
+        switch value.typed {
+        case .list(let list):
             forms.insert(list.isPacked ? .packedList : .chunkedList)
             note(chunks: list.page, &shape)
-        case let set as SetValue:
+        case .set(let set):
             if set.encoding == .listpack { forms.insert(.packedSet) }
             if set.encoding == .hashtable { forms.insert(.setTable) }
             note(set.page, isRoot: true)
             // The integer width does not shrink when the widest member is removed.
             shape.append(UInt64(set.encoding == .intset ? set.page.level : 0))
-        case let set as SortedSetValue: note(set)
-        case let hash as HashValue:
+        case .sortedSet(let set): note(set)
+        case .hash(let hash):
             if let expiryTimes = hash.expiryTimes {
                 forms.insert(hash.isPacked ? .packedHashWithExpiries : .hashTableWithExpiries)
                 if !expiryTimes.isPacked { forms.insert(.manyFieldExpiries) }
@@ -64,8 +64,7 @@ package struct FormSurvey {
                 forms.insert(hash.isPacked ? .packedHash : .hashTable)
             }
             note(hash.page, isRoot: true)
-        case let stream as StreamValue: note(stream)
-        default: unreachable("every collection type has known encodings")
+        case .stream(let stream): note(stream)
         }
     }
 

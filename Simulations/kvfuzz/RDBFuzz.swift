@@ -73,7 +73,7 @@ struct RDBFuzz: FuzzTarget {
         let third = ByteBuffer()
         RDBEncoder(third).append(second)
         // Redis 7.0 has no listpack sets, so one is written member by member, and its integers come back sorted.
-        let keepsOrder = Swift.type(of: collection).type != .set || collection.encodingName.description != "listpack"
+        let keepsOrder = collection.valueType != .set || collection.encodingName.description != "listpack"
         if keepsOrder && second.encodingName.description == collection.encodingName.description
             && !third.view.equals(reencoded.view)
         {

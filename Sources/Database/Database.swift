@@ -14,7 +14,7 @@
 // - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers. Its state is grouped by job
 //   (`CommandOrigin`, `DatabaseSet`, `ReplicatedConfiguration`, `SystemIndexes`, `ScriptingState` and others).
 // - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in. `KeySlabs` allocates the keys.
-//   Collections are in the module `Structures`.
+//   Collections are in the module `Structures`, and `Values/` has the stored forms of each (`ValueCoding`).
 // - `CommandBatch`: the format of a log entry. An entry holds *items*: commands, transactions, internal commands
 //   (`InternalCommand`) and fragments of large commands.
 // - `StateView` and `StateLoader` (`State/`): serialize a point-in-time view of the state incrementally while commands

@@ -9,7 +9,7 @@
 // - `PackedList` and `IntegerSet`: the compact encodings, in one page each. `PageImage` is a small one without its page.
 // - `CountedTree`: a B-tree of pages with ranks. `ChunkedList`, `KeyedTree` and `StreamTree` build on it, and `ByteStringTable`
 //   and `OrderedTable` on `KeyedTree`.
-// - `CollectionValue` and its subclasses (`Values/`): one for each type, which chooses between the encodings.
+// - `CollectionValue` (`Values/`): one class for each type, which chooses between the encodings.
 // - `SortedSetCollector`: builds a whole sorted set at once.
 // - `ValueJournal`: how a value reports its changes while it is copied.
 //

@@ -46,14 +46,15 @@ struct PagedValue {
 
     private mutating func read(into writer: RDBWriter) throws(MirrorError) -> RDBType? {
         let type: RDBType
-        switch try ask(command("TYPE")).text {
-        case "string": type = try readString()
-        case "list": type = try readList()
-        case "set": type = try readSet()
-        case "zset": type = try readSortedSet()
-        case "hash": return try readHash(into: writer)
-        case "stream": return try readStream(into: writer)
-        default: return nil
+        guard let name = try ask(command("TYPE")).text, name != "none" else { return nil }
+        switch ValueType.allCases.first(where: { "\($0.name)" == name }) {
+        case .string: type = try readString()
+        case .list: type = try readList()
+        case .set: type = try readSet()
+        case .sortedSet: type = try readSortedSet()
+        case .hash: return try readHash(into: writer)
+        case .stream: return try readStream(into: writer)
+        case nil: throw malformed("TYPE")
         }
         if count == 0 && type != .string { return nil }
         writer.buffer.append(byte: type.byte)

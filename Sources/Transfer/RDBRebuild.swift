@@ -53,8 +53,8 @@ package enum RDBRebuild {
         switch value {
         case .string(let bytes): write(bytes, key: key, to: writer, commandWritten)
         case .collection(let collection):
-            switch collection {
-            case let list as ListValue:
+            switch collection.typed {
+            case .list(let list):
                 var batch = Batch(name: "RPUSH", key: key, writer: writer)
                 list.forEach { element in
                     batch.append(element)
@@ -62,7 +62,7 @@ package enum RDBRebuild {
                     return true
                 }
                 batch.flush(atEnd: true, commandWritten)
-            case let set as SetValue:
+            case .set(let set):
                 var batch = Batch(name: "SADD", key: key, writer: writer)
                 set.forEach { member in
                     batch.append(member)
@@ -70,7 +70,7 @@ package enum RDBRebuild {
                     return true
                 }
                 batch.flush(atEnd: true, commandWritten)
-            case let set as SortedSetValue:
+            case .sortedSet(let set):
                 var batch = Batch(name: "ZADD", key: key, writer: writer)
                 set.forEach { member, score in
                     batch.append(score: score)
@@ -79,7 +79,7 @@ package enum RDBRebuild {
                     return true
                 }
                 batch.flush(atEnd: true, commandWritten)
-            case let hash as HashValue:
+            case .hash(let hash):
                 var batch = Batch(name: "HSET", key: key, writer: writer)
                 hash.forEach { field, value in
                     batch.append(field)
@@ -88,9 +88,7 @@ package enum RDBRebuild {
                 }
                 batch.flush(atEnd: true, commandWritten)
                 writeExpiries(hash, key: key, to: writer, commandWritten)
-            case let stream as StreamValue: write(stream, key: key, to: writer, commandWritten)
-            default:
-                unreachable("the value's type can be rebuilt from commands")
+            case .stream(let stream): write(stream, key: key, to: writer, commandWritten)
             }
         }
     }

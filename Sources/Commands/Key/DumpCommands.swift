@@ -49,7 +49,11 @@ enum DumpCommands {
     /// The memory of a stream, of field TTLs and of a compact encoding includes spare capacity, which differs between replicas.
     private static func size(of entry: StoredKey, _ execution: Execution) -> Int {
         let value: CollectionValue = entry.collection
-        let hasSpareCapacity: Bool = entry.holds(.stream) || entry.hasFieldExpiries || value.isBarePage
+        let hasSpareCapacity: Bool =
+            switch value.typed {
+            case .list, .set, .sortedSet, .hash: entry.hasFieldExpiries || value.isBarePage
+            case .stream: true
+            }
         return hasSpareCapacity && execution.clusterVersion >= .historyIndependence ? value.estimatedBytes : value.memoryBytes
     }
 
@@ -121,7 +125,7 @@ enum DumpCommands {
             do throws(RDBError) {
                 let value = try DumpPayload.value(
                     reader, version: version, seed: execution.keyspace.seed, limits: execution.limits,
-                    isFirstRelease: execution.isFirstReleaseEntry)
+                    isFirstRelease: execution.isFirstReleaseEntry, clusterVersion: execution.clusterVersion)
                 if !execution.reserve(max(0, value.estimatedBytes - body.count)) { return }
                 put(value, at: key, expiryTime: time == 0 ? nil : expiryTime, options, execution)
             } catch {

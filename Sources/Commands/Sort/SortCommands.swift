@@ -202,35 +202,35 @@ enum SortCommands {
         var elements: [PackedElement] = []
         elements.reserveCapacity(range.count)
         let last = value.count - 1 - range.lowerBound
-        switch value {
-        case let list as ListValue where isDescending:
+        switch value.typed {
+        case .list(let list) where isDescending:
             list.forEachReversed(from: last) { element in
                 elements.append(element)
                 return elements.count < range.count
             }
-        case let list as ListValue:
+        case .list(let list):
             list.forEach(from: range.lowerBound, limit: range.count) { element in
                 elements.append(element)
                 return true
             }
-        case let set as SortedSetValue where isDescending:
+        case .sortedSet(let set) where isDescending:
             set.forEachReversed(from: last, limit: range.count) { member, _ in
                 elements.append(member)
                 return true
             }
-        case let set as SortedSetValue:
+        case .sortedSet(let set):
             set.forEach(from: range.lowerBound, limit: range.count) { member, _ in
                 elements.append(member)
                 return true
             }
-        case let set as SetValue:
+        case .set(let set):
             var position = 0
             set.forEach { member in
                 if range.contains(position) { elements.append(member) }
                 position += 1
                 return position < range.upperBound
             }
-        default:
+        case .hash, .stream:
             unreachable("only lists, sets and sorted sets are sorted")
         }
         return elements

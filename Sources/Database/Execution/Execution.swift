@@ -234,7 +234,7 @@ import Structures
             return .wrongType
         }
         if let image = entry.image { return .value(image.value(ofField: field)) }
-        let hash: Unmanaged<CollectionValue> = selected._withUnsafeGuaranteedRef { $0.openUnretained(entry) }
+        let hash: Unmanaged<ValueObject> = selected._withUnsafeGuaranteedRef { $0.openUnretained(entry) }
         return .value(hash._withUnsafeGuaranteedRef { unsafeDowncast($0, to: HashValue.self).value(of: field, seed: seed) })
     }
 

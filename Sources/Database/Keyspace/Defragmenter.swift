@@ -27,7 +27,7 @@ package struct Defragmenter {
         let keyspaces: [Keyspace] = machine.execution.keyspaces
         if let key = collections.last {
             let entry: StoredKey? = key.withView { keyspaces[database].place(of: $0)?.entry }
-            let value: CollectionValue? = entry?.isString == false ? entry?.object?.takeUnretainedValue() : nil
+            let value: CollectionValue? = entry?.isString == false ? entry?.object?.takeUnretainedValue().collection : nil
             value?.movePages(by: mover, ranks: rank..<rank + Defragmenter.elementsPerStep)
             rank += Defragmenter.elementsPerStep
             if rank < value?.count ?? 0 { return true }

@@ -39,7 +39,7 @@ extension Keyspace {
 
     /// Updates the memory accounted for a collection.
     @inline(__always)
-    func account(_ collection: CollectionValue, of entry: StoredKey, bytes: Int) {
+    func account(_ collection: ValueObject, of entry: StoredKey, bytes: Int) {
         addCollectionBytes(bytes &- collection.accountedBytes, of: entry)
         collection.accountedBytes = bytes
     }
@@ -59,7 +59,7 @@ extension Keyspace {
     /// Adds the collection of a moved or loaded key to the accounted memory.
     func accountMoved(_ entry: StoredKey) {
         if let value = entry.object?.takeUnretainedValue() {
-            account(value, of: entry, bytes: value.memoryBytes)
+            account(value, of: entry, bytes: value.collection.memoryBytes)
         } else {
             addCollectionBytes(entry.collectionBytes, of: entry)
         }

@@ -132,8 +132,7 @@ extension Keyspace {
         let slot = location.subtable.find(key, tag: location.tag)
         let old = slot < 0 ? nil : location.subtable.entry(at: slot)
         let newExpiryTime = resolve(expiryTime, old)
-        let type = Swift.type(of: value).type
-        check(type != .string, "a collection is not a string")
+        let type = value.valueType
         let entry = StoredKey.allocate(
             key: key, type: type, flags: newExpiryTime == nil ? [] : [.hasExpiry], capacity: value.entryCapacity,
             usage: stamp.usage, in: slabs)
@@ -308,11 +307,11 @@ extension Keyspace {
 
     /// Opens a key's collection for reading or changing until the end of the command.
     @inline(__always)
-    func open(_ entry: StoredKey) -> CollectionValue { openUnretained(entry).takeUnretainedValue() }
+    func open(_ entry: StoredKey) -> ValueObject { openUnretained(entry).takeUnretainedValue() }
 
     /// Like `open(_:)`, but unretained. The value lives as long as the key, and at least until the end of the command.
     @inline(__always)
-    func openUnretained(_ entry: StoredKey) -> Unmanaged<CollectionValue> {
+    func openUnretained(_ entry: StoredKey) -> Unmanaged<ValueObject> {
         check(!entry.isString, "only a value that is not a string is a collection")
         return entry.object ?? open.open(entry, in: self)
     }
@@ -366,7 +365,7 @@ extension Keyspace {
 
     /// Declares that a collection may change in place during this command. An open view that still needs it keeps a copy.
     @inline(__always)
-    func prepareForInPlaceChange(_ entry: StoredKey, _ value: CollectionValue) {
+    func prepareForInPlaceChange(_ entry: StoredKey, _ value: ValueObject) {
         if entry.version <= viewVersion { openViews.prepareForInPlaceChange(entry, value, in: self) }
     }
 

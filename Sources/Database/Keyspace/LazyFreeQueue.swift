@@ -45,7 +45,7 @@ package final class LazyFreeQueue {
 
     /// Queues the collection of a key that is about to be freed. One without an object needs no queueing.
     func enqueueForFreeing(collectionOf entry: StoredKey) {
-        if !entry.isString, let object = entry.object { enqueueForFreeing(object.takeUnretainedValue()) }
+        if !entry.isString, let object = entry.object { enqueueForFreeing(object.takeUnretainedValue().collection) }
     }
 
     /// Takes over a collection that was just removed.

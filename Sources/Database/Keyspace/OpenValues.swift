@@ -14,7 +14,7 @@ final class OpenValues {
     /// An open value and the keyspace that accounts for its memory.
     private struct Open {
         /// A retained reference. While the value is open, the entry's reference is not retained.
-        var value: Unmanaged<CollectionValue>
+        var value: Unmanaged<ValueObject>
         var keyspace: Unmanaged<Keyspace>
     }
 
@@ -22,7 +22,7 @@ final class OpenValues {
     private var first: Open?
     private var others: [Open] = []
     /// One retained spare wrapper for each type, if available.
-    private var idle: InlineArray<6, Unmanaged<CollectionValue>?> = .init(repeating: nil)
+    private var idle: InlineArray<8, Unmanaged<ValueObject>?> = .init(repeating: nil)
     /// The page that the next image is unpacked into, if available. Owned.
     private var spare: Page?
 
@@ -36,7 +36,7 @@ final class OpenValues {
     }
 
     /// A wrapper object that has no page yet.
-    static func emptyObject(_ type: ValueType) -> CollectionValue {
+    static func emptyObject(_ type: ValueType) -> ValueObject {
         switch type {
         case .list: return ListValue(page: .none)
         case .set: return SetValue(page: .none)
@@ -56,7 +56,7 @@ final class OpenValues {
     }
 
     /// Wraps an inline collection or a bare page in an object, and stores the object in the entry.
-    func open(_ entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<CollectionValue> {
+    func open(_ entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<ValueObject> {
         // The usual case is the command's first value, in a narrow entry, with nothing to allocate.
         let position: Int = Int(entry.type.rawValue)
         guard first == nil, !entry.isWide, let reference = idle[position] else { return openAny(entry, in: keyspace) }
@@ -87,7 +87,7 @@ final class OpenValues {
     }
 
     @inline(never)
-    private func openAny(_ entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<CollectionValue> {
+    private func openAny(_ entry: StoredKey, in keyspace: Keyspace) -> Unmanaged<ValueObject> {
         let page: Page
         let accountedBytes: Int
         if let image = entry.image {
@@ -112,13 +112,13 @@ final class OpenValues {
 
     /// Stores a new value in an entry and marks it as open.
     @inline(__always)
-    func add(_ value: CollectionValue, of entry: StoredKey, in keyspace: Keyspace) {
+    func add(_ value: ValueObject, of entry: StoredKey, in keyspace: Keyspace) {
         note(Unmanaged.passRetained(value), of: entry, in: keyspace)
     }
 
     /// Adds a value to the open list, which takes over the reference, and stores it in the entry.
     @inline(__always)
-    private func note(_ reference: Unmanaged<CollectionValue>, of entry: StoredKey, in keyspace: Keyspace) {
+    private func note(_ reference: Unmanaged<ValueObject>, of entry: StoredKey, in keyspace: Keyspace) {
         reference._withUnsafeGuaranteedRef { value in
             check(!value.isOpen && value.entry == nil, "a value is opened once")
             value.isOpen = true
@@ -150,7 +150,7 @@ final class OpenValues {
     @inline(never)
     private func close(_ open: Open) {
         // Take over the list's reference. It passes to the entry or to `idle`, or is released.
-        var last: CollectionValue? = open.value.takeRetainedValue()
+        var last: ValueObject? = open.value.takeRetainedValue()
         let (entry, isUnwrapped) = open.value._withUnsafeGuaranteedRef { value in
             value.isOpen = false
             guard let entry = value.entry else { return (nil as StoredKey?, false) }
@@ -172,7 +172,7 @@ final class OpenValues {
 
     /// Stores the page of a value, or its image, in the entry. Returns the entry, which may have moved.
     @inline(__always)
-    private func unwrap(_ value: CollectionValue, _ page: Page, of old: StoredKey, _ keyspace: Unmanaged<Keyspace>) -> StoredKey {
+    private func unwrap(_ value: ValueObject, _ page: Page, of old: StoredKey, _ keyspace: Unmanaged<Keyspace>) -> StoredKey {
         let imageBytes: Int = PageImage.byteCount(of: page) ?? 0
         // The usual case: the image suits its narrow entry.
         if imageBytes > 0 && !old.isWide && OpenValues.suits(old, imageBytes) {

@@ -1,7 +1,7 @@
 import Base
 import Structures
 
-extension CollectionValue {
+extension ValueObject {
     /// The key that holds this value; nil outside a keyspace. Only `Keyspace` sets it.
     @inline(__always) var entry: StoredKey? {
         get { holder.map { StoredKey(pointer: $0) } }
@@ -11,12 +11,7 @@ extension CollectionValue {
 
 extension CollectionValue {
     /// The capacity of the entry that this value will need when it is closed.
-    var entryCapacity: Int {
-        if !isBarePage { return StoredKey.referenceBytes }
-        let page: Page = detachPage()
-        take(page)
-        return max(PageImage.byteCount(of: page) ?? 0, StoredKey.referenceBytes)
-    }
+    var entryCapacity: Int { max(isBarePage ? PageImage.byteCount(of: page) ?? 0 : 0, StoredKey.referenceBytes) }
 }
 
 extension StoredKey {

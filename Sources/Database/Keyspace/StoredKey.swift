@@ -250,15 +250,15 @@ import Structures
 
     /// The object of a collection that is large or open; otherwise nil.
     @inline(__always)
-    var object: Unmanaged<CollectionValue>? {
+    var object: Unmanaged<ValueObject>? {
         if isInline { return nil }
         let word = collectionWord
         if word & 1 != 0 { return nil }
-        return UnsafeRawPointer(bitPattern: word).map { Unmanaged<CollectionValue>.fromOpaque($0) }
+        return UnsafeRawPointer(bitPattern: word).map { Unmanaged<ValueObject>.fromOpaque($0) }
     }
 
     @inline(__always)
-    func setObject(_ object: Unmanaged<CollectionValue>) { collectionWord = UInt(bitPattern: object.toOpaque()) }
+    func setObject(_ object: Unmanaged<ValueObject>) { collectionWord = UInt(bitPattern: object.toOpaque()) }
 
     /// The page of a collection that has neither an object nor an image.
     @inline(__always)
@@ -271,7 +271,7 @@ import Structures
     /// retained. To change it, use `Keyspace.open`.
     package var collection: CollectionValue {
         check(!isString, "only a value that is not a string is a collection")
-        if let object { return object.takeUnretainedValue() }
+        if let object { return object.takeUnretainedValue().collection }
         let value = OpenValues.emptyObject(type)
         if let image {
             value.take(image.page())
@@ -279,16 +279,15 @@ import Structures
             page.retain()
             value.take(page)
         }
-        return value
+        return value.collection
     }
 
     /// The number of elements of the collection, without opening it.
     package var elementCount: Int {
         check(!isString, "only a collection has elements")
-        if let object { return object._withUnsafeGuaranteedRef { $0.count } }
+        if let object { return object._withUnsafeGuaranteedRef { $0.collection.count } }
         let count: Int = image?.count ?? page.count
-        // Fields and values, members and scores come in pairs.
-        return holds(.hash) || holds(.sortedSet) ? count / 2 : count
+        return type.packsPairs ? count / 2 : count
     }
 
     /// The size that the keyspace has accounted for the collection, beyond the entry.

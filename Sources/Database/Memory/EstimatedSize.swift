@@ -27,28 +27,7 @@ extension CollectionValue {
     var storedElementCount: Int { (self as? HashValue)?.storedCount ?? count }
 
     /// The estimated size of a copy. Visits all elements.
-    package var estimatedBytes: Int {
-        var bytes: Int = 0
-        switch self {
-        case let set as SetValue: return set.content.estimatedBytes
-        case let hash as HashValue: hash.forEachStored { bytes += $0.estimatedBytes + $1.estimatedBytes }
-        case let list as ListValue:
-            list.forEach { element in
-                bytes += element.estimatedBytes
-                return true
-            }
-        case let sortedSet as SortedSetValue:
-            sortedSet.forEach { member, _ in
-                bytes += member.estimatedBytesInSortedSet
-                return true
-            }
-        case let stream as StreamValue:
-            stream.forEachNode { bytes += $0.elements.count }
-            stream.forEachGroup { bytes += ($0.pendingCount + $0.consumerCount + 1) * 2 * MemoryBudget.overheadBytes }
-        default: unreachable("every type of collection has an estimated size")
-        }
-        return bytes
-    }
+    package var estimatedBytes: Int { coding.contentBytes }
 }
 
 extension Execution {

@@ -29,12 +29,14 @@ package enum DumpPayload {
     /// - Parameter version: the payload's RDB version, which decides the meaning of some type bytes.
     package static func value(
         _ reader: RDBReader, version: UInt16 = RDBFormat.versionWithFieldExpiries, seed: UInt64, limits: CollectionLimits,
-        isFirstRelease: Bool = false
+        isFirstRelease: Bool = false, clusterVersion: ClusterVersion = .newest
     ) throws(RDBError) -> RDBValue {
         let byte = try reader.byte()
         guard let type = RDBType(byte: byte, version: Int(version)) else { throw .unsupportedType(byte) }
         if isFirstRelease && !FirstReleaseRules.restores(type: byte) { throw .unsupportedType(byte) }
-        let value = try RDBDecoder(reader, seed: seed, limits: limits, isFirstRelease: isFirstRelease).value(type)
+        let decoder = RDBDecoder(
+            reader, seed: seed, limits: limits, isFirstRelease: isFirstRelease, clusterVersion: clusterVersion)
+        let value = try decoder.value(type)
         if reader.remaining > 0 { throw .trailingBytes }
         return value
     }

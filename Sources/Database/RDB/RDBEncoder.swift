@@ -1,140 +1,76 @@
 import Base
-import RESP
 import Structures
 
 /// Writes values in the RDB encodings that Redis 7.0 and later can read. The output depends only on the value, its encoding and
 /// the seed, so it is the same on every node.
 package struct RDBEncoder {
     let writer: RDBWriter
-    private let keepsFieldExpiries: Bool
+    let keepsFieldExpiries: Bool
+    /// A value that is written in slices ends each one at this size of the buffer. It has a plain encoding, which needs only a count
+    /// before the elements. Nil for a value that is written at once.
+    private let limit: Int?
 
     /// An encoder that appends to `buffer`.
     ///
     /// - Parameter keepsFieldExpiries: whether to write hash field TTLs, which only Redis 7.4 and later can read.
-    package init(_ buffer: ByteBuffer, keepsFieldExpiries: Bool = true) {
+    package init(_ buffer: ByteBuffer, keepsFieldExpiries: Bool = true, limit: Int? = nil) {
         writer = RDBWriter(buffer)
         self.keepsFieldExpiries = keepsFieldExpiries
+        self.limit = limit
     }
 
-    private func type(_ type: RDBType) { writer.buffer.append(byte: type.byte) }
+    var isWhole: Bool { limit == nil }
+    var isFull: Bool { writer.buffer.count >= limit ?? .max }
 
     /// Appends the type and value of a key.
     package func append(_ entry: StoredKey) {
-        if entry.isString {
-            type(.string)
-            if let integer = entry.integer { writer.string(decimal: integer) } else { writer.string(entry.bytes) }
-        } else {
-            append(entry.collection)
-        }
+        if !entry.isString { return append(entry.collection) }
+        writer.buffer.append(byte: RDBType.string.byte)
+        if let integer = entry.integer { writer.string(decimal: integer) } else { writer.string(entry.bytes) }
     }
 
     /// Appends the type and value of a collection.
     package func append(_ value: CollectionValue) {
-        switch value {
-        case let list as ListValue: append(list)
-        case let set as SetValue: append(set)
-        case let set as SortedSetValue: append(set)
-        case let hash as HashValue: append(hash)
-        case let stream as StreamValue: append(stream)
-        default: unreachable("every kind of collection can be written")
-        }
+        var cursor: RDBCursor = RDBCursor(type: value.coding.rdbType(for: self))
+        writer.buffer.append(byte: cursor.type.byte)
+        let isDone: Bool = value.coding.appendRDB(from: &cursor, with: self)
+        check(isDone, "a value without a limit is encoded at once")
     }
 
-    private func append(_ list: ListValue) {
-        type(.listQuicklist2)
-        var chunks = 0
-        list.forEachChunk { _ in chunks += 1 }
-        writer.length(chunks)
-        list.forEachChunk { chunk in
-            writer.length(2)
-            writer.listpack(chunk)
-        }
-    }
-
-    private func append(_ set: SetValue) {
-        if set.encoding == .intset {
-            type(.setIntset)
-            writer.intset(IntegerSet(page: set.page))
-            return
-        }
-        // Redis 7.0 has no listpack encoding for sets, so write the members one by one.
-        type(.set)
-        writer.length(set.count)
-        set.forEach { member in
-            writer.string(member)
-            return true
-        }
-    }
-
-    private func append(_ set: SortedSetValue) {
-        if set.isPacked {
-            type(.sortedSetListpack)
-            writer.listpack { append in
-                set.forEach { member, score in
-                    append(member)
-                    RDBEncoder.withElement(of: score, append)
-                    return true
-                }
-            }
-            return
-        }
-        type(.sortedSet2)
-        writer.length(set.count)
-        // From largest to smallest, as Redis does, so that a reader always inserts at the front of its skip list.
-        set.forEachReversed(from: set.count - 1) { member, score in
-            writer.string(member)
-            writer.buffer.append(integer: score.bitPattern)
-            return true
-        }
-    }
-
-    /// A score as a listpack element: an integer or text.
-    private static func withElement(of score: Double, _ body: (PackedElement) -> Void) {
-        if score.magnitude < 9_007_199_254_740_992 && score == Double(Int64(score)) {
-            body(PackedElement(integer: Int64(score)))
-        } else {
-            withText(of: score) { body(PackedElement($0)) }
-        }
-    }
-
-    private func append(_ hash: HashValue) {
-        // Fields that have expired but are not yet removed are omitted.
-        if keepsFieldExpiries, let earliest = earliestUnexpired(hash) { return append(hash, earliest: earliest) }
-        if hash.isPacked, hash.activeExpiries == nil {
-            type(.hashListpack)
-            return writer.listpack(PackedList(page: hash.page))
-        }
-        type(.hash)
-        writer.length(hash.count)
-        hash.forEach { field, value in
-            writer.string(field)
-            writer.string(value)
-        }
+    /// Appends an element of a plain encoding. Returns whether the slice has room for more.
+    func append(_ element: PackedElement, score: Double? = nil, at cursor: inout RDBCursor) -> Bool {
+        writer.string(element)
+        if let score { writer.buffer.append(integer: score.bitPattern) }
+        cursor.rank += 1
+        return !isFull
     }
 }
 
-extension RDBEncoder {
-    /// The earliest expiry time of the unexpired fields.
-    private func earliestUnexpired(_ hash: HashValue) -> Int64? {
-        if hash.earliestFieldExpiryTime == nil { return nil }
-        var earliest: Int64?
-        hash.forEach { field, _ in
-            guard let expiryTime = field.withBytes({ hash.expiryTime(ofField: $0) }) else { return }
-            earliest = min(earliest ?? expiryTime, expiryTime)
+/// How much of a value is written. A large value of an RDB file is written in slices, so that it doesn't stall the node.
+struct RDBCursor {
+    private static let stringSliceBytes: Int = 1 << 16
+
+    let type: RDBType
+    var hasBegun: Bool = false
+    /// The number of bytes, elements or stream entries encoded so far.
+    var rank: Int = 0
+    /// The number of consumer groups encoded so far; nil before the stream's position is written.
+    var groups: Int?
+
+    /// Continues a string until it is complete (returns true) or `output` has `limit` bytes.
+    mutating func run(_ bytes: ByteView, into output: ByteBuffer, limit: Int) -> Bool {
+        if !exchange(&hasBegun, with: true) { RDBWriter(output).length(bytes.count) }
+        while rank < bytes.count && output.count < limit {
+            let count: Int = min(RDBCursor.stringSliceBytes, bytes.count - rank)
+            output.append(bytes.slice(rank, count))
+            rank += count
         }
-        return earliest
+        return rank == bytes.count
     }
 
-    private func append(_ hash: HashValue, earliest: Int64) {
-        type(.hashExpiries)
-        writer.buffer.append(integer: earliest)
-        writer.length(hash.count)
-        hash.forEach { field, value in
-            // 0 for no TTL; otherwise the offset from the earliest expiry time, plus one.
-            let expiryTime = field.withBytes { hash.expiryTime(ofField: $0) }
-            writer.number(expiryTime.map { UInt64($0 - earliest) + 1 } ?? 0)
-            writer.string(field)
-            writer.string(value)
-        }
+    /// Continues a collection until it is complete (returns true) or `output` has `limit` bytes.
+    mutating func run(_ value: CollectionValue, into output: ByteBuffer, limit: Int) -> Bool {
+        defer { hasBegun = true }
+        return value.coding.appendRDB(from: &self, with: RDBEncoder(output, limit: limit))
     }
 }

@@ -54,7 +54,7 @@ package final class RDBViewFormat {
     func append(_ entry: StoredKey, _ value: CollectionValue?, _ database: Int, _ output: ByteBuffer) {
         if database >= Execution.databases { return }
         if let hash = value as? HashValue, hash.expiryTimes != nil {
-            var slices: RDBValueSlices? = begin(entry, hash, database, output)
+            var slices: RDBCursor? = begin(entry, hash, database, output)
             let isDone: Bool? = slices?.run(hash, into: output, limit: .max)
             return check(isDone == true, "a small value is encoded at once")
         }
@@ -65,9 +65,10 @@ package final class RDBViewFormat {
     }
 
     /// Appends what precedes a large value, and returns the value's encoder; nil for a key that the file leaves out.
-    func begin(_ entry: StoredKey, _ value: CollectionValue?, _ database: Int, _ output: ByteBuffer) -> RDBValueSlices? {
+    func begin(_ entry: StoredKey, _ value: CollectionValue?, _ database: Int, _ output: ByteBuffer) -> RDBCursor? {
         if database >= Execution.databases { return nil }
-        let slices = RDBValueSlices(value, keepsFieldExpiries: version == RDBFormat.versionWithFieldExpiries)
+        let encoder = RDBEncoder(output, keepsFieldExpiries: version == RDBFormat.versionWithFieldExpiries, limit: .max)
+        let slices = RDBCursor(type: value?.coding.rdbType(for: encoder) ?? .string)
         appendName(of: entry, type: slices.type.byte, output)
         return slices
     }

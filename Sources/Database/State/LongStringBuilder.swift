@@ -2,7 +2,7 @@ import Base
 import Structures
 
 /// Loads a long string straight into its entry, so that the loader does not hold a second copy.
-final class LongStringBuilder: ValueBuilder {
+final class LongStringBuilder: BuilderState, ValueBuilder {
     /// The entry is allocated only after 1/`trustDivisor` of the string has arrived, so that a declared length alone costs no
     /// memory.
     static let trustDivisor: Int = 32
@@ -18,7 +18,7 @@ final class LongStringBuilder: ValueBuilder {
 
     deinit { if let entry { LazyFreeQueue.free(entry) } }
 
-    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
+    func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         guard let entry else { return true }
         let chunk = try reader.bytes(min(entry.lengthField - offset, Digest.chunkBytes))
         (entry.bytesStart + offset).copyMemory(from: chunk.start, byteCount: chunk.count)

@@ -63,9 +63,9 @@ final class OpenViews {
 
     /// Keeps a copy of a collection if a view still needs it.
     @inline(never)
-    func prepareForInPlaceChange(_ entry: StoredKey, _ value: CollectionValue, in keyspace: Keyspace) {
+    func prepareForInPlaceChange(_ entry: StoredKey, _ value: ValueObject, in keyspace: Keyspace) {
         if announced.contains(where: { $0.entry.pointer == entry.pointer }) || !isNeeded(entry, of: keyspace) { return }
-        announced.append(Announced(entry: entry, keyspace: Unmanaged.passUnretained(keyspace), before: value.copy()))
+        announced.append(Announced(entry: entry, keyspace: Unmanaged.passUnretained(keyspace), before: value.collection.copy()))
     }
 
     /// Gives the views the old value of an announced collection that has changed. The entry must still have its old version.

@@ -21,7 +21,7 @@ import Structures
 //     end      0x03, number of keys, digest (two UInt64)
 //
 // Each key has one entry, in no particular order. "Bytes" means a length followed by the data. Elements of collections are bytes
-// (count * 2) or integers (odd); see `ValueEncoder` for the values. Besides the content, the format stores the history-dependent
+// (count * 2) or integers (odd); each type's `ValueCoding` describes its values. Besides the content, the format stores the history-dependent
 // layout that clients can observe: encodings (OBJECT ENCODING), list chunks and stream nodes. It does not store access times or
 // the memory layout of hash tables and trees.
 package enum StateFormat {
@@ -71,32 +71,7 @@ enum StateForm {
     static let fieldExpiries: UInt8 = 2
 
     /// The highest valid form for a type.
-    static func last(of type: ValueType) -> UInt8 {
-        switch type {
-        case .string: integer
-        case .list, .sortedSet: table
-        case .set: integers
-        case .hash: table + fieldExpiries
-        case .stream: packed
-        }
-    }
-
-    /// The form of a collection. It is computed once, and used for both the header and the encoder.
-    static func of(_ value: CollectionValue) -> UInt8 {
-        switch value {
-        case let list as ListValue: return list.isPacked ? packed : table
-        case let set as SetValue:
-            switch set.encoding {
-            case .intset: return integers
-            case .listpack: return packed
-            case .hashtable: return table
-            }
-        case let set as SortedSetValue: return set.isPacked ? packed : table
-        case let hash as HashValue:
-            return (hash.isPacked ? packed : table) + (hash.expiryTimes == nil ? 0 : fieldExpiries)
-        default: return packed
-        }
-    }
+    static func last(of type: ValueType) -> UInt8 { type.coding?.lastStateForm ?? integer }
 }
 
 /// Why and where loading a serialized state failed.

@@ -47,7 +47,7 @@ extension StateLoader {
             return false
         }
         if type == .list && form == StateForm.table { return true }
-        let builder = try ValueBuilder.make(type, form: form, seed: machine.seed, buildsState: false)
+        let builder = try type.builder(form: form, seed: machine.seed, buildsState: false)
         while !(try builder.step(&reader)) {}
         return false
     }

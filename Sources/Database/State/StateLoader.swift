@@ -48,6 +48,8 @@ package final class StateLoader {
     private(set) var digests: [Digest] = []
     /// The key whose value is being read.
     private(set) var open: (key: [UInt8], head: Head, builder: ValueBuilder)?
+    /// The builder of `open`, unless that is a string.
+    private var collectionBuilder: CollectionBuilder?
 
     /// The number of keys loaded so far.
     package private(set) var keysDone = 0
@@ -317,11 +319,12 @@ package final class StateLoader {
         }
         let key = try reader.bytes()
         if type != .string {
-            let builder =
+            let builder: CollectionBuilder =
                 version == 1 && type == .list && head.form == StateForm.table
                 ? ListBuilderOfVersion1(self, seed: seed, buildsState: buildsState)
-                : try ValueBuilder.make(type, form: head.form, seed: seed, buildsState: buildsState)
+                : try type.builder(form: head.form, seed: seed, buildsState: buildsState)
             open = (key.array, head, builder)
+            collectionBuilder = builder
             return
         }
         if !buildsState && survey?.keeps(key, in: database) != true { return try skipString(key, head, &reader) }
@@ -434,26 +437,27 @@ package final class StateLoader {
 
     private func add(_ key: [UInt8], _ head: Head, _ builder: ValueBuilder) throws(StateReadError) {
         guard let keyspace else { throw .bad("data precedes the header") }
+        let collectionBuilder: CollectionBuilder? = self.collectionBuilder.take()
         let string: StoredKey? = head.type == .string ? (builder as? LongStringBuilder)?.takeEntry() : nil
         if !buildsState && string == nil { return try skip(key.withView { nameDigest($0, head) }, head, value: builder.digest) }
         var digest = key.withView { self.digest($0, head) }
         digest.append(builder.digest)
         if let string { return try insert(string, digest, keyspace) }
-        let value = builder.finish()
+        guard let value = collectionBuilder?.finish() else { unreachable("a value is a string or a collection") }
+        let object: ValueObject = value
         let entry = key.withView { allocate($0, head, flags: [], capacity: value.entryCapacity, in: keyspace) }
-        entry.setObject(Unmanaged.passRetained(value))
+        entry.setObject(Unmanaged.passRetained(object))
         value.entry = entry
         try insert(entry, digest, keyspace)
-        if value.isBarePage {
+        if let page = value.detachPageIfBare() {
             value.entry = nil
-            let page: Page = value.detachPage()
             if let byteCount = PageImage.byteCount(of: page) {
                 entry.setImage(of: page, byteCount: byteCount)
                 page.release()
             } else {
                 entry.setBarePage(page)
             }
-            Unmanaged.passUnretained(value).release()
+            Unmanaged.passUnretained(object).release()
         }
         keyspace.accountMoved(entry)
         if head.type == .hash && head.form & StateForm.fieldExpiries != 0 {

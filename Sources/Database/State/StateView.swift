@@ -385,7 +385,7 @@ package final class StateView {
         let head = ByteBuffer(capacity: 64 + entry.keyCount)
         var form = StateForm.raw
         if case .collection(let value) = content {
-            form = StateForm.of(value)
+            form = value.coding.stateForm
         } else if !entry.flags.contains(.raw) {
             form = StateForm.plain
         }
@@ -475,7 +475,7 @@ package final class StateView {
 
     private func appendCollection(_ entry: StoredKey, _ value: CollectionValue, _ database: Int, _ output: ByteBuffer) {
         if rdb != nil { return appendRDB(entry, value, database, output) }
-        let form = StateForm.of(value)
+        let form = value.coding.stateForm
         var digest = appendHead(entry, form: form, output)
         var encoder = ValueEncoder(seed: seed, form: form)
         let isDone = encoder.run(value, into: output, limit: .max)

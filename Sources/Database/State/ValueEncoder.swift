@@ -3,18 +3,8 @@ import Structures
 
 /// Encodes one value incrementally and computes the digest of its content.
 ///
-///     string           bytes (integers: signed)
-///     list, packed     count, bytes of the packed form, elements
-///     list, chunked    level of the root; then the tree in preorder: a node as its number of children (byte), a chunk as
-///                      a packed list
-///     set              packed as lists; integers: width (byte), count, elements; table: count, elements
-///     sorted set       count, bytes of the packed form where packed, members with scores (UInt64, the double's bits)
-///     hash             count, bytes of the packed form where packed, fields with values, each with expiry time + 1 (or 0) if any
-///                      field has a TTL
-///     stream           last ID, greatest ID deleted, entries added, number of nodes, nodes, number of groups, groups
-///
-/// The shape of a list's tree is preserved because it determines which chunks merge later, and DUMP and OBJECT ENCODING expose
-/// that. An element longer than `Digest.chunkBytes` is encoded in chunks.
+/// A string is its bytes, or a signed number. A collection's `ValueCoding` has its format. An element longer than `Digest.chunkBytes` is
+/// encoded in chunks.
 package struct ValueEncoder {
     let seed: UInt64
     /// The `StateForm` written in the entry's header. The encoder never derives it from the value again.
@@ -29,7 +19,7 @@ package struct ValueEncoder {
     var isInPair = false
     var pair = Digest()
     /// The number of elements left in the current list chunk.
-    private var chunkLeft = 0
+    var chunkLeft = 0
     /// Progress within a long element.
     private var longBytes = 0
     private var longDigest = Digest()
@@ -41,19 +31,11 @@ package struct ValueEncoder {
         self.form = form
     }
 
-    private var isTable: Bool { form & StateForm.table != 0 }
+    var isTable: Bool { form & StateForm.table != 0 }
 
     /// Continues encoding a collection until it is complete (returns true) or `output` has `limit` bytes.
     mutating func run(_ value: CollectionValue, into output: ByteBuffer, limit: Int) -> Bool {
-        switch value {
-        case let list as ListValue: return self.list(list, output, limit)
-        case let set as SetValue: return self.set(set, output, limit)
-        case let set as SortedSetValue: return sortedSet(set, output, limit)
-        case let hash as HashValue: return self.hash(hash, output, limit)
-        case let stream as StreamValue: return self.stream(stream, output, limit)
-        default:
-            unreachable("every kind of collection can be encoded")
-        }
+        value.coding.encode(with: &self, into: output, limit: limit)
     }
 
     /// Continues encoding a string until it is complete (returns true) or `output` has `limit` bytes.
@@ -110,125 +92,9 @@ package struct ValueEncoder {
         return longDigest
     }
 
-    // MARK: lists
-
-    private mutating func list(_ list: ListValue, _ output: ByteBuffer, _ limit: Int) -> Bool {
-        if !hasBegun {
-            hasBegun = true
-            if isTable {
-                output.append(byte: list.page.level)
-            } else {
-                begin(PackedList(page: list.page), output)
-                chunkLeft = list.count
-            }
-        }
-        while rank < list.count {
-            if output.count >= limit { return false }
-            if chunkLeft == 0 { beginChunk(of: list, output) }
-            list.forEach(from: rank, limit: chunkLeft) { element in
-                guard let part = self.element(element, output) else { return false }
-                digest.append(part)
-                rank += 1
-                chunkLeft -= 1
-                return output.count < limit
-            }
-        }
-        return true
-    }
-
-    private func begin(_ packed: PackedList, _ output: ByteBuffer) {
+    /// Writes what precedes the elements of a packed list.
+    func begin(_ packed: PackedList, _ output: ByteBuffer) {
         output.append(variable: UInt64(packed.count))
         output.append(variable: UInt64(packed.byteCount))
-    }
-
-    /// Writes the nodes that begin with the next chunk, and the chunk's header.
-    private mutating func beginChunk(of list: ListValue, _ output: ByteBuffer) {
-        let (path, inside) = CountedTree(root: list.page).path(to: rank)
-        check(inside == 0, "advancing by a whole chunk lands on a chunk's first element")
-        var level = path.depth
-        while level > 0, path[level - 1].index == 0 { level -= 1 }
-        // These are the nodes below the last one whose path step is not its first child. The first chunk includes the root.
-        for begun in level..<path.depth { output.append(byte: UInt8(path[begun].node.count)) }
-        begin(PackedList(page: path.leaf), output)
-        chunkLeft = path.leaf.count
-    }
-
-    // MARK: sets, sorted sets and hashes
-
-    private mutating func set(_ set: SetValue, _ output: ByteBuffer, _ limit: Int) -> Bool {
-        if !hasBegun {
-            hasBegun = true
-            switch form {
-            case StateForm.integers:
-                output.append(byte: set.page.level)
-                output.append(variable: UInt64(set.count))
-            case StateForm.packed: begin(PackedList(page: set.page), output)
-            default: output.append(variable: UInt64(set.count))
-            }
-        }
-        while rank < set.count {
-            if output.count >= limit { return false }
-            set.forEach(from: rank) { member in
-                guard let part = element(member, output) else { return false }
-                digest.add(part)
-                rank += 1
-                return output.count < limit
-            }
-        }
-        return true
-    }
-
-    private mutating func sortedSet(_ set: SortedSetValue, _ output: ByteBuffer, _ limit: Int) -> Bool {
-        if !hasBegun {
-            hasBegun = true
-            if isTable { output.append(variable: UInt64(set.count)) } else { begin(set.list, output) }
-        }
-        while rank < set.count {
-            if output.count >= limit { return false }
-            set.forEach(from: rank) { member, score in
-                guard var pair = element(member, output) else { return false }
-                output.append(integer: score.bitPattern)
-                pair.append(score.bitPattern)
-                digest.add(pair)
-                rank += 1
-                return output.count < limit
-            }
-        }
-        return true
-    }
-
-    private mutating func hash(_ hash: HashValue, _ output: ByteBuffer, _ limit: Int) -> Bool {
-        if !hasBegun {
-            hasBegun = true
-            if isTable {
-                output.append(variable: UInt64(hash.storedCount))
-            } else {
-                begin(PackedList(page: hash.page), output)
-            }
-        }
-        let expiryTimes = form & StateForm.fieldExpiries == 0 ? nil : hash.expiryTimes
-        while rank < hash.storedCount {
-            if output.count >= limit { return false }
-            hash.forEachStored(from: rank) { field, value in
-                if !isInPair {
-                    guard let part = element(field, output) else { return false }
-                    pair = part
-                    isInPair = true
-                    if output.count >= limit { return false }
-                }
-                guard let part = element(value, output) else { return false }
-                isInPair = false
-                pair.append(part)
-                if let expiryTimes {
-                    let expiryTime = field.withBytes { expiryTimes.expiryTime(of: $0) }
-                    output.append(variable: UInt64(bitPattern: (expiryTime ?? -1) &+ 1))
-                    if let expiryTime { pair.append(UInt64(bitPattern: expiryTime)) }
-                }
-                digest.add(pair)
-                rank += 1
-                return output.count < limit
-            }
-        }
-        return true
     }
 }

@@ -28,7 +28,7 @@ final class ViewValue {
     var isBegun = false
     var encoder: ValueEncoder
     /// Replaces `encoder` in a view that encodes an RDB file.
-    var rdbEncoder: RDBValueSlices?
+    var rdbEncoder: RDBCursor?
 
     init(database: Int, head: ByteBuffer, digest: Digest, content: Content, bytes: Int, encoder: ValueEncoder) {
         self.database = database

@@ -2,61 +2,35 @@ import Base
 
 /// A hash: fields with values. Small: a packed list of fields and values in insertion order ("listpack"). Large: a table in the
 /// order of the fields' hashes ("hashtable").
-@usableFromInline package final class HashValue: CollectionValue {
-    /// A packed list, or the root of a table. Owned.
-    @usableFromInline package private(set) var page: Page
+@usableFromInline package final class HashValue: ValueObject, CollectionValue {
     /// The size of all fields, values and their slots. Zero while the hash is packed.
     private var tableBytes = 0
     /// The field TTLs; nil if no field has one.
     @usableFromInline package var expiryTimes: FieldExpiries?
 
     /// An empty hash, which the caller must fill immediately.
-    package override init() {
-        page = PackedList(capacity: 0).page
-        super.init()
-    }
+    package init() { super.init(.hash, page: PackedList(capacity: 0).page) }
 
     private init(copying other: HashValue) {
-        page = other.page
-        page.retain()
+        other.page.retain()
         tableBytes = other.tableBytes
         expiryTimes = other.expiryTimes?.copy()
-        super.init()
+        super.init(.hash, page: other.page)
     }
 
     /// Takes ownership of a page.
-    package init(page: Page) {
-        self.page = page
-        super.init()
-    }
+    package init(page: Page) { super.init(.hash, page: page) }
 
     /// Takes ownership of a table's root. `bytes` is the size of all fields and values.
     package init(table root: Page, bytes: Int) {
-        page = root
         tableBytes = bytes
-        super.init()
+        super.init(.hash, page: root)
     }
 
-    deinit { if !page.isNone { page.release() } }
-
-    package override var isBarePage: Bool { isPacked && expiryTimes == nil }
-
-    package override func detachPage() -> Page {
-        check(isBarePage, "only a small value is a bare page")
-        check(tableBytes == 0, "a packed hash has no table bytes accounted")
-        let given = page
-        page = .none
-        return given
-    }
-
-    package override func detachPageIfBare() -> Page? { isBarePage ? detachPage() : nil }
-
-    package override func take(_ page: Page) {
-        check(self.page.isNone, "a value has one page")
-        self.page = page
-    }
-
-    package override class var type: ValueType { .hash }
+    package var isBarePage: Bool { isPacked && expiryTimes == nil }
+    package var staysEmpty: Bool { false }
+    package var elementsToFree: Int { count }
+    package static var type: ValueType { .hash }
 
     @inlinable @inline(__always) package var isPacked: Bool { page.kind == .packedList }
 
@@ -64,40 +38,40 @@ import Base
     @inlinable @inline(__always) package var storedCount: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
     /// The number of unexpired fields.
-    package override var count: Int { storedCount - (activeExpiries?.expiredCount ?? 0) }
+    package var count: Int { storedCount - (activeExpiries?.expiredCount ?? 0) }
 
-    package override var memoryBytes: Int {
+    package var memoryBytes: Int {
         if isBarePage { return allocatedBytes(page.capacity) }
         let bytes = isPacked ? allocatedBytes(page.capacity) : tableBytes + tableBytes / 8
-        return CollectionValue.objectBytes + bytes + (expiryTimes?.memoryBytes ?? 0)
+        return ValueObject.objectBytes + bytes + (expiryTimes?.memoryBytes ?? 0)
     }
 
-    package override var encodingName: StaticString {
+    package var encodingName: StaticString {
         if !isPacked { return "hashtable" }
         return expiryTimes == nil ? "listpack" : "listpackex"
     }
 
-    package override func copy() -> CollectionValue { HashValue(copying: self) }
+    package func copy() -> CollectionValue { HashValue(copying: self) }
 
-    package override func discard(budget: inout Int) -> Bool {
+    package func discard(budget: inout Int) -> Bool {
         if let expiryTimes, !expiryTimes.discard(budget: &budget) { return false }
         var root = page
         defer { page = root }
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    package override func sharesContent(with other: CollectionValue) -> Bool {
+    package func sharesContent(with other: ValueObject) -> Bool {
         guard let other = other as? HashValue, page.isSame(other.page) else { return false }
         guard let expiryTimes else { return other.expiryTimes == nil }
         return other.expiryTimes.map { expiryTimes.sharesContent(with: $0) } ?? false
     }
 
-    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+    package func movePages(by mover: any BlockMover, ranks: Range<Int>) {
         page = page.moved(by: mover, ranks: ranks)
         expiryTimes?.order.movePages(by: mover, ranks: ranks)
     }
 
-    package override func digest(seed: UInt64) -> Digest {
+    package func digest(seed: UInt64) -> Digest {
         var sum = Digest()
         forEachStored { field, value in
             var pair = field.withBytes { Digest($0, seed: seed) }
@@ -315,6 +289,7 @@ import Base
         if isPacked {
             PackedList(page: page)._checkInvariants()
             check(page.count % 2 == 0, "every field has a value")
+            check(tableBytes == 0, "a packed hash has no table bytes accounted")
         } else {
             KeyedTree(root: page)._checkInvariants()
             var bytes = 0

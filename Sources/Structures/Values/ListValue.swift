@@ -1,90 +1,64 @@
 import Base
 
 /// A list. Small: one packed list ("listpack"). Large: packed chunks in a counted tree ("quicklist").
-@usableFromInline package final class ListValue: CollectionValue {
+@usableFromInline package final class ListValue: ValueObject, CollectionValue {
     /// One end of a list.
     @usableFromInline package enum End { case head, tail }
 
-    /// A packed list, or the root of a chunked one. Owned.
-    @usableFromInline package private(set) var page: Page
     /// The total size of the entries of a chunked list.
     private var chunkedBytes = 0
 
     /// An empty list, which the caller must fill immediately.
-    package override init() {
-        page = PackedList(capacity: 0).page
-        super.init()
-    }
+    package init() { super.init(.list, page: PackedList(capacity: 0).page) }
 
     private init(copying other: ListValue) {
-        page = other.page
-        page.retain()
+        other.page.retain()
         chunkedBytes = other.chunkedBytes
-        super.init()
+        super.init(.list, page: other.page)
     }
 
     /// Takes ownership of a page.
-    package init(page: Page) {
-        self.page = page
-        super.init()
-    }
+    package init(page: Page) { super.init(.list, page: page) }
 
     /// Takes ownership of a chunked list's root. `bytes` is the size of all entries.
     package init(chunked root: Page, bytes: Int) {
-        page = root
         chunkedBytes = bytes
-        super.init()
+        super.init(.list, page: root)
     }
 
-    deinit { if !page.isNone { page.release() } }
-
-    package override var isBarePage: Bool { isPacked }
-
-    package override func detachPage() -> Page {
-        check(isBarePage, "only a small value is a bare page")
-        check(chunkedBytes == 0, "a packed list has no chunk bytes accounted")
-        let given = page
-        page = .none
-        return given
-    }
-
-    package override func detachPageIfBare() -> Page? { isBarePage ? detachPage() : nil }
-
-    package override func take(_ page: Page) {
-        check(self.page.isNone, "a value has one page")
-        self.page = page
-    }
-
-    package override class var type: ValueType { .list }
+    package var isBarePage: Bool { isPacked }
+    package var staysEmpty: Bool { false }
+    package var elementsToFree: Int { count }
+    package static var type: ValueType { .list }
 
     @inlinable @inline(__always) package var isPacked: Bool { page.kind == .packedList }
 
-    @usableFromInline package override var count: Int { CountedTree.total(page) }
+    @usableFromInline package var count: Int { CountedTree.total(page) }
 
-    package override var memoryBytes: Int {
-        isPacked ? allocatedBytes(page.capacity) : CollectionValue.objectBytes + chunkedBytes + chunkedBytes / 32
+    package var memoryBytes: Int {
+        isPacked ? allocatedBytes(page.capacity) : ValueObject.objectBytes + chunkedBytes + chunkedBytes / 32
     }
 
-    package override var encodingName: StaticString { isPacked ? "listpack" : "quicklist" }
+    package var encodingName: StaticString { isPacked ? "listpack" : "quicklist" }
 
-    package override func copy() -> CollectionValue { ListValue(copying: self) }
+    package func copy() -> CollectionValue { ListValue(copying: self) }
 
-    package override func discard(budget: inout Int) -> Bool {
+    package func discard(budget: inout Int) -> Bool {
         var root = page
         defer { page = root }
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    package override func sharesContent(with other: CollectionValue) -> Bool {
+    package func sharesContent(with other: ValueObject) -> Bool {
         guard let other = other as? ListValue else { return false }
         return page.isSame(other.page)
     }
 
-    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+    package func movePages(by mover: any BlockMover, ranks: Range<Int>) {
         page = page.moved(by: mover, ranks: ranks)
     }
 
-    package override func digest(seed: UInt64) -> Digest {
+    package func digest(seed: UInt64) -> Digest {
         var total = Digest()
         forEach { element in
             total.append(element.withBytes { Digest($0, seed: seed) })
@@ -275,6 +249,7 @@ import Base
 
     /// Crashes if an invariant is violated.
     func _checkInvariants(limits: CollectionLimits = CollectionLimits()) {
+        check(!isPacked || chunkedBytes == 0, "a packed list has no chunk bytes accounted")
         if isPacked { return PackedList(page: page)._checkInvariants() }
         ChunkedList(root: page, limit: ListChunkLimit(limits))._checkInvariants()
         var bytes = 0

@@ -2,9 +2,7 @@ import Base
 
 /// A set. Small: sorted integers ("intset") if all members are integers, or a packed list in insertion order ("listpack").
 /// Large: a table in the order of the members' hashes ("hashtable").
-@usableFromInline package final class SetValue: CollectionValue {
-    /// An integer set, a packed list, or the root of a table. Owned.
-    @usableFromInline package private(set) var page: Page
+@usableFromInline package final class SetValue: ValueObject, CollectionValue {
     /// The size of all members and their slots. Zero unless the set is a table.
     private var tableBytes = 0
 
@@ -14,11 +12,10 @@ import Base
     /// An empty set with the given encoding, which the caller must fill immediately.
     package init(_ encoding: Encoding) {
         switch encoding {
-        case .intset: page = IntegerSet().page
-        case .listpack: page = PackedList(capacity: 0).page
-        case .hashtable: page = KeyedLeaf(hasValues: false).page
+        case .intset: super.init(.set, page: IntegerSet().page)
+        case .listpack: super.init(.set, page: PackedList(capacity: 0).page)
+        case .hashtable: super.init(.set, page: KeyedLeaf(hasValues: false).page)
         }
-        super.init()
     }
 
     /// An empty set in the encoding that suits its first member and expected size.
@@ -31,59 +28,38 @@ import Base
     }
 
     private init(copying other: SetValue) {
-        page = other.page
-        page.retain()
+        other.page.retain()
         tableBytes = other.tableBytes
-        super.init()
+        super.init(.set, page: other.page)
     }
 
     /// Takes ownership of a page.
-    package init(page: Page) {
-        self.page = page
-        super.init()
-    }
+    package init(page: Page) { super.init(.set, page: page) }
 
     /// Takes ownership of a table's root. `bytes` is the size of all members.
     package init(table root: Page, bytes: Int) {
-        page = root
         tableBytes = bytes
-        super.init()
+        super.init(.set, page: root)
     }
 
-    deinit { if !page.isNone { page.release() } }
-
-    package override var isBarePage: Bool { encoding != .hashtable }
-
-    package override func detachPage() -> Page {
-        check(isBarePage, "only a small value is a bare page")
-        check(tableBytes == 0, "a packed set has no table bytes accounted")
-        let given = page
-        page = .none
-        return given
-    }
-
-    package override func detachPageIfBare() -> Page? { isBarePage ? detachPage() : nil }
-
-    package override func take(_ page: Page) {
-        check(self.page.isNone, "a value has one page")
-        self.page = page
-    }
-
-    package override class var type: ValueType { .set }
+    package var isBarePage: Bool { encoding != .hashtable }
+    package var staysEmpty: Bool { false }
+    package var elementsToFree: Int { count }
+    package static var type: ValueType { .set }
 
     @inlinable @inline(__always) package var encoding: Encoding { content.encoding }
 
-    package override var count: Int { CountedTree.total(page) }
+    package var count: Int { CountedTree.total(page) }
 
-    package override var memoryBytes: Int {
+    package var memoryBytes: Int {
         switch encoding {
         case .intset: allocatedBytes(page.capacity)
         case .listpack: allocatedBytes(page.capacity)
-        case .hashtable: CollectionValue.objectBytes + tableBytes + tableBytes / 8
+        case .hashtable: ValueObject.objectBytes + tableBytes + tableBytes / 8
         }
     }
 
-    package override var encodingName: StaticString {
+    package var encodingName: StaticString {
         switch encoding {
         case .intset: "intset"
         case .listpack: "listpack"
@@ -91,24 +67,24 @@ import Base
         }
     }
 
-    package override func copy() -> CollectionValue { SetValue(copying: self) }
+    package func copy() -> CollectionValue { SetValue(copying: self) }
 
-    package override func discard(budget: inout Int) -> Bool {
+    package func discard(budget: inout Int) -> Bool {
         var root = page
         defer { page = root }
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    package override func sharesContent(with other: CollectionValue) -> Bool {
+    package func sharesContent(with other: ValueObject) -> Bool {
         guard let other = other as? SetValue else { return false }
         return page.isSame(other.page)
     }
 
-    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+    package func movePages(by mover: any BlockMover, ranks: Range<Int>) {
         page = page.moved(by: mover, ranks: ranks)
     }
 
-    package override func digest(seed: UInt64) -> Digest {
+    package func digest(seed: UInt64) -> Digest {
         var sum = Digest()
         forEach { member in
             sum.add(member.withBytes { Digest($0, seed: seed) })
@@ -354,6 +330,7 @@ import Base
 
     /// Crashes if an invariant is violated.
     func _checkInvariants() {
+        check(encoding == .hashtable || tableBytes == 0, "a packed set has no table bytes accounted")
         switch encoding {
         case .intset: IntegerSet(page: page)._checkInvariants()
         case .listpack: PackedList(page: page)._checkInvariants()

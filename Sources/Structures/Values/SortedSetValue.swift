@@ -4,19 +4,14 @@ import Base
 /// as "skiplist" because it replaces Redis's skip list.
 ///
 /// Ranks count in ascending order of (score, member bytes). A score is never NaN; -0 is kept as 0.
-@usableFromInline package final class SortedSetValue: CollectionValue {
-    /// A packed list, or the root of `OrderedTable.order`. Owned.
-    @usableFromInline package var page: Page
+@usableFromInline package final class SortedSetValue: ValueObject, CollectionValue {
     /// The root of `OrderedTable.index`; `Page.none` in the small form. Owned.
     @usableFromInline package var indexPage = Page.none
     /// The accounted size of all members in the large form.
     private var indexBytes = 0
 
     /// An empty sorted set, which the caller must fill immediately.
-    package override init() {
-        page = PackedList(capacity: 0).page
-        super.init()
-    }
+    package init() { super.init(.sortedSet, page: PackedList(capacity: 0).page) }
 
     /// An empty sorted set in the encoding that suits the expected size and member length.
     package convenience init(sizeHint: Int, memberBytesMax: Int, seed: UInt64, limits: CollectionLimits) {
@@ -25,66 +20,45 @@ import Base
     }
 
     private init(copying other: SortedSetValue) {
-        page = other.page
-        page.retain()
+        other.page.retain()
         indexPage = other.indexPage
         indexBytes = other.indexBytes
-        if !indexPage.isNone { indexPage.retain() }
-        super.init()
+        if !other.indexPage.isNone { other.indexPage.retain() }
+        super.init(.sortedSet, page: other.page)
     }
 
     /// Takes ownership of a page.
-    package init(page: Page) {
-        self.page = page
-        super.init()
-    }
+    package init(page: Page) { super.init(.sortedSet, page: page) }
 
     /// Takes ownership of a table's trees. `bytes` is the size of all members.
     package init(table: OrderedTable, bytes: Int) {
-        page = table.order.root
         indexPage = table.index.root
         indexBytes = bytes
-        super.init()
+        super.init(.sortedSet, page: table.order.root)
     }
 
-    deinit {
-        if !page.isNone { page.release() }
-        if !indexPage.isNone { indexPage.release() }
-    }
+    deinit { if !indexPage.isNone { indexPage.release() } }
 
-    package override var isBarePage: Bool { isPacked }
-
-    package override func detachPage() -> Page {
-        check(isBarePage, "only a small value is a bare page")
-        let given = page
-        page = .none
-        return given
-    }
-
-    package override func detachPageIfBare() -> Page? { isBarePage ? detachPage() : nil }
-
-    package override func take(_ page: Page) {
-        check(self.page.isNone, "a value has one page")
-        self.page = page
-    }
-
-    package override class var type: ValueType { .sortedSet }
+    package var isBarePage: Bool { isPacked }
+    package var staysEmpty: Bool { false }
+    package var elementsToFree: Int { count }
+    package static var type: ValueType { .sortedSet }
 
     @inlinable @inline(__always) package var isPacked: Bool { indexPage.isNone }
     @inlinable @inline(__always) package var list: PackedList { PackedList(page: page) }
 
-    @usableFromInline package override var count: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
+    @usableFromInline package var count: Int { isPacked ? page.count / 2 : CountedTree.total(page) }
 
-    package override var memoryBytes: Int {
+    package var memoryBytes: Int {
         if isPacked { return allocatedBytes(page.capacity) }
-        return CollectionValue.objectBytes + 48 + indexBytes + indexBytes / 8
+        return ValueObject.objectBytes + 48 + indexBytes + indexBytes / 8
     }
 
-    package override var encodingName: StaticString { isPacked ? "listpack" : "skiplist" }
+    package var encodingName: StaticString { isPacked ? "listpack" : "skiplist" }
 
-    package override func copy() -> CollectionValue { SortedSetValue(copying: self) }
+    package func copy() -> CollectionValue { SortedSetValue(copying: self) }
 
-    package override func discard(budget: inout Int) -> Bool {
+    package func discard(budget: inout Int) -> Bool {
         if !isPacked {
             var root = indexPage
             let isDone = CountedTree.discard(&root, budget: &budget)
@@ -96,17 +70,17 @@ import Base
         return CountedTree.discard(&root, budget: &budget)
     }
 
-    package override func sharesContent(with other: CollectionValue) -> Bool {
+    package func sharesContent(with other: ValueObject) -> Bool {
         guard let other = other as? SortedSetValue else { return false }
         return page.isSame(other.page) && indexPage.start == other.indexPage.start
     }
 
-    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+    package func movePages(by mover: any BlockMover, ranks: Range<Int>) {
         page = page.moved(by: mover, ranks: ranks)
         indexPage = indexPage.moved(by: mover, ranks: ranks)
     }
 
-    package override func digest(seed: UInt64) -> Digest {
+    package func digest(seed: UInt64) -> Digest {
         var sum = Digest()
         forEach { member, score in
             var pair = member.withBytes { Digest($0, seed: seed) }

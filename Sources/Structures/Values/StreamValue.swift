@@ -5,7 +5,7 @@ import RESP
 ///
 /// Serialization reads a stream in order with `forEachNode`, `forEachGroup` and the functions of `StreamGroup`. Loading rebuilds
 /// it with `init(position:)`, `add(_:)` and `addGroup`.
-@usableFromInline package final class StreamValue: CollectionValue {
+@usableFromInline package final class StreamValue: ValueObject, CollectionValue {
     /// A stream's metadata besides its entries.
     package struct Position: Equatable, Sendable {
         /// The first existing entry; 0-0 if there is none.
@@ -28,10 +28,10 @@ import RESP
     package var metadataVersion: UInt64 = 0
 
     /// An empty stream.
-    package override init() {
+    package init() {
         entries = StreamTree()
         groups = StreamGroupTree()
-        super.init()
+        super.init(.stream, page: .none)
     }
 
     /// An empty stream with the given position, for loading.
@@ -39,21 +39,21 @@ import RESP
         entries = StreamTree()
         groups = StreamGroupTree()
         self.position = position
-        super.init()
+        super.init(.stream, page: .none)
     }
 
     private init(copying other: StreamValue) {
         entries = other.entries.shared()
         groups = other.groups.shared()
         position = other.position
-        super.init()
+        super.init(.stream, page: .none)
     }
 
     /// Wraps a removed group in a value, so that it can be freed lazily.
     private init(remains group: StreamGroup) {
         entries = StreamTree()
         groups = StreamGroupTree(group)
-        super.init()
+        super.init(.stream, page: .none)
     }
 
     deinit {
@@ -61,27 +61,29 @@ import RESP
         groups.release()
     }
 
-    package override class var type: ValueType { .stream }
+    package static var type: ValueType { .stream }
 
     /// Number of entries.
-    package override var count: Int { entries.count }
+    package var count: Int { entries.count }
 
-    package override var staysEmpty: Bool { true }
+    package var staysEmpty: Bool { true }
 
-    package override var elementsToFree: Int { entries.count + groups.elements + groups.count }
+    package var isBarePage: Bool { false }
 
-    package override var memoryBytes: Int { 160 + entries.bytes + entries.nodeCount * 28 + groups.bytes }
+    package var elementsToFree: Int { entries.count + groups.elements + groups.count }
 
-    package override var encodingName: StaticString { "stream" }
+    package var memoryBytes: Int { 160 + entries.bytes + entries.nodeCount * 28 + groups.bytes }
 
-    package override func copy() -> CollectionValue { StreamValue(copying: self) }
+    package var encodingName: StaticString { "stream" }
 
-    package override func discard(budget: inout Int) -> Bool {
+    package func copy() -> CollectionValue { StreamValue(copying: self) }
+
+    package func discard(budget: inout Int) -> Bool {
         entries.discard(budget: &budget) && groups.discard(budget: &budget)
     }
 
     /// The digest covers node boundaries and tombstones, because approximate trimming depends on them.
-    package override func digest(seed: UInt64) -> Digest {
+    package func digest(seed: UInt64) -> Digest {
         var total = positionDigest
         entries.forEachNode { total.append($0, elements: Digest($0.elements, seed: seed)) }
         groups.forEach { total.append($0.digest(seed: seed)) }
@@ -99,12 +101,12 @@ import RESP
         return digest
     }
 
-    package override func sharesContent(with other: CollectionValue) -> Bool {
+    package func sharesContent(with other: ValueObject) -> Bool {
         guard let other = other as? StreamValue else { return false }
         return entries.tree.root.isSame(other.entries.tree.root) && groups.isSame(as: other.groups) && position == other.position
     }
 
-    package override func movePages(by mover: any BlockMover, ranks: Range<Int>) {
+    package func movePages(by mover: any BlockMover, ranks: Range<Int>) {
         entries.movePages(by: mover, ranks: ranks)
     }
 

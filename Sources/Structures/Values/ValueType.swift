@@ -11,6 +11,18 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
     case hash = 4
     case stream = 5
 
+    /// A type takes three bits in a key's entry and in stored formats. Their last value is reserved: it will say that the type's number
+    /// follows in a byte of its own.
+    @inlinable package static var escapeCode: UInt8 { 7 }
+
+    /// Whether a packed list holds two entries for each element, such as a field and its value.
+    @inlinable package var packsPairs: Bool {
+        switch self {
+        case .sortedSet, .hash: true
+        case .string, .list, .set, .stream: false
+        }
+    }
+
     /// The reply of TYPE.
     package var name: StaticString {
         switch self {

@@ -3,6 +3,7 @@ import Client
 import Database
 import Glibc
 import RESP
+import Structures
 
 /// Compares every key of the source with the cluster, while the source keeps taking writes.
 ///
@@ -181,7 +182,7 @@ struct LiveComparison {
             return "its expiry time is \(JSON.value(theirs[index + 1])) in the source, \(JSON.value(ours[index + 1])) here"
         }
         if source.dropLast(DumpPayload.footerBytes) == copy.dropLast(DumpPayload.footerBytes) { return nil }
-        let digests: [ContentDigest?] = [source, copy].map { $0.withView { ContentDigest(payload: $0) } }
+        let digests: [Digest?] = [source, copy].map { $0.withView { ContentDigest(payload: $0, .replicated)?.value } }
         if digests.contains(nil) { return "its value can't be decoded" }
         return digests[0] == digests[1] ? nil : "the values differ"
     }

@@ -9,10 +9,8 @@ package struct DumpedKey {
         case absent
         /// A value that Coracle can't decode, such as a module's.
         case unknown
-        case value(Digest)
+        case value(Digest, expiryTime: Int64?)
     }
-
-    private static let seed: UInt64 = 1
 
     package let payload: [UInt8]
     /// Unix time in milliseconds.
@@ -54,98 +52,16 @@ package struct DumpedKey {
             guard let (bytes, version) = DumpPayload.open(payload) else { return nil }
             let reader = RDBReader(bytes, expandedBytesMax: .max)
             return withExtendedLifetime(reader) {
-                (try? DumpPayload.value(reader, version: version, seed: DumpedKey.seed, limits: CollectionLimits())).map(body)
+                (try? DumpPayload.value(reader, version: version, seed: 1, limits: CollectionLimits())).map(body)
             }
         }
     }
 
     private func content(_ horizon: Int64, _ comparesFieldTTLs: Bool) -> Content {
         if let expiryTime, expiryTime <= horizon { return .absent }
-        let content: Content? = withValue { value in
-            var digest = Digest()
-            switch value {
-            case .string(let bytes): digest = Digest(bytes, seed: DumpedKey.seed)
-            case .collection(let collection):
-                switch collection {
-                case let hash as HashValue:
-                    guard let sum = DumpedKey.digest(hash, horizon: comparesFieldTTLs ? horizon : nil) else { return .absent }
-                    digest = sum
-                case let set as SortedSetValue: digest = DumpedKey.digest(set)
-                case let stream as StreamValue: digest = DumpedKey.digest(stream)
-                default: digest = collection.digest(seed: DumpedKey.seed)
-                }
-                digest.append(UInt64(type(of: collection).type.rawValue))
-            }
-            digest.append(UInt64(bitPattern: expiryTime ?? -1))
-            return .value(digest)
-        }
-        return content ?? .unknown
-    }
-
-    private static func digest(_ element: PackedElement) -> Digest { element.withBytes { Digest($0, seed: seed) } }
-
-    /// Nil if all fields have expired.
-    private static func digest(_ hash: HashValue, horizon: Int64?) -> Digest? {
-        var sum: Digest?
-        hash.forEach { field, value in
-            var pair: Digest = digest(field)
-            pair.append(digest(value))
-            if let horizon, let expiryTime = field.withBytes({ hash.expiryTime(ofField: $0) }) {
-                if expiryTime <= horizon { return }
-                pair.append(UInt64(bitPattern: expiryTime))
-            }
-            pair.add(sum ?? Digest())
-            sum = pair
-        }
-        return sum
-    }
-
-    private static func digest(_ set: SortedSetValue) -> Digest {
-        var sum = Digest()
-        set.forEach { member, score in
-            var pair: Digest = digest(member)
-            // Some encodings turn -0 into 0.
-            pair.append(score == 0 ? 0 : score.bitPattern)
-            sum.add(pair)
-            return true
-        }
-        return sum
-    }
-
-    /// Leaves out how entries are split into nodes, and when consumers were last seen, which RDB version 10 stores only in part.
-    private static func digest(_ stream: StreamValue) -> Digest {
-        var total = Digest()
-        func append(_ id: StreamID) {
-            total.append(id.milliseconds)
-            total.append(id.sequence)
-        }
-        append(stream.position.lastID)
-        append(stream.position.maxDeletedID)
-        total.append(stream.position.entriesAdded)
-        stream.entries.forEach { entry in
-            append(entry.id)
-            entry.forEachField { field, value in
-                total.append(digest(field))
-                total.append(digest(value))
-            }
-            return true
-        }
-        stream.forEachGroup { group in
-            total.append(Digest(group.name, seed: seed))
-            append(group.lastID)
-            total.append(UInt64(bitPattern: group.entriesRead))
-            var consumers = Digest()
-            group.forEachConsumer { name, _ in consumers.add(Digest(name, seed: seed)) }
-            total.append(consumers)
-            group.forEachPending { id, pending in
-                append(id)
-                total.append(Digest(group.consumerName(pending.consumer), seed: seed))
-                total.append(UInt64(bitPattern: pending.deliveryTime))
-                total.append(UInt64(bitPattern: pending.deliveryCount))
-                return true
-            }
-        }
-        return total
+        let copy: ContentDigest.Copy = .restored(horizon: comparesFieldTTLs ? horizon : nil)
+        guard let digest = payload.withView({ ContentDigest(payload: $0, copy) }) else { return .unknown }
+        return digest.isAbsent ? .absent : .value(digest.value, expiryTime: expiryTime)
     }
 
     /// For a hash with field TTLs: a payload without them, which every Redis and Valkey accepts, and the TTLs. Otherwise nil.

@@ -168,10 +168,25 @@ import Testing
         expectEqual(driver.execution.keyspaces[1...3].map { $0.removals.ofAllKeys }, [version, version, 0])
     }
 
-    private final class Counted: CollectionValue {
-        private let size: Int
-        init(_ size: Int) { self.size = size }
-        override var count: Int { size }
+    private final class Counted: ValueObject, CollectionValue {
+        static let type: ValueType = .list
+        let count: Int
+        let (staysEmpty, isBarePage, memoryBytes, encodingName) = (false, false, 0, "" as StaticString)
+        var elementsToFree: Int { count }
+
+        init(_ count: Int) {
+            self.count = count
+            super.init(.list, page: .none)
+        }
+
+        func digest(seed: UInt64) -> Digest { Digest() }
+        func copy() -> CollectionValue { Counted(count) }
+        func sharesContent(with other: ValueObject) -> Bool { false }
+        func movePages(by mover: any BlockMover, ranks: Range<Int>) {}
+        func discard(budget: inout Int) -> Bool {
+            budget -= min(budget, 1 + count)
+            return true
+        }
     }
 
     @Test(arguments: [2046, 2047]) func anEntryFreesFor2048UnitsOfWork(elements: Int) {

@@ -74,7 +74,7 @@ import Testing
         for command in commands.split(separator: ",") { driver.run(String(command)) }
         let value: CollectionValue = try #require(machine.entry(of: ByteView("k"), 0)).collection
         for limit in 1...boundaries[boundaries.count - 1] {
-            var encoder: ValueEncoder = ValueEncoder(seed: 1, form: StateForm.of(value))
+            var encoder: ValueEncoder = ValueEncoder(seed: 1, form: value.coding.stateForm)
             let output: ByteBuffer = ByteBuffer()
             _ = encoder.run(value, into: output, limit: limit)
             expectEqual(output.count, boundaries.first { $0 >= limit }, "\(limit)")

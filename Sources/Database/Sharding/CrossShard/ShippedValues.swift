@@ -80,7 +80,7 @@ enum ShippedValues {
         }
         let collection: CollectionValue? = entry.isString ? nil : entry.collection
         let form: UInt8 =
-            collection.map(StateForm.of)
+            collection?.coding.stateForm
             ?? (entry.integer != nil ? StateForm.integer : entry.flags.contains(.raw) ? StateForm.raw : StateForm.plain)
         buffer.append(
             byte: StateFormat.entryItem | form << 4 | (entry.hasExpiry ? StateFormat.expiryBit : 0) | entry.type.rawValue)
@@ -150,7 +150,7 @@ enum ShippedValues {
                 ? .integer(try reader.integer(Int64.self)) : .borrowedString(try reader.bytes(), isRaw: form == StateForm.raw)
             return DetachedValue(content: content, expiryTime: expiryTime)
         }
-        let builder: ValueBuilder = try ValueBuilder.make(type, form: form, seed: seed)
+        let builder: CollectionBuilder = try type.builder(form: form, seed: seed)
         while try !builder.step(&reader) {}
         return DetachedValue(content: .collection(builder.finish()), expiryTime: expiryTime)
     }

@@ -47,14 +47,16 @@ final class LargeKeySender {
         guard !journal.isBroken, let entry = entry(journal.name, execution), entry.integer == nil else { return nil }
         if journal.cursor.isAttached { return !entry.isString && entry.collection.journal === journal ? entry : nil }
         // A compact encoding can turn into a table without a new version.
-        return entry.version == journal.version && (entry.isString || !entry.collection.supportsJournal) ? entry : nil
+        return entry.version == journal.version && (entry.isString || !entry.collection.coding.supportsJournal) ? entry : nil
     }
 
     // MARK: the first copy
 
     func begin(_ name: KeyName, _ execution: Execution) {
         guard let entry = entry(name, execution) else { unreachable("a key that was found too large exists") }
-        save(index(name, ValueCursor(isAttached: !entry.isString && entry.collection.supportsJournal), execution), execution)
+        save(
+            index(name, ValueCursor(isAttached: !entry.isString && entry.collection.coding.supportsJournal), execution), execution
+        )
     }
 
     /// Returns when all keys are complete or the chunk is full.
@@ -178,10 +180,7 @@ final class LargeKeySender {
             let offset: Int = Int(edit.numbers[0])
             return ValueEdit(.bytes, at: offset, count: entry.bytes.count, entry.bytes.slice(offset, Int(edit.numbers[1])))
         }
-        guard edit.kind == .drop, case let value = entry.collection,
-            let (leaf, index) = value.memberTree?.find(hash(edit.first, seed: execution.seed), edit.first)
-        else { return edit }
-        return ValueEdit(member: leaf, index, of: value)
+        return edit.kind == .drop ? entry.collection.coding.edit(ofMember: edit.first, seed: execution.seed) ?? edit : edit
     }
 
     private func restart(_ journal: EditJournal, _ execution: Execution) {
@@ -221,7 +220,9 @@ final class LargeKeySender {
     private func index(_ name: KeyName, _ cursor: ValueCursor, _ execution: Execution) -> EditJournal {
         let entry: StoredKey? = entry(name, execution)
         let journal: EditJournal = EditJournal(name, cursor, version: entry?.version ?? 0, batch)
-        if cursor.isAttached, let entry, !entry.isString, entry.collection.supportsJournal { entry.collection.journal = journal }
+        if cursor.isAttached, let entry, !entry.isString, entry.collection.coding.supportsJournal {
+            entry.collection.journal = journal
+        }
         journals[name] = journal
         names.insert(name)
         if cursor.stage != .done { unfinished.insert(name) }

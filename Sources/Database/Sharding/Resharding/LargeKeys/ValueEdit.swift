@@ -123,22 +123,6 @@ struct ValueEdit {
 }
 
 extension ValueEdit {
-    /// - Parameter index: a place in the `memberTree` of `value`.
-    init(member leaf: KeyedLeaf, _ index: Int, of value: CollectionValue) {
-        switch Swift.type(of: value).type {
-        case .hash: self.init(field: leaf.member(index), leaf.value(index), of: unsafeDowncast(value, to: HashValue.self))
-        case .sortedSet:
-            self.init(member: leaf.member(index), score: OrderedTable.score(leaf.value(index).integer(at: 0, as: UInt64.self)))
-        default: self.init(.put, leaf.member(index))
-        }
-    }
-
-    init(field: ByteView, _ value: ByteView, of hash: HashValue) {
-        self.init(.put, numbers: [UInt64((hash.expiryTime(ofField: field) ?? -1) + 1), 0, 0, 0, 0], field, value)
-    }
-
-    init(member: ByteView, score: Double) { self.init(.put, numbers: [score.bitPattern, 0, 0, 0, 0], member) }
-
     init(_ node: StreamNode) {
         self.init(.node, id: node.base, UInt64(node.count), UInt64(node.deadCount), UInt64(node.fieldCount), bytes: node.elements)
     }
@@ -178,7 +162,7 @@ struct EditedKey {
         self.database = database
         key = entry.key
         type = entry.type
-        form = !entry.isString ? StateForm.of(entry.collection) : entry.flags.contains(.raw) ? StateForm.raw : StateForm.plain
+        form = !entry.isString ? entry.collection.coding.stateForm : entry.flags.contains(.raw) ? StateForm.raw : StateForm.plain
         expiryTime = entry.expiryTime
     }
 
@@ -205,24 +189,4 @@ struct EditedKey {
         if type == .stream { ValueEdit(unsafeDowncast(entry.collection, to: StreamValue.self).position).append(to: output) }
         ValueEdit(.end).append(to: output)
     }
-}
-
-extension CollectionValue {
-    /// The members of a hash, set or sorted set in the order of their hashes; nil for other types and for compact encodings.
-    var memberTree: KeyedTree? {
-        switch Swift.type(of: self).type {
-        case .hash:
-            let hash: HashValue = unsafeDowncast(self, to: HashValue.self)
-            return hash.isPacked ? nil : KeyedTree(root: hash.page)
-        case .set:
-            return isBarePage ? nil : KeyedTree(root: unsafeDowncast(self, to: SetValue.self).page)
-        case .sortedSet:
-            let root: Page = unsafeDowncast(self, to: SortedSetValue.self).indexPage
-            return isBarePage ? nil : KeyedTree(root: root, inlineMax: OrderedTable.inlineMax)
-        case .string, .list, .stream: return nil
-        }
-    }
-
-    /// Whether the value reports its changes to a `journal`. A compact encoding does not: it may turn into a bare page.
-    var supportsJournal: Bool { Swift.type(of: self).type == .hash ? memberTree != nil : !isBarePage }
 }

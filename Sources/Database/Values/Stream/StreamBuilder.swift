@@ -2,7 +2,7 @@ import Base
 import Structures
 
 /// Loads a stream: its position, its nodes, and its groups with their consumers and pending entries.
-final class StreamBuilder: ValueBuilder {
+final class StreamBuilder: BuilderState, CollectionBuilder {
     private enum Part { case position, node, groups, group, consumer, pendings, pending }
     private var part = Part.position
     private var stream = StreamValue()
@@ -16,7 +16,7 @@ final class StreamBuilder: ValueBuilder {
     private var lastConsumer: [UInt8]?
     private var lastPending: StreamID?
 
-    override func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
+    func step(_ reader: inout StateReader) throws(StateReadError) -> Bool {
         switch part {
         case .position: try position(&reader)
         case .node: try node(&reader)
@@ -163,5 +163,5 @@ final class StreamBuilder: ValueBuilder {
         return groupsLeft == 0
     }
 
-    override func finish() -> CollectionValue { stream }
+    func finish() -> CollectionValue { stream }
 }

@@ -3,12 +3,22 @@ import Structures
 
 extension RDBEncoder {
     /// Appends a stream in the Redis 7.0 format, which does not store when a consumer was last active.
-    func append(_ stream: StreamValue) {
-        writer.buffer.append(byte: RDBType.streamListpacks2.byte)
-        writer.length(stream.entries.nodeCount)
-        stream.forEachNode { append($0) }
-        appendCounters(of: stream)
-        stream.forEachGroup { append($0) }
+    func append(_ stream: StreamValue, from cursor: inout RDBCursor) -> Bool {
+        if !cursor.hasBegun { writer.length(stream.entries.nodeCount) }
+        while cursor.rank < stream.count {
+            if isFull { return false }
+            let node = StreamNode(page: stream.entries.tree.locate(cursor.rank).leaf)
+            append(node)
+            cursor.rank += node.count
+        }
+        if cursor.groups == nil { appendCounters(of: stream) }
+        var done: Int = cursor.groups ?? 0
+        while done < stream.groups.count && !isFull {
+            append(stream.groups.group(at: done))
+            done += 1
+        }
+        cursor.groups = done
+        return done == stream.groups.count
     }
 
     /// Appends what lies between a stream's nodes and its groups.

@@ -1,8 +1,61 @@
 import Base
 import Structures
 
-// Hashes with field TTLs, and hashes whose field names are stored separately (templates).
 extension RDBDecoder {
+    func hash(_ type: RDBType) throws(RDBError) -> HashValue {
+        switch type {
+        case .hashZipmap:
+            var packed = try ZipmapReader(try reader.string())
+            return try hash(&packed)
+        case .hashZiplist:
+            var packed = try ZiplistReader(try reader.string())
+            return try hash(&packed)
+        case .hashListpack:
+            let bytes = try reader.string()
+            let (entriesMax, bytesMax) = (limits.hashEntries, limits.hashValueBytes)
+            if let list = ListpackReader.list(
+                bytes, of: .fieldsAndValues, entriesMax: entriesMax, bytesMax: bytesMax, seed: seed)
+            {
+                return HashValue(page: list.page)
+            }
+            var packed = try ListpackReader(bytes)
+            return try hash(&packed)
+        case .hashExpiries, .hashExpiriesPreRelease, .valkeyHashExpiries: return try hashWithExpiries(type)
+        case .hashListpackExpiries, .hashListpackExpiriesPreRelease: return try packedHashWithTTLs(type)
+        case .hashTemplate, .hashTemplateListpack: return try hashWithTemplate(type)
+        default:
+            let count = try reader.count(bytesEach: 2)
+            if count > limits.hashEntries {
+                let (root, bytes) = try RDBTableLoader(reader, seed: seed, hasValues: true).table(count: count)
+                return HashValue(table: root, bytes: bytes)
+            }
+            let hash = HashValue()
+            for _ in 0..<count {
+                let field = try reader.string()
+                let value = try reader.string()
+                if !hash.set(field, to: value, seed: seed, limits: limits) { throw .duplicate }
+            }
+            return hash
+        }
+    }
+
+    private func hash<Reader: PackedReader>(_ packed: inout Reader) throws(RDBError) -> HashValue {
+        if packed.remaining % 2 != 0 { throw .invalidPacking }
+        let hash = HashValue()
+        if packed.remaining / 2 > limits.hashEntries { hash.prepare(forBytes: Int.max, seed: seed, limits: limits) }
+        while packed.remaining > 0 {
+            let field = packed.next()
+            let value = packed.next()
+            let isNew = field.withBytes { name in
+                value.withBytes { hash.set(name, to: $0, seed: seed, limits: limits) }
+            }
+            if !isNew { throw .duplicate }
+        }
+        return hash
+    }
+
+    // MARK: field TTLs, and field names that are stored separately (templates)
+
     /// An empty hash in the encoding for `count` fields.
     private func emptyHash(for count: Int) -> HashValue {
         let hash = HashValue()
@@ -15,7 +68,7 @@ extension RDBDecoder {
         if let expiryTime { hash.setExpiry(expiryTime, ofField: field, seed: seed, now: Int64.min) }
     }
 
-    func hashWithExpiries(_ type: RDBType) throws(RDBError) -> HashValue {
+    private func hashWithExpiries(_ type: RDBType) throws(RDBError) -> HashValue {
         var earliest: Int64 = 1
         if type == .hashExpiries {
             earliest = try reader.integer(Int64.self)
@@ -44,7 +97,7 @@ extension RDBDecoder {
         return hash
     }
 
-    func packedHashWithTTLs(_ type: RDBType) throws(RDBError) -> HashValue {
+    private func packedHashWithTTLs(_ type: RDBType) throws(RDBError) -> HashValue {
         // Skip the earliest expiry time, which the fields' own times repeat.
         if type == .hashListpackExpiries { _ = try reader.integer(Int64.self) }
         var packed = try ListpackReader(try reader.string())
@@ -70,7 +123,7 @@ extension RDBDecoder {
     }
 
     /// A hash whose field names precede its values.
-    func hashWithTemplate(_ type: RDBType) throws(RDBError) -> HashValue {
+    private func hashWithTemplate(_ type: RDBType) throws(RDBError) -> HashValue {
         let fields = try templateFields()
         let hash = emptyHash(for: fields.count)
         if type == .hashTemplate {
