@@ -136,10 +136,10 @@ let package = Package(
         library("Consensus", ["Base"], optimized),
         library("Lua", ["Base"]),
         library("JSON", ["Base", "RESP"]),
-        library("Structures", ["Base", "RESP"]),
-        library("Database", ["Base", "RESP", "Structures"]),
+        library("Structures", ["Base", "RESP", "JSON"]),
+        library("Database", ["Base", "RESP", "JSON", "Structures"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),
-        library("Commands", ["Base", "RESP", "Structures", "Database", "Scripting"]),
+        library("Commands", ["Base", "RESP", "JSON", "Structures", "Database", "Scripting"]),
         library("DistributedSnapshot", ["Base"], optimized),
         library("HTTP", ["Base"]),
         library("Health", ["Base"]),
@@ -163,7 +163,7 @@ let package = Package(
         compression(),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        library("Transfer", ["Base", "RESP", "Structures", "Database", "Client"]),
+        library("Transfer", ["Base", "RESP", "JSON", "Structures", "Database", "Client"]),
         library(
             "Administration",
             [
@@ -178,7 +178,7 @@ let package = Package(
         library("Harness", path: "Simulations/Harness"),
 
         // The encodings of values, for generators and checkers.
-        library("Forms", path: "Simulations/Forms", ["Base", "Structures", "Database"]),
+        library("Forms", path: "Simulations/Forms", ["Base", "JSON", "Structures", "Database"]),
 
         // What clients must see. It depends on nothing, so it shares no code with the product.
         library("ReferenceModel", path: "Simulations/ReferenceModel"),
@@ -224,7 +224,7 @@ let package = Package(
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
         tests("StorageTests", ["Base", "Consensus", "Storage"]),
         tests("StructuresTests", ["Base", "RESP", "Structures"]),
-        tests("DatabaseTests", ["Base", "RESP", "Structures", "Database", "Forms", "Scripting", "Commands"]),
+        tests("DatabaseTests", ["Base", "RESP", "JSON", "Structures", "Database", "Forms", "Scripting", "Commands"]),
         tests("ScriptingTests", ["Base", "RESP", "Database", "Scripting", "Commands"], data: ["released-scripts.expected"]),
         tests("CommandsTests", ["Base", "RESP", "Structures", "Database", "Commands", "Differential"]),
         tests("LuaTests", ["Base", "Lua"]),

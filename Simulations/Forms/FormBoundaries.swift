@@ -1,5 +1,6 @@
 import Base
 import Database
+import JSON
 import Structures
 
 /// The boundaries at which a value's encoding ("form") changes: the last size, count or integer of each encoding. They are found
@@ -95,6 +96,14 @@ package struct FormBoundaries: Sendable {
 
     private static func entryBytes(_ bytes: ByteView) -> Int { PackedEntry.totalBytes(PackedElement(raw: bytes)) }
 
+    private static func document(withString count: Int) -> DocumentValue {
+        let text: [UInt8] = [0x22] + sample[..<count] + [0x22]
+        guard let document = text.withView({ try? JSONDocument(text: $0, JSONContext(seed: 0)) }) else {
+            unreachable("a string is JSON")
+        }
+        return DocumentValue(document)
+    }
+
     /// The boundaries that don't depend on configured limits, by type.
     private static let fixedBytes: [[Int]] = ValueType.allCases.map { type in
         let own: [Form] =
@@ -107,6 +116,13 @@ package struct FormBoundaries: Sendable {
                 ]
             case .set, .hash: packed + [{ $0 > KeyedLeaf.inlineBytesMax ? 1 : 0 }]
             case .sortedSet: packed + [{ $0 > OrderedTable.inlineMax ? 1 : 0 }]
+            // The document is one string.
+            case .json:
+                [
+                    { document(withString: $0).encodedBytes - $0 }, { document(withString: $0).isBarePage ? 0 : 1 },
+                    { size in written { $0.append(variable: UInt64(document(withString: size).encodedBytes)) } },
+                    { document(withString: $0).encodedBytes > JSONDocument.fragmentBytes ? 1 : 0 },
+                ]
             }
         return changes(of: everywhere + own, from: 0, to: bytesMax - 1)
     }
@@ -132,7 +148,7 @@ package struct FormBoundaries: Sendable {
     private static func bytes(of type: ValueType, _ limits: CollectionLimits) -> [Int] {
         var own: [Int] =
             switch type {
-            case .string: []
+            case .string, .json: []
             case .list: chunkBytes[min(max(limits.listSize, -5), 0) + 5]
             case .set: [limits.setValueBytes]
             case .sortedSet: [limits.sortedSetValueBytes]
@@ -152,7 +168,7 @@ package struct FormBoundaries: Sendable {
     private static func counts(of type: ValueType, _ limits: CollectionLimits) -> [Int] {
         var own: [Int]
         switch type {
-        case .string: own = []
+        case .string, .json: own = []
         case .list:
             // If chunks are limited by element count: one full chunk, and one full node of chunks.
             own = limits.listSize < 0 ? [] : [max(limits.listSize, 1), max(limits.listSize, 1) * CountedNode.childrenMax]

@@ -34,6 +34,9 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
     case entryWithSharedFields, entryWithOwnFields, deletedEntry
     case streamGroup, streamConsumer, pendingEntry
 
+    // JSON documents: in one page, and in a tree.
+    case compactDocument, largeDocument
+
     // State other than keys.
     case severalDatabases, changedParameter, fragmentedCommand
 }

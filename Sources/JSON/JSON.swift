@@ -13,4 +13,4 @@
 // - `Formats/`: JSON text, CBOR and the stored encoding. All readers feed a `DocumentBuilder`.
 // - `Paths/`: `JSONPath`, its evaluation, and regular expressions.
 //
-// It does not import `Structures`. A subclass of `CollectionValue` must be declared there, so that module has to import this one.
+// `DocumentValue` in `Structures` makes a document the value of a key.

@@ -1,4 +1,4 @@
-// Structures: the data structures behind lists, sets, sorted sets, hashes, streams and HyperLogLogs.
+// Structures: the data structures behind lists, sets, sorted sets, hashes, streams and HyperLogLogs, and the value for a JSON document.
 //
 // It knows no key, keyspace, command or log entry. Order and encoding depend only on the operations, the `CollectionLimits` and the
 // seed that the caller passes, so they are the same on every replica.

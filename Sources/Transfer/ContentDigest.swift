@@ -1,5 +1,6 @@
 import Base
 import Database
+import JSON
 import Structures
 
 /// The definition of equal values: a digest of the content that doesn't depend on the encoding, so it is equal for Redis and Coracle.
@@ -90,7 +91,37 @@ struct ContentDigest {
         case .stream(let stream):
             if case .restored = copy { addCounters(of: stream) }
             add(stream: stream)
+        case .json(let value):
+            let document: JSONDocument = value.document
+            withExtendedLifetime(document) { add(json: document.root) }
         }
+    }
+
+    /// Servers differ in the order of members, and in whether a whole number is a float.
+    private mutating func add(json node: JSONNode) {
+        if let number = node.number {
+            let whole: Int128? =
+                switch number {
+                case .integer(let value): Int128(value)
+                case .unsigned(let value): Int128(value)
+                case .float(let value): Int128(exactly: value)
+                }
+            add(ByteView("number"))
+            add(number.double == 0 ? 0 : number.double.bitPattern)
+            return add(UInt64(truncatingIfNeeded: whole ?? 0))
+        }
+        Array(node.type.rawValue.utf8).withView { add($0) }
+        add(UInt64(node.boolean == true ? 1 : node.count))
+        if node.type == .string { node.withBytes { add($0) } }
+        var members: ContentDigest = ContentDigest()
+        for child in node.children where node.type == .array { add(json: child.value) }
+        for child in node.children where node.type == .object {
+            members.addUnordered { part in
+                part.add(json: child.name)
+                part.add(json: child.value)
+            }
+        }
+        ordered.append(members.value)
     }
 
     private mutating func add(hash: HashValue, _ copy: Copy) {

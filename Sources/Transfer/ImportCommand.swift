@@ -22,8 +22,12 @@ package enum ImportCommand {
         do throws(Failure) { report = try scan(file, request.database) } catch {
             throw Failure("\(error.message)\nNothing was imported.")
         }
+        let connection: Connection = try request.connect()
+        if report.hasJSON, !takesJSON(status: try connection.ask(["KV.STATUS"])) {
+            report = try scan(file, request.database, takesJSON: false)
+        }
         var run = ImportRun(
-            file: file, connection: try request.connect(), replaces: request.replaces, chosen: request.database, report: report,
+            file: file, connection: connection, replaces: request.replaces, chosen: request.database, report: report,
             bar: ProgressBar("importing", isWanted: !request.isJSON))
         defer { run.bar.clear() }
         do throws(Failure) { try run.send() } catch { throw Failure("\(error.message)\n\(run.abandon())") }
@@ -35,10 +39,16 @@ package enum ImportCommand {
         return report.exitCode(skipsUnsupported: skipsUnsupported)
     }
 
+    /// A user who may not read the status learns the answer from the first RESTORE.
+    static func takesJSON(status: Reply) -> Bool {
+        status.number(named: "cluster-version") ?? .max >= Int(ClusterVersion.json.rawValue)
+    }
+
     /// The first pass: validates the file and counts its keys and unsupported items.
     ///
     /// - Parameter keepAlive: is called every few MiB.
-    static func scan(_ file: MappedFile, _ chosen: Int?, keepAlive: () throws(Failure) -> Void = {}) throws(Failure)
+    static func scan(_ file: MappedFile, _ chosen: Int?, takesJSON: Bool = true, keepAlive: () throws(Failure) -> Void = {})
+        throws(Failure)
         -> ImportReport
     {
         func reading<Result>(_ body: () throws(RDBFileError) -> Result) throws(Failure) -> Result {
@@ -50,6 +60,7 @@ package enum ImportCommand {
         var report: ImportReport = ImportReport(path: file.path)
         var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view) }
         report.version = reader.version
+        report.takesJSON = takesJSON
         while try reading({ () throws(RDBFileError) in try scanStep(&reader, file.view, chosen, &report) }) { try keepAlive() }
         return report
     }
@@ -89,7 +100,8 @@ package enum ImportCommand {
                 }
                 report.keys += 1
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
-                if let name = unsupported(key) {
+                if key.jsonVersion != nil { report.hasJSON = true }
+                if let name = unsupported(key, takesJSON: report.takesJSON) {
                     report.skip(name)
                     report.hasUnsupportedKeys = true
                     report.selection.leaveOut(as: .unsupported)
@@ -134,9 +146,12 @@ package enum ImportCommand {
     }
 
     /// The report's name for an unsupported key; nil if the key can be imported.
-    static func unsupported(_ key: RDBFileReader.Key) -> String? {
+    static func unsupported(_ key: RDBFileReader.Key, takesJSON: Bool) -> String? {
         if key.database >= databases { return "keys of database \(key.database) (a cluster has 0 to \(databases - 1))" }
-        if key.type.valueType != nil { return nil }
+        if takesJSON, let version = key.jsonVersion {
+            return JSONModule.versionsRead.contains(version) ? nil : "JSON documents of encoding version \(version)"
+        }
+        if key.type.valueType != nil && !key.type.isModule { return nil }
         switch key.type {
         case .array: return "arrays"
         case .bitmap: return "compressed bitmaps"

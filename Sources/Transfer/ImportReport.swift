@@ -81,6 +81,9 @@ struct ImportReport {
     var unsupported: [(name: String, label: String, count: Int)] = []
     /// Whether one of those items is a whole key.
     var hasUnsupportedKeys: Bool = false
+    /// Whether the file has JSON documents, and whether the cluster's version allows them.
+    var hasJSON: Bool = false
+    var takesJSON: Bool = true
     var libraries = ImportedLibraries()
     var seconds = 0.0
 

@@ -54,6 +54,7 @@ struct PagedValue {
         case .sortedSet: type = try readSortedSet()
         case .hash: return try readHash(into: writer)
         case .stream: return try readStream(into: writer)
+        case .json: return try readJSON(into: writer)
         case nil: throw malformed("TYPE")
         }
         if count == 0 && type != .string { return nil }
@@ -178,6 +179,50 @@ struct PagedValue {
             writer.buffer.append(body.buffer.view.slice(field.bytes.lowerBound, field.bytes.count))
         }
         return type
+    }
+
+    private func readJSON(into writer: RDBWriter) throws(MirrorError) -> RDBType? {
+        try appendJSON(at: "$")
+        if body.buffer.isEmpty { return nil }
+        writer.buffer.append(byte: RDBType.module2.byte)
+        writer.number(JSONModule.id | JSONModule.textVersion)
+        writer.number(JSONModule.stringOpcode)
+        writer.string(body.buffer.view)
+        writer.number(JSONModule.endOpcode)
+        return .module2
+    }
+
+    /// Appends the text of the value at a path, or of some of its elements. It halves what is too large for one reply.
+    private func appendJSON(at path: String, elements: Range<Int>? = nil) throws(MirrorError) {
+        if let elements, elements.count == 1 { return try appendJSON(at: "\(path)[\(elements.lowerBound)]") }
+        func put(_ text: String) { body.buffer.append(Array(text.utf8)) }
+        let get: [[UInt8]] = command("JSON.GET", elements.map { "\(path)[\($0.lowerBound):\($0.upperBound)]" } ?? path)
+        let reply: Reply = try send(get)
+        if PagedValue.isTooLarge(reply) {
+            if let elements {
+                let middle: Int = elements.lowerBound + elements.count / 2
+                try appendJSON(at: path, elements: elements.lowerBound..<middle)
+                put(",")
+                return try appendJSON(at: path, elements: middle..<elements.upperBound)
+            }
+            if let length = try ask(command("JSON.ARRLEN", path)).elements?.first?.wholeNumber, length > 0 {
+                put("[")
+                try appendJSON(at: path, elements: 0..<Int(length))
+                return put("]")
+            }
+            if let names = try ask(command("JSON.OBJKEYS", path)).elements?.first?.elements {
+                put("{")
+                for (index, name) in names.enumerated() {
+                    let quoted: String = JSON.string(String(decoding: name.content, as: UTF8.self))
+                    put((index == 0 ? "" : ",") + quoted + ":")
+                    try appendJSON(at: "\(path)[\(quoted)]")
+                }
+                return put("}")
+            }
+        }
+        // The reply is an array of the matches. It has none if the document has changed meanwhile.
+        let matches: [UInt8] = Array(try accept(reply, to: get).content.dropFirst().dropLast())
+        if matches.isEmpty && !body.buffer.isEmpty { put("null") } else { body.buffer.append(matches) }
     }
 
     private mutating func readStream(into writer: RDBWriter) throws(MirrorError) -> RDBType? {

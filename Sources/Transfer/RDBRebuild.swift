@@ -8,7 +8,7 @@ package enum RDBRebuild {
     /// The approximate maximum size of one command's arguments, in bytes.
     private static let commandBytes = 4 << 20
     /// A command is written once it has this many arguments.
-    private static let commandArguments = 8192
+    static let commandArguments = 8192
 
     /// Collects the arguments of one command and writes it when it is full.
     private struct Batch {
@@ -89,6 +89,7 @@ package enum RDBRebuild {
                 batch.flush(atEnd: true, commandWritten)
                 writeExpiries(hash, key: key, to: writer, commandWritten)
             case .stream(let stream): write(stream, key: key, to: writer, commandWritten)
+            case .json(let value): write(value.document, key: key, to: writer, commandWritten)
             }
         }
     }

@@ -34,10 +34,11 @@ enum DumpCommands {
 
     private static func dump(_ execution: Execution) {
         guard let entry = execution.lookupRead(execution.arguments[1]) else { return execution.reply.null() }
-        if !entry.isString && size(of: entry, execution) > RDBFormat.stringBytesMax {
+        let size: Int = entry.isString ? 0 : size(of: entry, execution)
+        if size > RDBFormat.stringBytesMax {
             return execution.reply.error("ERR the value is larger than the 512 MiB that one reply can hold")
         }
-        if !execution.allowsTemporaryMemory(entry.estimatedBytes) { return }
+        if !execution.allowsTemporaryMemory(entry.holds(.json) ? size : entry.estimatedBytes) { return }
         let payload = ByteBuffer(capacity: 256)
         RDBEncoder(payload).append(entry)
         let hasExpiries = payload.view[0] == RDBType.hashExpiries.byte
@@ -49,11 +50,12 @@ enum DumpCommands {
     /// The memory of a stream, of field TTLs and of a compact encoding includes spare capacity, which differs between replicas.
     private static func size(of entry: StoredKey, _ execution: Execution) -> Int {
         let value: CollectionValue = entry.collection
-        let hasSpareCapacity: Bool =
-            switch value.typed {
-            case .list, .set, .sortedSet, .hash: entry.hasFieldExpiries || value.isBarePage
-            case .stream: true
-            }
+        let hasSpareCapacity: Bool
+        switch value.typed {
+        case .list, .set, .sortedSet, .hash: hasSpareCapacity = entry.hasFieldExpiries || value.isBarePage
+        case .stream: hasSpareCapacity = true
+        case .json(let document): return document.textBytes
+        }
         return hasSpareCapacity && execution.clusterVersion >= .historyIndependence ? value.estimatedBytes : value.memoryBytes
     }
 
@@ -134,7 +136,10 @@ enum DumpCommands {
                 {
                     return
                 }
-                execution.reply.error("ERR Bad data format")
+                switch error {
+                case .invalidJSON, .unsupportedJSONVersion: execution.reply.error(text: "ERR Bad data format: " + error.text)
+                default: execution.reply.error("ERR Bad data format")
+                }
             }
         }
     }

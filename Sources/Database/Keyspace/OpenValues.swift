@@ -42,6 +42,7 @@ final class OpenValues {
         case .set: return SetValue(page: .none)
         case .sortedSet: return SortedSetValue(page: .none)
         case .hash: return HashValue(page: .none)
+        case .json: return DocumentValue(page: .none)
         case .string, .stream:
             unreachable("only a type that supports bare pages is wrapped in an object")
         }

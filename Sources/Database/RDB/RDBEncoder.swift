@@ -8,7 +8,7 @@ package struct RDBEncoder {
     let keepsFieldExpiries: Bool
     /// A value that is written in slices ends each one at this size of the buffer. It has a plain encoding, which needs only a count
     /// before the elements. Nil for a value that is written at once.
-    private let limit: Int?
+    let limit: Int?
 
     /// An encoder that appends to `buffer`.
     ///
@@ -56,6 +56,7 @@ struct RDBCursor {
     var rank: Int = 0
     /// The number of consumer groups encoded so far; nil before the stream's position is written.
     var groups: Int?
+    var text: JSONTextSlices?
 
     /// Continues a string until it is complete (returns true) or `output` has `limit` bytes.
     mutating func run(_ bytes: ByteView, into output: ByteBuffer, limit: Int) -> Bool {

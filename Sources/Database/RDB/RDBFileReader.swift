@@ -57,6 +57,9 @@ package struct RDBFileReader {
         package var decompressedBytes: Int
         package var database: Int
         package var attributes: Attributes
+
+        /// The encoding version of a JSON document; nil for any other value.
+        package var jsonVersion: UInt64? { type == .module2 ? (try? RDBReader(value).number()).flatMap(JSONModule.version) : nil }
     }
 
     /// The attributes that precede a key.

@@ -64,6 +64,9 @@ package enum RDBError: Error, Equatable, Sendable {
     case invalidExpiryTime
     /// A hash refers to a missing template, or has the wrong number of values for it.
     case invalidTemplate
+    /// What is wrong with a JSON document, or which limit it exceeds.
+    case invalidJSON(String)
+    case unsupportedJSONVersion(Int)
 
     /// One line for the operator.
     package var text: String {
@@ -81,6 +84,9 @@ package enum RDBError: Error, Equatable, Sendable {
         case .invalidStream: "a stream is inconsistent"
         case .invalidExpiryTime: "a hash field's expiry time is out of range"
         case .invalidTemplate: "a hash's field template is missing or does not match its values"
+        case .invalidJSON(let problem): "a JSON document can't be read: \(problem)"
+        case .unsupportedJSONVersion(let version):
+            "a JSON document has encoding version \(version), but only 3 and 4 are supported; save it with a newer JSON module"
         }
     }
 }

@@ -115,7 +115,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     /// Whether this is a module value.
     package var isModule: Bool { self == .modulePreRelease || self == .module2 }
 
-    /// The corresponding keyspace type; nil if there is none.
+    /// The corresponding keyspace type; nil if there is none. Of the modules' values, only those of `JSONModule` can be read.
     package var valueType: ValueType? {
         switch self {
         case .string: .string
@@ -126,7 +126,8 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
             .hashExpiries, .hashListpackExpiries, .hashTemplateListpack, .hashTemplate, .valkeyHashExpiries:
             .hash
         case .streamListpacks, .streamListpacks2, .streamListpacks3, .streamListpacks4, .streamListpacks5: .stream
-        case .modulePreRelease, .module2, .array, .hashTemplateListpackReference, .hashTemplateReference, .bitmap,
+        case .module2: .json
+        case .modulePreRelease, .array, .hashTemplateListpackReference, .hashTemplateReference, .bitmap,
             .setListpackExpiries, .setExpiries, .rate, .keyDBSchedule, .valkeyPathHash:
             nil
         }

@@ -217,7 +217,11 @@ package final class StateView {
             select(value.database, &selected, output)
             output.append(value.head.view)
         }
-        if !value.run(into: output, limit: limit) { return }
+        if !value.run(into: output, limit: limit) {
+            // A step that has only measured a chunk took time too.
+            if output.count < limit { visits += Digest.chunkBytes / StateView.visitBytes }
+            return
+        }
         value.digest.append(value.encoder.digest)
         sources[value.database].digest.add(value.digest)
         valueBytes -= value.bytes

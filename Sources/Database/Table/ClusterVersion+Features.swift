@@ -117,6 +117,8 @@ extension ClusterVersion {
     @inlinable package static var logPositionTransactionIDs: Self { seventh }
     /// A node keeps its clients' watches itself, and hands them over with EXEC.
     @inlinable package static var localWatches: Self { seventh }
+    /// JSON documents and their commands.
+    @inlinable package static var json: Self { seventh }
     /// A connection's blocking commands may follow each other in one entry.
     @inlinable package static var pipelinedPops: Self { seventh }
     /// Reads share their locks.

@@ -14,6 +14,8 @@ protocol ValueCoding: CollectionValue {
     /// One of the type's `StateForm`s, from 0 to `lastStateForm`.
     var stateForm: UInt8 { get }
     static var lastStateForm: UInt8 { get }
+    /// The first cluster version that can read this form. During an upgrade, another shard may have an earlier one.
+    static func clusterVersion(ofForm form: UInt8) -> ClusterVersion
     /// Continues until the value is complete (returns true) or `output` has `limit` bytes. The encoder's digest must end up as
     /// `digest(seed:)`, and so must the builder's.
     func encode(with encoder: inout ValueEncoder, into output: ByteBuffer, limit: Int) -> Bool
@@ -51,8 +53,11 @@ extension ValueType {
         case .sortedSet: SortedSetValue.self
         case .hash: HashValue.self
         case .stream: StreamValue.self
+        case .json: DocumentValue.self
         }
     }
+
+    func clusterVersion(ofForm form: UInt8) -> ClusterVersion { coding?.clusterVersion(ofForm: form) ?? .first }
 }
 
 extension ValueObject {
@@ -63,6 +68,7 @@ extension ValueObject {
         case .sortedSet(let value): value
         case .hash(let value): value
         case .stream(let value): value
+        case .json(let value): value
         }
     }
 }

@@ -39,6 +39,7 @@ package enum TypedCollection {
     case sortedSet(SortedSetValue)
     case hash(HashValue)
     case stream(StreamValue)
+    case json(DocumentValue)
 }
 
 /// The base class of every `CollectionValue`, so that a reference to one fits in a word. It has nothing to override.
@@ -75,6 +76,7 @@ package enum TypedCollection {
         case .sortedSet: .sortedSet(unsafeDowncast(self, to: SortedSetValue.self))
         case .hash: .hash(unsafeDowncast(self, to: HashValue.self))
         case .stream: .stream(unsafeDowncast(self, to: StreamValue.self))
+        case .json: .json(unsafeDowncast(self, to: DocumentValue.self))
         case .string: unreachable("a string has no object")
         }
     }
@@ -86,6 +88,7 @@ package enum TypedCollection {
         case .sortedSet(let value): value
         case .hash(let value): value
         case .stream(let value): value
+        case .json(let value): value
         }
     }
 
@@ -98,6 +101,7 @@ package enum TypedCollection {
             case .sortedSet(let value): value.isBarePage
             case .hash(let value): value.isBarePage
             case .stream(let value): value.isBarePage
+            case .json(let value): value.isBarePage
             }
         return isBare ? exchange(&page, with: .none) : nil
     }

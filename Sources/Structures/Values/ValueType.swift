@@ -10,6 +10,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
     case sortedSet = 3
     case hash = 4
     case stream = 5
+    case json = 6
 
     /// A type takes three bits in a key's entry and in stored formats. Their last value is reserved: it will say that the type's number
     /// follows in a byte of its own.
@@ -19,7 +20,7 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
     @inlinable package var packsPairs: Bool {
         switch self {
         case .sortedSet, .hash: true
-        case .string, .list, .set, .stream: false
+        case .string, .list, .set, .stream, .json: false
         }
     }
 
@@ -32,12 +33,13 @@ package enum ValueType: UInt8, Sendable, CaseIterable {
         case .sortedSet: "zset"
         case .hash: "hash"
         case .stream: "stream"
+        case .json: "ReJSON-RL"
         }
     }
 
     // The synthesized members would be calls from other modules, and every access to a key uses them.
     @inlinable package init?(rawValue: UInt8) {
-        guard rawValue <= ValueType.stream.rawValue else { return nil }
+        guard rawValue < ValueType.escapeCode else { return nil }
         self = unsafeBitCast(rawValue, to: ValueType.self)
     }
     @inlinable package var rawValue: UInt8 { unsafeBitCast(self, to: UInt8.self) }

@@ -19,7 +19,8 @@ struct RDBLoad {
         self.link = link
         self.sync = sync
         file = try sync.file.mapped(as: "the RDB file of \(link.address)")
-        report = try ImportCommand.scan(file, nil) { () throws(Failure) in try live.keepAlive() }
+        let takesJSON: Bool = ImportCommand.takesJSON(status: try live.target.ask(["KV.STATUS"]))
+        report = try ImportCommand.scan(file, nil, takesJSON: takesJSON) { () throws(Failure) in try live.keepAlive() }
         for part in report.unsupported {
             let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
             if !skipsUnsupported { throw Failure("\(text). Remove it, or pass --skip-unsupported if it is not a key") }

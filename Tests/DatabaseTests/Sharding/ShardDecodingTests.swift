@@ -236,7 +236,7 @@ import Testing
         expect(
             valid: [value(15, expiry: 0)],
             invalid: [value(16, expiry: 0), value(0, expiry: .max), value(0, expiry: 0).dropLast()]
-        ) { ShippedValues.records(in: $0, seed: 1) != nil }
+        ) { ShippedValues.records(in: $0, seed: 1, version: .newest) != nil }
     }
 
     @Test func repliesAreValidated() {

@@ -250,7 +250,7 @@ final class Coordinator {
         for target in plan.shards where !plan.gatheredKeys.isEmpty || plan.elementShards.contains(target) {
             let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction, execution) ?? ByteView("\0")
             let (watches, hasFindings): (Bool, Bool) = (request.watched.contains(target), plan.elementShards.contains(target))
-            guard let vote = Gathering.Vote(payload, of: target, watches: watches, hasFindings: hasFindings, seed: execution.seed)
+            guard let vote = Gathering.Vote(payload, of: target, watches: watches, hasFindings: hasFindings, execution)
             else {
                 return abort(
                     transaction, "ERR the values from shard \(target) can't be read; the command was not executed", execution)

@@ -19,10 +19,11 @@ final class Gathering {
         let records: [ShippedValues.Record]
         let watches: Bool
 
-        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, hasFindings: Bool, seed: UInt64) {
+        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, hasFindings: Bool, _ execution: Execution) {
             var reader: ByteReader = ByteReader(payload)
             guard let error = reader.word(), let answers = hasFindings ? reader.words() : [],
-                let records = ShippedValues.records(in: payload.dropFirst(reader.offset), seed: seed)
+                let records = ShippedValues.records(
+                    in: payload.dropFirst(reader.offset), seed: execution.seed, version: execution.clusterVersion)
             else { return nil }
             findings = answers.compactMap(KeyNeed.Finding.init(encoded:))
             (self.shard, memoryError, self.records, self.watches) = (shard, error.text, records, watches)
@@ -265,6 +266,10 @@ final class Gathering {
         if !missing.isEmpty { return .needsKeys(missing) }
         if let memoryError { return .refused(memoryError) }
         guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }
+        if largeValuesName == nil && hasValueOfVersion7 {
+            return .refused(
+                ErrorText.needsOneShard("this value can go to another shard only once its shards have cluster version 7"))
+        }
         var changes: [ShardID: [UInt8]] = [:]
         var (room, totalGrowth): (Int, Int) = (limit.bytes, 0)
         var packer: ValuePacker? = largeValuesName == nil ? nil : ValuePacker(wholeBytesMax: room)
@@ -317,6 +322,19 @@ final class Gathering {
     /// Whether the commands have changed one of the home's keys.
     private func isWritten(_ slot: Slot, _ key: ByteView, _ keyspace: Keyspace) -> Bool {
         unsaved[slot.key]?.contains(slot.database) != true && isChanged(keyspace.find(key), existed: saved[slot] != nil)
+    }
+
+    /// Whether another shard would get a value that version 6 can't read. Only a transaction that allows fragments is known to have no
+    /// such shard.
+    private var hasValueOfVersion7: Bool {
+        var isFound: Bool = false
+        for vote in votes {
+            forEachSlot(of: vote.shard) { _, key, keyspace in
+                guard let entry = keyspace.find(key), !entry.isString, entry.hasChanged(since: before.changes) else { return }
+                if entry.type.clusterVersion(ofForm: entry.collection.coding.stateForm) > .sixth { isFound = true }
+            }
+        }
+        return isFound
     }
 
     private var hasNewOwnData: Bool {

@@ -357,7 +357,9 @@ final class Participant {
     private func storeChanges(_ payload: ByteView, of name: Name, _ execution: Execution) {
         let growth: Int64 = payload.integer(at: 0, as: Int64.self)
         execution.charge(bytes: Int(Int32(clamping: growth)))
-        for record in ShippedValues.records(in: payload.dropFirst(8), seed: execution.seed) ?? [] {
+        for record in ShippedValues.records(in: payload.dropFirst(8), seed: execution.seed, version: execution.clusterVersion)
+            ?? []
+        {
             let keyspace: Keyspace = execution.keyspaces[record.database]
             record.key.withView { key in
                 if record.value == nil { execution.noteChange(key, in: keyspace) }

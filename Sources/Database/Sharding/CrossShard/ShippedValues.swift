@@ -109,10 +109,10 @@ enum ShippedValues {
         StoredArguments.append(ByteView.empty, to: buffer)
     }
 
-    /// Nil if the bytes are malformed.
-    static func records(in bytes: ByteView, seed: UInt64) -> [Record]? {
+    /// Nil if the bytes are malformed, or have a value that a cluster of this version can't store.
+    static func records(in bytes: ByteView, seed: UInt64, version: ClusterVersion) -> [Record]? {
         var records: [Record] = []
-        let isValid: Bool = forEachRecord(in: bytes, seed: seed, databases: Execution.databases) {
+        let isValid: Bool = forEachRecord(in: bytes, seed: seed, version: version, databases: Execution.databases) {
             records.append(
                 Record(
                     database: $0.database, key: $0.key.array, value: $0.value?.owned, byteCount: $0.byteCount,
@@ -122,25 +122,31 @@ enum ShippedValues {
     }
 
     /// Returns false at the first malformed record. Keys and strings point into `bytes`.
-    static func forEachRecord(in bytes: ByteView, seed: UInt64, databases: Int, _ body: (Decoded<ByteView>) -> Void) -> Bool {
+    static func forEachRecord(
+        in bytes: ByteView, seed: UInt64, version: ClusterVersion, databases: Int, _ body: (Decoded<ByteView>) -> Void
+    ) -> Bool {
         var reader: StateReader = StateReader(bytes)
         while !reader.isAtEnd {
-            guard let record = try? record(&reader, seed: seed), record.database < databases else { return false }
+            guard let record = try? record(&reader, seed: seed, version), record.database < databases else { return false }
             body(record)
             reader.commit()
         }
         return true
     }
 
-    private static func record(_ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> Decoded<ByteView> {
+    private static func record(_ reader: inout StateReader, seed: UInt64, _ version: ClusterVersion) throws(StateReadError)
+        -> Decoded<ByteView>
+    {
         let (database, key, code): (Int, ByteView, UInt8) = (Int(try reader.byte()), try reader.bytes(), try reader.byte())
-        let value: DetachedValue? = code == 0 ? nil : try value(code, &reader, seed: seed)
+        let value: DetachedValue? = code == 0 ? nil : try value(code, &reader, seed: seed, version)
         return Decoded(
             database: database, key: key, value: value, byteCount: reader.reader.offset - reader.start,
             isStaged: code >> 4 & 7 == stagedForm)
     }
 
-    private static func value(_ code: UInt8, _ reader: inout StateReader, seed: UInt64) throws(StateReadError) -> DetachedValue {
+    private static func value(_ code: UInt8, _ reader: inout StateReader, seed: UInt64, _ version: ClusterVersion)
+        throws(StateReadError) -> DetachedValue
+    {
         let expiryTime: Int64? = code & StateFormat.expiryBit == 0 ? nil : try reader.integer(Int64.self)
         guard let type = ValueType(rawValue: code & 7), expiryTime ?? 0 >= 0 else { throw .bad("a value's header is invalid") }
         let form: UInt8 = code >> 4 & 7
@@ -150,6 +156,7 @@ enum ShippedValues {
                 ? .integer(try reader.integer(Int64.self)) : .borrowedString(try reader.bytes(), isRaw: form == StateForm.raw)
             return DetachedValue(content: content, expiryTime: expiryTime)
         }
+        if type.clusterVersion(ofForm: form) > version { throw .bad("a value needs a later cluster version") }
         let builder: CollectionBuilder = try type.builder(form: form, seed: seed)
         while try !builder.step(&reader) {}
         return DetachedValue(content: .collection(builder.finish()), expiryTime: expiryTime)

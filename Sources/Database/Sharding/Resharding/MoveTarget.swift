@@ -64,7 +64,9 @@ final class MoveTarget {
         if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         var count: UInt64 = 0
         let last: Int = execution.clusterVersion >= .onceWindow ? MovingIDs.database : Execution.databases
-        let isValid: Bool = ShippedValues.forEachRecord(in: payload, seed: execution.seed, databases: last + 1) {
+        let isValid: Bool = ShippedValues.forEachRecord(
+            in: payload, seed: execution.seed, version: execution.clusterVersion, databases: last + 1
+        ) {
             record in
             if record.database == MovingIDs.database {
                 execution.charge(bytes: record.byteCount)

@@ -12,6 +12,7 @@ extension HashValue: MemberCoding {
 
     var stateForm: UInt8 { (isPacked ? StateForm.packed : StateForm.table) + (expiryTimes == nil ? 0 : StateForm.fieldExpiries) }
     static var lastStateForm: UInt8 { StateForm.table + StateForm.fieldExpiries }
+    static func clusterVersion(ofForm form: UInt8) -> ClusterVersion { .first }
 
     func encode(with encoder: inout ValueEncoder, into output: ByteBuffer, limit: Int) -> Bool {
         if !exchange(&encoder.hasBegun, with: true) {

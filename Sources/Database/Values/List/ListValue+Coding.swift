@@ -19,6 +19,7 @@ extension ListValue: ValueCoding {
 
     var stateForm: UInt8 { isPacked ? StateForm.packed : StateForm.table }
     static var lastStateForm: UInt8 { StateForm.table }
+    static func clusterVersion(ofForm form: UInt8) -> ClusterVersion { .first }
 
     func encode(with encoder: inout ValueEncoder, into output: ByteBuffer, limit: Int) -> Bool {
         if !exchange(&encoder.hasBegun, with: true) {

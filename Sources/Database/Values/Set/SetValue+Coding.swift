@@ -11,6 +11,7 @@ extension SetValue: MemberCoding {
 
     var stateForm: UInt8 { encoding == .intset ? StateForm.integers : encoding == .listpack ? StateForm.packed : StateForm.table }
     static var lastStateForm: UInt8 { StateForm.integers }
+    static func clusterVersion(ofForm form: UInt8) -> ClusterVersion { .first }
 
     func encode(with encoder: inout ValueEncoder, into output: ByteBuffer, limit: Int) -> Bool {
         if !exchange(&encoder.hasBegun, with: true) {

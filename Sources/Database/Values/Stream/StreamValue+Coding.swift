@@ -12,6 +12,7 @@ extension StreamValue: ValueCoding {
 
     var stateForm: UInt8 { StateForm.packed }
     static var lastStateForm: UInt8 { StateForm.packed }
+    static func clusterVersion(ofForm form: UInt8) -> ClusterVersion { .first }
 
     func encode(with encoder: inout ValueEncoder, into output: ByteBuffer, limit: Int) -> Bool {
         encoder.stream(self, output, limit)

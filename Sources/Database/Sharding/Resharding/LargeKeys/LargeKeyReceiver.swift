@@ -32,7 +32,9 @@ final class LargeKeyReceiver {
         var reader: ByteReader = ByteReader(payload)
         var count: UInt64 = 0
         while reader.remaining > 0 {
-            guard let head = EditedKey(&reader), keys.contains(head.key) else { throw .malformed }
+            guard let head = EditedKey(&reader), keys.contains(head.key),
+                head.type.clusterVersion(ofForm: head.form) <= execution.clusterVersion
+            else { throw .malformed }
             let editor: ValueEditor = ValueEditor(head, execution)
             do throws(Failure) {
                 while true {
