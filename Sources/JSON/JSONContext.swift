@@ -3,6 +3,8 @@ package final class JSONContext {
     package var limits: JSONLimits
     /// The work so far. It depends only on content and arguments.
     package private(set) var steps: Int = 0
+    /// The text written so far.
+    package private(set) var outputBytes: Int = 0
     let editor: NodeEditor
 
     /// - Parameter seed: for the hashes of member names. No result depends on it, but a client who knows it can make lookups
@@ -17,20 +19,17 @@ package final class JSONContext {
 
     var pool: PagePool { editor.pool }
 
-    /// Prepares the context for the next command.
-    package func resetSteps() { steps = 0 }
-
     @inline(__always)
-    func charge(_ count: Int) throws(JSONError) {
+    package func charge(_ count: Int) throws(JSONError) {
         steps += count
         if steps > limits.stepsMax { throw .exceeded(.steps, limits.stepsMax) }
     }
 
     /// Charges for comparing, hashing or copying bytes.
-    func charge(bytes: Int) throws(JSONError) { try charge(1 + bytes / 32) }
+    package func charge(bytes: Int) throws(JSONError) { try charge(1 + bytes / 32) }
 
     /// Charges for finding or counting the children of `container`. A flat value is scanned.
-    func chargeLookup(in container: JSONNode) throws(JSONError) {
+    package func chargeLookup(in container: JSONNode) throws(JSONError) {
         try charge(container.isTree ? 32 : 2 + container.contentBytes / 16)
     }
 
@@ -44,6 +43,11 @@ package final class JSONContext {
         if container.index == nil { return }
         try charge(bytes: container.child(at: position).name.count + container.child(at: container.count - 1).name.count)
         try charge(320)
+    }
+
+    func count(outputBytes bytes: Int) throws(JSONError) {
+        outputBytes += bytes
+        if outputBytes > limits.outputBytesMax { throw .exceeded(.outputBytes, limits.outputBytesMax) }
     }
 
     func admit(documentBytes: Int) throws(JSONError) {

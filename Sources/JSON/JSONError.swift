@@ -33,7 +33,7 @@ package enum JSONError: Error, Equatable, Sendable {
         case matches = "values that a JSON path selects"
         case pathBytes = "bytes in a JSON path"
         case pathDepth = "nesting levels in a filter or regular expression"
-        case patternInstructions = "instructions in a regular expression"
+        case patternInstructions = "instructions in the regular expressions of a JSON path"
     }
 
     /// A sentence for an error reply, without an error code.
@@ -45,8 +45,8 @@ package enum JSONError: Error, Equatable, Sendable {
         case .integerOverflow: "the result does not fit a signed 64-bit integer"
         case .notFinite: "the result is not a finite number"
         case .outOfRange(let format): "value out of range for \(format.rawValue)"
-        case .indexOutOfRange: "array index out of range"
-        case .pathNotStatic: "a path that creates a value may contain only names and indexes"
+        case .indexOutOfRange: "index out of bounds"
+        case .pathNotStatic: "wrong static path: a path that creates a value may contain only names and indexes"
         }
     }
 }

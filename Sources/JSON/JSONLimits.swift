@@ -14,7 +14,7 @@ package struct JSONLimits: Sendable {
     package var documentBytesMax: Int = JSONLimits.documentBytesCeiling
     /// The most that one operation may add to `JSONDocument.encodedBytes`.
     package var growthBytesMax: Int = .max
-    /// The most text that one call may write.
+    /// The most text that one command may write.
     package var outputBytesMax: Int = 1 << 30
     /// The values that a path may hold at once, including those that it has selected on the way.
     package var matchesMax: Int = 1 << 21

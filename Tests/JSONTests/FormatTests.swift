@@ -79,7 +79,7 @@ import Testing
         expectEqual(refused, "exceeded the limit of 30 bytes of JSON text in a reply")
         let buffer: ByteBuffer = ByteBuffer()
         let mixed: JSONDocument = try parse(#"{"a":[1,2.5,null,true,"x"]}"#)
-        try mixed.root.writeRESP(to: ReplyWriter(buffer), JSONContext(seed: 1))
+        mixed.root.writeRESP(to: ReplyWriter(buffer))
         expectEqual(rendered(buffer.view.array), "[+{ a [+[ :1 2.5 nil +true x]]")
     }
 

@@ -29,8 +29,8 @@ import Testing
             {"a":1} set $.b.c 2 => false same
             {"a":1} set $.a.c 2 => false same
             {"a":{"a":1},"b":{"a":2}} set $..a 3 => true {"a":3,"b":{"a":3}}
-            {"a":{}} set $.*.b 1 => a path that creates a value may contain only names and indexes same
-            [1] set $[1] 2 => array index out of range same
+            {"a":{}} set $.*.b 1 => wrong static path: a path that creates a value may contain only names and indexes same
+            [1] set $[1] 2 => index out of bounds same
             [1] set $[0] \(nested(127)) => true [[…]]
             [1,[1]] set $..[?(@==1)] \(nested(127)) => … 128 nesting levels … same
             {} set a \(nested(128)) => … 128 nesting levels … same
@@ -47,7 +47,7 @@ import Testing
             {"x":[1,2]} merge $ {"x":[3],"w":null} => true {"x":[3]}
             {"x":5} merge $.x {"y":{"z":null}} => true {"x":{"y":{}}}
             {"x":{"y":1}} merge $.x null => true {"x":null}
-            {} merge $.x {"y":1,"z":null} => true {"x":{"y":1}}
+            {} merge $.x {"y":1,"z":null} => true {"x":{"y":1,"z":null}}
             null merge $ {"y":1,"z":null} => true {"y":1}
             [{"x":1},2] merge $[*] {"y":1} => true [{"x":1,"y":1},{"y":1}]
             {} merge $.x.y 1 => false same
@@ -92,6 +92,7 @@ import Testing
             -4 power . 0.5 => the result is not a finite number same
             ["a",1] strappend $[*] "é" => 3,- ["aé",1]
             [1] strappend $[*] "x" => - same
+            ["a"] strappend $[*] 1 => invalid JSON at offset 0: expected a string same
             [null,true,1,1.0,"é",[1,2],{"a":1}] type $[*] => null:0,boolean:0,integer:0,number:0,string:2,array:2,object:1 same
             """
         ) { try run($0) }
@@ -104,8 +105,8 @@ import Testing
             [[[1]]] insert $..[0] 0 7 => 2,2,- [[7,[7,1]]]
             [1,2] insert . -1 7 => 3 [1,7,2]
             [1,2] insert . 2 7 => 3 [1,2,7]
-            [[1,2],[],[1,2]] insert $[*] 1 7 => array index out of range same
-            [1] insert . -2 7 => array index out of range same
+            [[1,2],[],[1,2]] insert $[*] 1 7 => index out of bounds same
+            [1] insert . -2 7 => index out of bounds same
             [[1,{"a":2}],[],3] pop $[*] -1 => {"a":2},empty,- [[1],[],3]
             [1,2,3] pop . 99 => 3 [1,2]
             [1,2,3] pop . -99 => 1 [2,3]

@@ -110,7 +110,7 @@ import Testing
             (a)\1 => []
             \p{L} => regular expressions don't support Unicode classes
             [a&&b] => regular expressions don't support nested classes and set operations
-            (a{1000}){1000} => exceeded the limit of 10000 instructions in a regular expression
+            (a{1000}){1000} => exceeded the limit of 10000 instructions in the regular expressions of a JSON path
             (){99999999999}bc => ["abc"]
             \#(String(repeating: "(", count: 40)) => exceeded the limit of 32 nesting levels…
             """#

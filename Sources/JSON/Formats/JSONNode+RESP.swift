@@ -3,12 +3,7 @@ import RESP
 
 extension JSONNode {
     /// Writes the value as JSON.RESP returns it. An array or object is a RESP array that begins with its opening bracket.
-    package func writeRESP(to reply: ReplyWriter, _ context: JSONContext) throws(JSONError) {
-        try context.charge(1 + encodedBytes / 8)
-        writeRESP(to: reply)
-    }
-
-    private func writeRESP(to reply: ReplyWriter) {
+    package func writeRESP(to reply: ReplyWriter) {
         switch type {
         case .null: reply.null()
         case .boolean: reply.simple(boolean == true ? ByteView("true") : ByteView("false"))

@@ -69,19 +69,17 @@ package struct JSONTextWriter {
         self.document = document
     }
 
-    /// Appends all text of `item`, or throws if it exceeds the context's limit. Then `output` may hold a part of it.
+    /// Appends all text of `item`, or throws if the context's text exceeds its limit. Then `output` may hold a part of it.
     package static func write(_ item: Item, style: JSONTextStyle = JSONTextStyle(), to output: ByteBuffer, _ context: JSONContext)
         throws(JSONError)
     {
         var writer: JSONTextWriter = JSONTextWriter(item, style: style)
         // The size of `output` can't measure the text, because a buffer with a growth limit drops bytes.
         let pass: ByteBuffer = ByteBuffer()
-        var total: Int = 0
         var isDone: Bool = false
         while !isDone {
             isDone = writer.run(into: pass, limit: passBytes)
-            total += pass.count
-            if total > context.limits.outputBytesMax { throw .exceeded(.outputBytes, context.limits.outputBytesMax) }
+            try context.count(outputBytes: pass.count)
             output.append(pass.view)
             pass.removeAll()
         }

@@ -22,20 +22,16 @@ extension JSONDocument {
     {
         let locations: [Location] = try locateOutermost(path, context)
         if locations.isEmpty ? condition == .ifPresent : condition == .ifAbsent { return false }
-        if locations.isEmpty { return try addMember(path, depth: value.root.depth, context) { value.root } }
+        if locations.isEmpty { return try addMember(path, value, context) }
         try JSONDocument.admit(value, at: locations, context)
         return try edit(locations, context) { _, _ in value.root }
     }
 
-    /// JSON.MERGE: applies a merge patch (RFC 7396) to the selected values. If there are none, it adds a member as `set` does.
-    /// For a new key, merge into the document `null`.
+    /// JSON.MERGE: applies a merge patch (RFC 7396) to the selected values. If there are none, it adds a member as `set` does,
+    /// with the patch as it is.
     package mutating func merge(_ path: JSONPath, patch: JSONDocument, _ context: JSONContext) throws(JSONError) -> Bool {
         let locations: [Location] = try locate(path.query.segments, context)
-        if locations.isEmpty {
-            return try addMember(path, depth: patch.root.depth, context) { () throws(JSONError) in
-                try JSONDocument.merged(nil, patch.root, context)
-            }
-        }
+        if locations.isEmpty { return try addMember(path, patch, context) }
         try JSONDocument.admit(patch, at: locations, context)
         return try edit(locations, context) { node, _ throws(JSONError) in try JSONDocument.merged(node, patch.root, context) }
     }
@@ -69,18 +65,14 @@ extension JSONDocument {
     }
 
     /// Adds the member that a path without matches names.
-    private mutating func addMember(
-        _ path: JSONPath, depth: Int, _ context: JSONContext, _ value: () throws(JSONError) -> JSONNode
-    )
-        throws(JSONError) -> Bool
-    {
+    private mutating func addMember(_ path: JSONPath, _ value: JSONDocument, _ context: JSONContext) throws(JSONError) -> Bool {
         guard path.query.isStatic, let last = path.query.segments.last?.selectors[0] else { throw .pathNotStatic }
         let parents: [Location] = try locate(path.query.segments.dropLast(), context)
         return try edit(parents, context) { parent, _ throws(JSONError) in
             if case .index = last, parent.type == .array { throw .indexOutOfRange }
             guard case .name(let name) = last, parent.type == .object else { return nil }
-            try context.admit(depth: path.query.segments.count + depth)
-            return context.editor.adding(name.withView(context.editor.string), try value(), to: parent)
+            try context.admit(depth: path.query.segments.count + value.root.depth)
+            return context.editor.adding(name.withView(context.editor.string), value.root, to: parent)
         }
     }
 

@@ -26,11 +26,11 @@ extension JSONDocument {
         }
     }
 
-    /// JSON.STRAPPEND. `suffix` must be a string. Returns the new lengths in bytes.
+    /// JSON.STRAPPEND. Returns the new lengths in bytes.
     package mutating func appendString(_ path: JSONPath, _ suffix: JSONDocument, _ context: JSONContext) throws(JSONError)
         -> [Int?]
     {
-        check(suffix.root.type == .string, "only a string is appended to a string")
+        if suffix.root.type != .string { throw .invalid(.text, "expected a string", offset: 0) }
         return try suffix.root.withBytes { bytes throws(JSONError) in
             try update(path, context) { node, _ throws(JSONError) in
                 if node.type != .string { return nil }
@@ -44,7 +44,9 @@ extension JSONDocument {
     package mutating func insert(_ path: JSONPath, _ values: [JSONDocument], at index: Int? = nil, _ context: JSONContext)
         throws(JSONError) -> [Int?]
     {
+        // The entries refer to the pages of large values.
         let entries: ByteBuffer = ByteBuffer()
+        defer { withExtendedLifetime(values) {} }
         var encodedBytes: Int = 0
         var valueDepth: Int = 0
         for value in values {

@@ -9,8 +9,15 @@ package struct JSONPath {
 
     package init(_ text: ByteView, _ context: JSONContext) throws(JSONError) {
         if text.count > JSONLimits.pathBytesMax { throw .exceeded(.pathBytes, JSONLimits.pathBytesMax) }
+        isLegacy = JSONPath.isLegacy(text)
         var parser: PathParser = PathParser(text, context)
-        (query, isLegacy) = try parser.path()
+        query = try parser.path(isLegacy: isLegacy)
+    }
+
+    /// `isLegacy` without parsing the path.
+    package static func isLegacy(_ text: ByteView) -> Bool {
+        var scanner: Scanner = Scanner(text, .path)
+        return !(scanner.take("$") && (scanner.isAtEnd || scanner.isAt(".") || scanner.isAt("[")))
     }
 
     /// Whether the path selects the whole document. Only such a path can create a key.

@@ -6,28 +6,26 @@ struct PathParser {
     private let context: JSONContext
     /// The number of open filters and parentheses.
     private var depth: Int = 0
+    /// The size of all regular expressions so far. They stay in memory together, and a short one may compile to many instructions.
+    private var instructions: Int = 0
 
     init(_ text: ByteView, _ context: JSONContext) {
         scanner = Scanner(text, .path)
         self.context = context
     }
 
-    mutating func path() throws(JSONError) -> (query: Query, isLegacy: Bool) {
+    mutating func path(isLegacy: Bool) throws(JSONError) -> Query {
         if !UTF8Validator.isValid(scanner.text) { throw scanner.error("invalid UTF-8") }
         try context.charge(4 * scanner.text.count)
-        let isLegacy: Bool = !(scanner.take("$") && (scanner.isAtEnd || scanner.isAt(".") || scanner.isAt("[")))
         var segments: [Segment] = []
-        if isLegacy {
-            scanner.offset = 0
-            if scanner.text.equals(ByteView(".")) {
-                scanner.offset = 1
-            } else if !scanner.isAt(".") {
-                segments.append(try segment(isRecursive: false))
-            }
+        if !isLegacy || scanner.text.equals(ByteView(".")) {
+            scanner.offset = 1
+        } else if !scanner.isAt(".") {
+            segments.append(try segment(isRecursive: false))
         }
         try appendSegments(to: &segments)
         if !scanner.isAtEnd { throw scanner.error("expected '.' or '['") }
-        return (Query(isAbsolute: true, segments: segments), isLegacy)
+        return Query(isAbsolute: true, segments: segments)
     }
 
     // MARK: Segments
@@ -141,7 +139,12 @@ struct PathParser {
             scanner.skipSpace()
             if !isAtQuote { return .matches(left, try operand()) }
             let pattern: ByteBuffer = try quoted(isPattern: true)
-            return .matchesLiteral(left, try RegularExpression(pattern.view, context))
+            let expression: RegularExpression? = try RegularExpression(pattern.view, context)
+            instructions += expression?.instructionCount ?? 0
+            if instructions > JSONLimits.patternInstructionsMax {
+                throw .exceeded(.patternInstructions, JSONLimits.patternInstructionsMax)
+            }
+            return .matchesLiteral(left, expression)
         }
         if let comparison = comparison() { return .comparison(left, comparison, try operand()) }
         guard case .query(let query) = left else { throw scanner.error("expected a comparison") }

@@ -34,6 +34,8 @@ struct RegularExpression {
     private let program: [Instruction]
     private let sets: [CharacterSet]
 
+    var instructionCount: Int { program.count }
+
     /// Compiles a pattern in valid UTF-8. It is nil if the pattern is malformed, which in Redis just matches nothing.
     init?(_ pattern: ByteView, _ context: JSONContext) throws(JSONError) {
         if pattern.count > JSONLimits.pathBytesMax { throw .exceeded(.pathBytes, JSONLimits.pathBytesMax) }
