@@ -50,6 +50,9 @@ extension ReplyWriter {
             case UInt8(ascii: ">") where parts > 0:
                 parts -= 1
                 pair()
+            case UInt8(ascii: ">") where hasTypeMarks && length(text) == 2 && bytes[offset] == UInt8(ascii: "$"):
+                let (two, three): (ByteView, ByteView) = (bulk(in: bytes, at: &offset), bulk(in: bytes, at: &offset))
+                byVersion { $0.preformatted($0.version == .two ? two : three) }
             case UInt8(ascii: ">") where hasTypeMarks:
                 parts = max(0, length(text))
                 if offset < bytes.count && bytes[offset] == UInt8(ascii: "%") { keyed(parts) } else { pairs(parts) }
@@ -62,6 +65,15 @@ extension ReplyWriter {
             default: preformatted(line)
             }
         }
+    }
+
+    /// The content of the bulk string at `offset`, which moves past it. Empty if another reply is there.
+    private func bulk(in bytes: ByteView, at offset: inout Int) -> ByteView {
+        guard bytes[offset] == UInt8(ascii: "$"), let end = bytes.firstIndex(of: ASCII.carriageReturn, from: offset),
+            case let count = length(bytes.slice(offset + 1, end - offset - 1)), count >= 0
+        else { return .empty }
+        offset = end + 2 + count + 2
+        return bytes.slice(end + 2, count)
     }
 
     private func length(_ text: ByteView) -> Int {

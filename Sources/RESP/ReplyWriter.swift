@@ -226,6 +226,18 @@ package struct ReplyWriter {
         if isVersionNeutral { aggregate(UInt8(ascii: "%"), 1) } else if version == .two { array(2) }
     }
 
+    /// Writes a reply whose structure depends on the RESP version. A version-neutral writer stores both forms, as two bulk strings
+    /// under a mark. That needs cluster version 7.
+    package func byVersion(_ write: (ReplyWriter) -> Void) {
+        if !isVersionNeutral { return write(self) }
+        aggregate(UInt8(ascii: ">"), 2)
+        for version in [RESPVersion.two, .three] {
+            let form: ByteBuffer = ByteBuffer()
+            write(ReplyWriter(form, version: version))
+            withExtendedLifetime(form) { bulk(form.view) }
+        }
+    }
+
     /// Appends a complete reply that is already encoded in the connection's RESP version.
     package func preformatted(_ reply: StaticString) {
         if discards { return }
