@@ -139,7 +139,7 @@ let package = Package(
         library("Structures", ["Base", "RESP", "JSON"]),
         library("Database", ["Base", "RESP", "JSON", "Structures"]),
         library("Scripting", ["Base", "RESP", "Lua", "Database"]),
-        library("Commands", ["Base", "RESP", "JSON", "Structures", "Database", "Scripting"]),
+        library("Commands", ["Base", "RESP", "JSON", "Lua", "Structures", "Database", "Scripting"]),
         library("DistributedSnapshot", ["Base"], optimized),
         library("HTTP", ["Base"]),
         library("Health", ["Base"]),

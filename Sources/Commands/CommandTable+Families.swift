@@ -20,6 +20,7 @@ extension CommandTable {
         BitmapCommands.definitions,
         HyperLogLogCommands.definitions,
         GeoCommands.definitions,
+        JSONCommands.definitions,
         ThrottleCommands.definitions,
         KeyCommands.definitions,
         ExpiryCommands.definitions,

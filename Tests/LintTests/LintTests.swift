@@ -18,7 +18,7 @@ import Testing
         "Structures": ["Base", "RESP", "JSON", "Synchronization"],
         "Database": ["Base", "RESP", "JSON", "Structures", "Synchronization"],
         "Scripting": ["Base", "RESP", "Database", "Lua"],
-        "Commands": ["Base", "RESP", "JSON", "Database", "Structures", "Scripting"],
+        "Commands": ["Base", "RESP", "JSON", "Database", "Structures", "Scripting", "Lua"],
         "DistributedSnapshot": ["Base"],
         "HTTP": ["Base"],
         "Health": ["Base"],

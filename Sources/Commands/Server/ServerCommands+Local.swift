@@ -131,27 +131,27 @@ extension ServerCommands {
             complexity: "O(1)", summary: "Draws a boat."),
         CommandDefinition(
             "module", arity: -2, [], group: .server, since: "4.0.0",
-            complexity: "Depends on the subcommand.", summary: "Exists for compatibility. Modules are not supported.",
+            complexity: "Depends on the subcommand.", summary: "Exists for compatibility. Modules can't be loaded.",
             subcommands: [
                 CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .server, since: "5.0.0",
                     complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, [.admin, .noScript], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Returns an empty list, because modules are not supported.",
+                    complexity: "O(1)", summary: "Lists ReJSON, whose commands are built in.",
                     tips: ["nondeterministic_output_order"]),
                 CommandDefinition(
                     "load", "path [arg...]",
                     arity: -3, [.admin, .noScript, .noAsyncLoading], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Not supported: Coracle has no modules."),
+                    complexity: "O(1)", summary: "Not supported: Coracle can't load modules."),
                 CommandDefinition(
                     "loadex", "path [argument...]",
                     arity: -3, [.admin, .noScript, .noAsyncLoading], group: .server, since: "7.0.0",
-                    complexity: "O(1)", summary: "Not supported: Coracle has no modules."),
+                    complexity: "O(1)", summary: "Not supported: Coracle can't load modules."),
                 CommandDefinition(
                     "unload", "name",
                     arity: 3, [.admin, .noScript, .noAsyncLoading], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Not supported: Coracle has no modules."),
+                    complexity: "O(1)", summary: "Not supported: Coracle can't load modules."),
             ]),
         CommandDefinition(
             "monitor", arity: 1, [.admin, .noScript, .loading, .stale], group: .server, since: "1.0.0", complexity: "O(1)",

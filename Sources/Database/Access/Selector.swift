@@ -97,7 +97,10 @@ package struct Selector: Sendable {
 
     private static func subject(_ name: [UInt8], allows: Bool, in context: Rules.Context) throws(RuleError) -> CommandRule.Subject
     {
-        guard context.allowsUnsupportedNames, UnsupportedNames.contains(name) else {
+        if !UnsupportedNames.contains(name) { return try subject(name, allows: allows, context.table) }
+        if !context.allowsUnsupportedNames {
+            // The table lacks the commands of later versions, but the categories have no version.
+            if name.first == UInt8(ascii: "@") { throw .unknownName }
             return try subject(name, allows: allows, context.table)
         }
         // If a later cluster version adds the command, the rule must apply to it whether or not this node has reloaded its users since.

@@ -34,6 +34,13 @@ extension ErrorText {
 
     // MARK: large requests
 
+    static func temporaryMemory(above available: Int, on node: Int) -> String {
+        text(
+            .largeRequest,
+            "the command needs more than the \(size(available)) of temporary memory that node \(node) can spare; it was not executed"
+        )
+    }
+
     static func temporaryMemory(needed: Int, available: Int, on node: Int) -> String {
         text(
             .largeRequest,

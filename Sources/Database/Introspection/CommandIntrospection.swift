@@ -229,8 +229,7 @@ package enum CommandIntrospection {
             } else if arguments[3].equalsIgnoringCase("pattern") {
                 accepts = { command in Array(command.fullName.utf8).withView { globMatch(value, $0, ignoringCase: true) } }
             } else if arguments[3].equalsIgnoringCase("module") {
-                // Modules are not supported, so this filter matches nothing.
-                accepts = { _ in false }
+                accepts = { $0.definition.group == .json && value.array.elementsEqual(BuiltInModule.name.utf8) }
             } else {
                 return reply.error("ERR syntax error")
             }

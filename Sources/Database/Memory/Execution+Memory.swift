@@ -285,6 +285,9 @@ extension Execution {
         return bytes <= budget.workBytes || !refuse(workError(needed: bytes, available: budget.workBytes), reply)
     }
 
+    /// Replies with `OOM` for a command that has stopped at `budget.workBytes`, and so doesn't know how much it needs.
+    package func refuseTemporaryMemory() { refuse(ErrorText.temporaryMemory(above: budget.workBytes, on: budget.node), reply) }
+
     private func workError(needed: Int, available: Int) -> String {
         ErrorText.temporaryMemory(needed: needed, available: available, on: budget.node)
     }

@@ -24,8 +24,8 @@ import Base
     @inlinable package static var stream: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 10) }
     /// Reads of keys that don't exist.
     @inlinable package static var missed: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 11) }
-    /// Never published: there are no modules.
-    static let module = KeyspaceEventKinds(rawValue: 1 << 12)
+    /// The events of the JSON commands, which are a module in Redis.
+    @inlinable package static var module: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 12) }
     /// Newly created keys.
     @inlinable package static var new: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 13) }
 

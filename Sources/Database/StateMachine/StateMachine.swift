@@ -314,7 +314,9 @@ import RESP
     @inline(never)
     private func refuseUnknownCommand(_ reply: ReplyWriter) {
         if answerWithoutExecuting(reply) { return }
-        if !table.replyError(resolution, arguments, reply) { reply.error("ERR this command can't be executed from the Raft log") }
+        if !table.replyLoggedError(resolution, arguments, reply) {
+            reply.error("ERR this command can't be executed from the Raft log")
+        }
     }
 
     /// Finishes the entry: removes expired keys and advances `appliedIndex`.

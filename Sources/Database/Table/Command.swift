@@ -34,6 +34,8 @@ package final class Command: Sendable {
     package let drains: Bool
     /// Whether each shard can execute it for its own keys, like MGET.
     package let isDivisible: Bool
+    /// How many arguments follow the keys of a divisible command, like the path of JSON.MGET.
+    package let argumentsAfterKeys: Int
     /// Whether it may bring new data into the shard of one of its keys.
     let addsData: Bool
     /// The flags of all its keys together.
@@ -93,6 +95,7 @@ package final class Command: Sendable {
             case .split, .splitValues: true
             default: false
             }
+        argumentsAfterKeys = isDivisible ? definition.keys[0].argumentsAfterKeys ?? 0 : 0
         addsData = definition.flags.contains(.denyOOM) && !drains || definition.traits.contains(.movesValue)
         keyFlags = KeyFlags(rawValue: definition.keys.reduce(0) { $0 | $1.flags.rawValue })
         runsScript = categories.contains(.scripting) && container == nil

@@ -94,6 +94,7 @@ package struct CommandCategories: OptionSet, Sendable {
     @inlinable package static var connection: Self { Self(rawValue: 1 << 18) }
     @inlinable package static var transaction: Self { Self(rawValue: 1 << 19) }
     @inlinable package static var scripting: Self { Self(rawValue: 1 << 20) }
+    @inlinable package static var json: Self { Self(rawValue: 1 << 21) }
 
     /// The category names, in the order in which Redis lists them.
     package static let names: [(CommandCategories, StaticString)] = [
@@ -101,7 +102,7 @@ package struct CommandCategories: OptionSet, Sendable {
         (.hash, "hash"), (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
         (.stream, "stream"), (.pubsub, "pubsub"), (.admin, "admin"), (.fast, "fast"), (.slow, "slow"),
         (.blocking, "blocking"), (.dangerous, "dangerous"), (.connection, "connection"), (.transaction, "transaction"),
-        (.scripting, "scripting"),
+        (.scripting, "scripting"), (.json, "json"),
     ]
 
     /// Looks up a category by name.
@@ -114,7 +115,7 @@ package struct CommandCategories: OptionSet, Sendable {
 /// The command groups, named as in COMMAND DOCS.
 package enum CommandGroup: String, Sendable {
     case string, list, set, hash, stream, bitmap, hyperloglog, geo, generic, connection, server, transactions, pubsub
-    case scripting, cluster, sentinel
+    case scripting, cluster, sentinel, json
     case sortedSet = "sorted-set"
     /// Commands that Redis does not have.
     case coracle

@@ -11,7 +11,8 @@ package enum CommandSharding: Sendable {
     case elements(ElementForm)
     /// Each shard executes it for its own keys (`CommandSplit`). All its arguments are keys, or keys with their values.
     case split(ReplyMerge)
-    /// As `split`, for a reply that is an array with an element for each key.
+    /// As `split`, for a read whose reply is an array with an element for each key. Each shard also gets the arguments that
+    /// follow the keys.
     case splitValues
     /// Every shard executes it.
     case allShards(ReplyMerge)
@@ -34,7 +35,8 @@ package enum CommandSharding: Sendable {
     func suits(_ keys: [KeySpecification]) -> Bool {
         switch self {
         case .placed(let placement): ![.firstKey, .keys, .allShards].contains(placement)
-        case .split, .splitValues: keys.count == 1 && keys[0].stepThroughAllArguments != nil
+        case .split: keys.count == 1 && keys[0].stepThroughAllArguments != nil
+        case .splitValues: keys.count == 1 && keys[0].argumentsAfterKeys != nil
         case .allShards: keys.isEmpty
         case .gathered: true
         case .elements: !keys.isEmpty

@@ -140,6 +140,17 @@ package final class CommandTable: Sendable {
         return find(arguments[1], in: command.takeUnretainedValue()).map { .passUnretained($0) }
     }
 
+    /// `replyError` for a command in a log entry. Another shard or KV.ONCE can put a later version's command there, and the reply is
+    /// replicated. So it must be that of a replica whose release has only the commands of cluster version 6.
+    @discardableResult @inline(never)
+    func replyLoggedError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
+        guard case .unknownCommand = resolution, let later = whole?.find(arguments[0]), later.definition.version > .sixth else {
+            return replyError(resolution, arguments, reply)
+        }
+        unknown(arguments, reply)
+        return true
+    }
+
     /// Replies with the error for a failed lookup. Returns false, without a reply, if the lookup succeeded.
     @discardableResult
     package func replyError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {

@@ -94,6 +94,11 @@ package struct KeySpecification: Sendable {
         if begin == .index(1), case .range(last: -1, let step, limit: 0) = find { step } else { nil }
     }
 
+    /// How many arguments follow the keys, if all others are keys.
+    var argumentsAfterKeys: Int? {
+        if begin == .index(1), case .range(let last, step: 1, limit: 0) = find, last < 0 { -1 - last } else { nil }
+    }
+
     /// Appends the indexes of this specification's keys. False when the arguments don't fit it.
     func appendKeys(of arguments: Arguments, to indexes: inout [(index: Int, flags: KeyFlags)]) -> Bool {
         if case .unknown(let option, let values) = begin {

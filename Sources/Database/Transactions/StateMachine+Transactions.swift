@@ -94,7 +94,7 @@ extension StateMachine {
         var reply = reply
         let resolution = execution.table.resolve(innerArguments)
         guard case .command(let command) = resolution else {
-            execution.table.replyError(resolution, innerArguments, reply)
+            execution.table.replyLoggedError(resolution, innerArguments, reply)
             host?.didReplyWithoutExecuting()
             return reply
         }

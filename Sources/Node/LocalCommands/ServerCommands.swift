@@ -18,11 +18,23 @@ struct ServerCommands: LocalCommandFamily {
         case .memoryAllocator: reply("Stats not supported for the current allocator")
         case .shutdown: shutDown()
         case .migrate, .moduleLoad, .moduleLoadWithParameters, .moduleUnload: refuse(local)
-        case .moduleList: connection.writer.array(0)
+        case .moduleList: listModules()
         case .moduleHelp:
-            CommandHelp.reply("MODULE", ["LIST", "    Return an empty list: modules are not supported."], connection.writer)
+            CommandHelp.reply(
+                "MODULE", ["LIST", "    List the built-in JSON module. Others can't be loaded."], connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
+    }
+
+    private func listModules() {
+        let writer: ReplyWriter = connection.writer
+        if machine.clusterVersion < .json { return writer.array(0) }
+        writer.array(1)
+        writer.map(4)
+        for word in ["name", BuiltInModule.name, "ver"] { writer.bulk(text: word) }
+        writer.integer(BuiltInModule.version)
+        for word in ["path", "", "args"] { writer.bulk(text: word) }
+        writer.array(0)
     }
 
     // MARK: MEMORY

@@ -116,6 +116,8 @@ struct Polls {
     /// Nil, zero, an empty collection, a refusal by CL.THROTTLE, and XAUTOCLAIM's answer at the end of the pending entries.
     private static let emptyReplies: [StaticString] = [
         "$-1\r\n", "*-1\r\n", "_\r\n", ":0\r\n", "*0\r\n", "~0\r\n", "*5\r\n:1\r\n", "*3\r\n$3\r\n0-0\r\n*0\r\n*0\r\n",
+        // JSON.ARRPOP with a JSONPath.
+        "*1\r\n$-1\r\n", "*1\r\n_\r\n",
     ]
 
     private static func showsNoChange(_ reply: ByteView, of command: Command) -> Bool {

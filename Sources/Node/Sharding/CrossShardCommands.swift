@@ -124,6 +124,8 @@ final class CrossShardCommands {
         if hasOptions && commonVersion(of: plan.shards) < .transactionOptions {
             return transact(command, request, scripts: scripts, isOldFormat: true, for: connection)
         }
+        // An older shard would fail its part alone, or get values that it can't store.
+        if plan.version > max(.shards, commonVersion(of: plan.shards)) { return refuse(request, ErrorText.upgradeNeeded, of: id) }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
         let takesFragments: Bool = hasOptions && commonVersion(of: plan.shards) >= .fragmentedValues

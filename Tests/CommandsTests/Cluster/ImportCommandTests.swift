@@ -83,7 +83,7 @@ import Testing
         expectEqual(machine.call("kv.import begin 8 1"), "$0\r\n\r\n")
     }
 
-    @Test(arguments: ["lpush a x", "json.set a $ 1", "select 16", "eval return(1) 0", "acl setuser u", "kv.import end", "get a"])
+    @Test(arguments: ["lpush a x", "ts.add a 1 1", "select 16", "eval return(1) 0", "acl setuser u", "kv.import end", "get a"])
     func aFailureStopsTheImportAndDropsThePosition(command: String) {
         machine.call("kv.import begin 7 0")
         let error: String = apply(1, "set a 1", command, "set b 1")

@@ -87,6 +87,16 @@ import Testing
         expectEqual(info("poll_misses", on: isOnLeader ? leader : follower), "0")
     }
 
+    @Test(arguments: [(true, 2), (false, 3)]) func aJSONWriteThatChangesNothingTakesNoEntry(isOnLeader: Bool, version: Int) {
+        _ = cluster.call("JSON.SET doc $ [[]]", on: leader)
+        let commands: [String] = ["JSON.SET doc $ 1 NX", "JSON.SET none $ 1 XX", "JSON.DEL doc $.a", "JSON.ARRPOP doc $[0]"]
+        let index: Int = isOnLeader ? leader : follower
+        expectNoEntries(commands, on: index, protocol: version)
+        let client: ShardedClient = poller("JSON.ARRPOP doc $[0]", on: index)
+        _ = cluster.call("JSON.ARRAPPEND doc $[0] 7", on: leader)
+        expectEqual(client("JSON.ARRPOP doc $[0]") + client("JSON.GET doc"), "*1 7[[]]")
+    }
+
     @Test func aConsumerOfAnIdleStreamIsSeenOnceASecond() {
         let (read, claim): (String, String) = ("XREADGROUP GROUP g c STREAMS events >", "XAUTOCLAIM events g c 60000 0")
         _ = cluster.call("XGROUP CREATE events g 0", read, on: leader)

@@ -231,6 +231,7 @@ import Testing
         used_cpu_user:0.0
 
         # Modules
+        module:name=ReJSON,ver=0
 
         # Errorstats
         errorstat_ERR:count=0

@@ -25,8 +25,10 @@ package struct CommandSplit {
             return
         case .split, .splitValues: break
         }
-        guard let step = command.definition.keys[0].stepThroughAllArguments, (arguments.count - 1) % step == 0 else { return nil }
-        owners = (0..<(arguments.count - 1) / step).map { slots.owner(of: arguments[1 + $0 * step], rules) }
+        let step: Int = command.definition.keys[0].stepThroughAllArguments ?? 1
+        let end: Int = arguments.count - command.argumentsAfterKeys
+        if (end - 1) % step != 0 { return nil }
+        owners = (0..<(end - 1) / step).map { slots.owner(of: arguments[1 + $0 * step], rules) }
         // By shard: first the number of its keys, and then the position of its part.
         var table: [Int] = Array(repeating: 0, count: slots.shardCount)
         for owner in owners { table[owner.rawValue] += 1 }
@@ -41,6 +43,7 @@ package struct CommandSplit {
         for (key, owner) in owners.enumerated() {
             for offset in 1...step { parts[table[owner.rawValue]].indexes.append(key * step + offset) }
         }
+        for index in end..<arguments.count { for part in parts.indices { parts[part].indexes.append(index) } }
     }
 
     /// Writes the command's reply, given the RESP2 reply of each part.

@@ -65,7 +65,8 @@ extension StateMachine {
             if old.changes == current.changes && old.time == current.time { return false }
             return keys.contains { keyspace.hasChanged(arguments[$0], since: old, current) }
         }
-        return command.isDivisible ? hasChanged(1..<arguments.count) : hasChanged(command.routingKeys(in: arguments))
+        if command.isDivisible { return hasChanged(1..<arguments.count - command.argumentsAfterKeys) }
+        return hasChanged(command.routingKeys(in: arguments))
     }
 
     /// Runs a read that has been executed before. It counts no hits or misses, and raises no key-miss events.

@@ -116,6 +116,9 @@ package struct TransactionPlan {
             .filter { !$0.1.isEmpty }
     }
 
+    /// The first cluster version that has all its commands.
+    package var version: ClusterVersion { steps.reduce(.first) { max($0, $1.command.definition.version) } }
+
     /// Whether the home runs commands on copies of other shards' values.
     package var hasGatheredCommands: Bool { !gatheredKeys.isEmpty }
 

@@ -241,7 +241,14 @@ extension InfoSection {
             },
         ])
 
-    static let modules = InfoSection(name: "modules", metrics: [])
+    static let modules = InfoSection(
+        name: "modules",
+        metrics: [
+            .rows("module", "The built-in JSON module, from cluster version 7 on.") { source in
+                if source.machine.clusterVersion < .json { return [] }
+                return [Metric.Row("", [("name", .text(BuiltInModule.name)), ("ver", .integer(Int64(BuiltInModule.version)))])]
+            }
+        ])
     static let cluster = InfoSection(
         name: "cluster",
         metrics: [.text("cluster_enabled", "1 on the cluster port, otherwise 0.") { $0.client?.listener == .cluster ? "1" : "0" }]

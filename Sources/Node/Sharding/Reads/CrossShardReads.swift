@@ -70,7 +70,7 @@ final class CrossShardReads {
     /// Returns false if the command's values would have to travel.
     private func add(_ command: Command, _ arguments: Arguments, to read: SplitRead) -> Bool {
         if command.isDivisible {
-            groups.group(arguments, context.topology)
+            groups.group(arguments, keysEnd: arguments.count - command.argumentsAfterKeys, context.topology)
             read.add(divisible: command, arguments, groups)
             return true
         }

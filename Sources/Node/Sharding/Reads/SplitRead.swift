@@ -72,14 +72,15 @@ final class SplitRead {
         run.append(command, arguments, in: shard, isRead: true)
     }
 
-    /// Adds a command whose arguments are all keys, as one read for each of their shards.
+    /// Adds a divisible command, as one read for each shard of its keys.
     func add(divisible command: Command, _ arguments: Arguments, _ groups: KeysByShard) {
         let (firstRead, firstKey): (Int, Int) = (run.count, keyReads.count)
-        keyReads.append(contentsOf: repeatElement(0, count: arguments.count - 1))
+        let shared: Range<Int> = arguments.count - command.argumentsAfterKeys..<arguments.count
+        keyReads.append(contentsOf: repeatElement(0, count: shared.lowerBound - 1))
         for group in groups.groups {
             let position: Int = run.count
             run.append(command, in: group.shard, isRead: true) { output in
-                StoredArguments.append(count: 1 + group.count, to: output)
+                StoredArguments.append(count: 1 + group.count + shared.count, to: output)
                 StoredArguments.append(arguments[0], to: output)
                 var index: Int = group.first
                 for _ in 0..<group.count {
@@ -87,6 +88,7 @@ final class SplitRead {
                     keyReads[firstKey + index - 1] = position
                     index = groups.next[index]
                 }
+                for index in shared { StoredArguments.append(arguments[index], to: output) }
             }
         }
         let hasValues: Bool = if case .splitValues = command.definition.sharding { true } else { false }
@@ -152,13 +154,13 @@ final class KeysByShard {
     /// By shard, its position in `groups`. It is valid only if that group has the shard.
     private var positions: [Int] = Array(repeating: 0, count: ShardID.countMax)
 
-    /// All arguments after the command's name are keys.
-    func group(_ arguments: Arguments, _ topology: Topology) {
+    /// The arguments between the command's name and `keysEnd` are keys.
+    func group(_ arguments: Arguments, keysEnd: Int, _ topology: Topology) {
         let (slots, rules): (SlotMap, PlacementRules) = (topology.slots, topology.rules)
         groups.removeAll(keepingCapacity: true)
         next.removeAll(keepingCapacity: next.count <= 1024)
         next.append(contentsOf: repeatElement(0, count: arguments.count))
-        for index in 1..<arguments.count {
+        for index in 1..<keysEnd {
             let shard: ShardID = slots.owner(of: arguments[index], rules)
             let position: Int = positions[shard.rawValue]
             if position < groups.count && groups[position].shard.rawValue == shard.rawValue {
