@@ -32,7 +32,7 @@ package struct RedisAssessment {
     private static let replicationCommands: Set<String> = [
         "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "restore-asking", "config|rewrite",
     ]
-    private static let knownTypes: Set<String> = ["none", "string", "list", "set", "zset", "hash", "stream"]
+    private static let knownTypes: Set<String> = ["none", "string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"]
 
     package private(set) var findings: [Finding] = []
     /// The number of different commands that Redis has run and Coracle has.
@@ -56,7 +56,7 @@ package struct RedisAssessment {
         checkData(survey)
         checkSettings(survey)
         if let methods = survey.methods {
-            chooseImport(methods)
+            chooseImport(methods, writesValkeyJSON: RedisAssessment.writesValkeyJSON(survey))
             checkWayBack(methods)
         }
         for refusal in survey.refusals { add("not checked", refusal.command, "Redis refused it: \(refusal.error)") }
@@ -104,8 +104,12 @@ package struct RedisAssessment {
             add(isProblem: true, "database", "\(number)", "has \(counted(keys, "key")), but Coracle has only databases 0 to 15")
         }
         // Valkey lists its Lua engine as a module.
-        for module in survey.modules where module != "lua" {
-            add("module", module, "Coracle has no modules; this matters only if its commands or types are in use")
+        for module in survey.modules where module != "lua" && module != BuiltInModule.name {
+            if module == "json" {
+                add("module", module, "Coracle's JSON commands follow Redis, whose results differ from Valkey's in some cases")
+                continue
+            }
+            add("module", module, "Coracle can't load modules; this matters only if its commands or types are in use")
         }
         if survey.info.number("cluster_enabled") == 1 {
             add("server", "cluster", "one shard of a Redis Cluster: check every master, and add up their sizes")
@@ -113,8 +117,16 @@ package struct RedisAssessment {
         if survey.info["role"] == "slave" { add("server", "replica", "check the master too, which runs other commands") }
     }
 
-    private mutating func chooseImport(_ methods: ImportMethods) {
-        guard let reason = methods.psyncRefusal ?? methods.fenceRefusal else {
+    /// The statistics may have been reset, so a sampled document counts too.
+    private static func writesValkeyJSON(_ survey: RedisSurvey) -> Bool {
+        survey.info["valkey_version"] != nil
+            && (survey.types["ReJSON-RL"] != nil
+                || survey.info.fields.keys.contains { $0.lowercased().hasPrefix("cmdstat_json.") })
+    }
+
+    private mutating func chooseImport(_ methods: ImportMethods, writesValkeyJSON: Bool) {
+        let jsonRefusal: String? = writesValkeyJSON ? "Valkey's JSON writes can't be replayed" : nil
+        guard let reason = methods.psyncRefusal ?? methods.fenceRefusal ?? jsonRefusal else {
             importMethod = .psync
             return
         }
@@ -125,7 +137,7 @@ package struct RedisAssessment {
                 "\(reason), and \(other); use another user, or import an RDB file from a backup")
         }
         importMethod = .scan
-        let what: String = methods.psyncRefusal == nil ? "CONFIG" : "PSYNC"
+        let what: String = methods.psyncRefusal != nil ? "PSYNC" : methods.fenceRefusal != nil ? "CONFIG" : "JSON"
         add(isProblem: true, "import", what, "\(reason), so a plain import --follow can't complete; add --scan")
         if let tracking = methods.trackingRefusal {
             add("import", "CLIENT TRACKING", "is refused (\(tracking)), so --scan compares all keys again and again")

@@ -53,6 +53,7 @@ final class SourceLink {
     private var lastInput: Instant = Instant(nanoseconds: 0)
     private var committedOffset: Int64 = 0
     private var isMasterStopping: Bool = false
+    private var isValkey: Bool = false
     private var lastShutdownCheck: Instant = Instant(nanoseconds: 0)
     private var nextAcknowledgement: Instant = Instant(nanoseconds: 0)
 
@@ -96,7 +97,8 @@ final class SourceLink {
         let capabilities: Reply = try connection.ask(
             ["REPLCONF", "capa", "eof", "capa", "psync2"], deadline: RedisSource.deadline)
         if capabilities.isError { throw Failure("\(address) refused REPLCONF: \(capabilities.text ?? "error")") }
-        if !info["valkey_version"].isEmpty {
+        isValkey = !info["valkey_version"].isEmpty
+        if isValkey {
             // Otherwise Valkey 9 uses an RDB version that can't store field TTLs. Valkey 7 answers with an error.
             _ = try connection.ask(["REPLCONF", "version", "9.1.0"], deadline: RedisSource.deadline)
         }
@@ -242,6 +244,7 @@ final class SourceLink {
     /// Starts to apply commands, after a partial sync or after the RDB file was loaded.
     func follow(from start: SourcePosition) {
         (position, translator, fullSync) = (start, StreamTranslator(at: start, leads: leads, of: shard), nil)
+        translator?.isValkey = isValkey
     }
 
     /// Moves received commands into `batch` until it is full.

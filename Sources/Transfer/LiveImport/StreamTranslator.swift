@@ -25,6 +25,8 @@ struct StreamTranslator {
 
     private(set) var position: SourcePosition
     var leads: ShardLeads
+    /// Valkey's JSON commands have the names of Redis's, but other effects.
+    var isValkey: Bool = false
     /// The position after the last command, which may be inside a transaction.
     private var current: SourcePosition
     private var transaction: ImportBatch?
@@ -54,6 +56,10 @@ struct StreamTranslator {
         } else if shard.slots != nil && (name.equalsIgnoringCase("flushall") || name.equalsIgnoringCase("flushdb")) {
             // Here it would remove the keys of the other shards too.
             return .needsFullSync
+        } else if isValkey && name.count > 5 && name.slice(0, 5).equalsIgnoringCase("json.") {
+            throw Failure(
+                "can't import \(ReplyText.quoted(Array(name.array.prefix(100)))): Valkey's JSON commands have other effects than "
+                    + "Coracle's. It was not applied. Cancel the import and use --scan, which copies values instead of commands.")
         } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) {
             let target: ImportBatch = transaction ?? batch
             switch try layout.route(arguments) {

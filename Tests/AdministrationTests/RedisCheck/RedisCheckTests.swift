@@ -115,12 +115,13 @@ import Transfer
                 cmdstat_client|list:calls=1,usec=1\r
                 cmdstat_client|nosuch:calls=1,usec=1\r
                 cmdstat_JSON.GET:calls=1200,usec=1\r
+                cmdstat_TS.ADD:calls=1200,usec=1\r
                 cmdstat_migrate:calls=0,usec=0,rejected_calls=1\r
                 cmdstat_psync:calls=1,usec=1\r
                 db16:keys=2,expires=0\r
                 """)
-        survey.modules = ["ReJSON"]
-        survey.types = ["string": 7, "ReJSON-RL": 3]
+        survey.modules = ["ReJSON", "timeseries"]
+        survey.types = ["string": 7, "ReJSON-RL": 3, "TSDB-TYPE": 2]
         survey.parameters = [("maxmemory", "0"), ("maxmemory-policy", "allkeys-lrm"), ("requirepass", "x"), ("timeout", "5")]
         survey.users = ["user default on nopass ~* &* alldbs +@all", "user app on +nosuch"].map { Array($0.utf8) }
         survey.refusals = [("SCAN", "NOPERM")]
@@ -128,9 +129,9 @@ import Transfer
         expectEqual(
             assessment.findings.filter(\.isProblem).map(\.name),
             [
-                "json.get", "client|nosuch", "ReJSON-RL", "16", "maxmemory-policy", "app",
+                "ts.add", "client|nosuch", "TSDB-TYPE", "16", "maxmemory-policy", "app",
             ])
-        expectEqual(assessment.findings.filter { !$0.isProblem }.map(\.name), ["psync", "ReJSON", "timeout", "SCAN"])
-        #expect(assessment.supportedCommands == 2 && assessment.memoryBytes == 2304 << 20)
+        expectEqual(assessment.findings.filter { !$0.isProblem }.map(\.name), ["psync", "timeseries", "timeout", "SCAN"])
+        #expect(assessment.supportedCommands == 3 && assessment.memoryBytes == 2304 << 20)
     }
 }

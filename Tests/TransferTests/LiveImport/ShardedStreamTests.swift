@@ -64,7 +64,9 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         ("MSETNX a 1 c 2", ["", "MSET c 2", "MSET a 1"]), ("SMOVE a b x", ["SADD b x", "", "SREM a x"]),
         ("MSETEX 2 a 1 b 2 PXAT 9", ["MSETEX 1 b 2 PXAT 9", "", "MSETEX 1 a 1 PXAT 9"]),
         ("FLUSHDB", ["FLUSHDB", "FLUSHDB", "FLUSHDB"]), ("PUBLISH a x", ["PUBLISH a x", "", ""]),
-        ("FUNCTION FLUSH", ["FUNCTION FLUSH", "", ""]), ("JSON.DEL a", ["JSON.DEL a", "", ""]),
+        ("FUNCTION FLUSH", ["FUNCTION FLUSH", "", ""]), ("TS.ADD a 1 1", ["TS.ADD a 1 1", "", ""]),
+        ("JSON.DEL a", ["", "", "JSON.DEL a"]),
+        ("JSON.MSET a . 1 b . 2 a x 3", ["JSON.SET b . 2", "", "JSON.SET a . 1 JSON.SET a x 3"]),
         ("SORT a BY {a}:* STORE {a}s", ["", "", "SORT a BY {a}:* STORE {a}s"]),
     ]
 
@@ -74,6 +76,14 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
             try importer.take(command)
             expectEqual(importer.sent(), expected, "\(command)")
         }
+    }
+
+    @Test func aJSONWriteOfValkeyStopsTheImport() throws {
+        var importer: Importer = try Importer()
+        importer.translator.isValkey = true
+        try importer.take("SET json.a 1")
+        #expect(throws: Failure.self) { try importer.take("json.set a . 1") }
+        #expect(!importer.sent().joined().contains("json.set") && importer.translator.position.offset == 10)
     }
 
     @Test func aShardThatIsAheadSkipsWhatItHasAndKeepsItsPosition() throws {
