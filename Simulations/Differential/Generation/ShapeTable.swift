@@ -1,3 +1,4 @@
+import Commands
 import Database
 
 /// All shapes, and the commands that intentionally have none.
@@ -66,6 +67,9 @@ package enum ShapeTable {
         + [
             "function|dump", "function|help", "function|kill", "function|restore", "script|debug", "script|help", "script|kill",
         ].map { ($0, "Redis's own suite tests it") }
+        + dataCommands(.standard).filter { $0.hasPrefix("json.") }.map {
+            ($0, "no packaged peer has Redis's JSON module; redis-py's own suite tests it")
+        }
 
     /// Every shape by its lower-case name: "get", "object encoding".
     static let byName: [String: CommandShape] = {

@@ -166,6 +166,23 @@ package struct CommandFamily: Sendable {
                 1) "Berlin"
                 """),
         CommandFamily(
+            group: .json, title: "JSON", file: "json.md",
+            example: #"""
+                > JSON.SET order:1 $ '{"state":"new","items":[{"sku":"a","count":1}]}'
+                OK
+                > JSON.ARRAPPEND order:1 $.items '{"sku":"b","count":5}'
+                1) (integer) 2
+                > JSON.NUMINCRBY order:1 $.items[*].count 1
+                "[2,6]"
+                > JSON.GET order:1 $.items[?(@.count>2)].count
+                "[6]"
+                > JSON.DEL order:1 $.state
+                (integer) 1
+                """#,
+            notes: [
+                "These commands need cluster version 7. [JSON](../json.md) describes paths, replies and the differences from Redis."
+            ]),
+        CommandFamily(
             group: .pubsub, title: "Pub/Sub", file: "pubsub.md",
             example: """
                 > PUBLISH news "no subscribers yet"

@@ -9,7 +9,7 @@ package struct CommandNeeds: Sendable {
 
     package static let categories: [String] = [
         "read", "write", "keyspace", "string", "list", "hash", "set", "sortedset", "stream", "blocking", "pubsub", "scripting",
-        "transaction", "connection", "admin",
+        "transaction", "connection", "admin", "json",
     ]
 
     /// Categories; then how the command uses each key (the last letter repeats); then the commands. The letters are `r` for reading,
@@ -35,6 +35,8 @@ package struct CommandNeeds: Sendable {
         ("write sortedset blocking", "b", "bzpopmin bzpopmax bzmpop"), ("write sortedset", "wr", "zrangestore"),
         ("read stream", "r", "xrange xrevrange xpending"), ("read stream", "n", "xlen"), ("read stream blocking", "r", "xread"),
         ("write stream", "w", "xadd xdel xtrim xack xgroup|create xgroup|destroy"), ("write stream blocking", "r", "xreadgroup"),
+        ("read json", "r", "json.get json.mget json.type"), ("write json", "w", "json.set json.mset json.del"),
+        ("write json", "b", "json.numincrby"),
         ("write list set sortedset", "rw", "sort"), ("write", "rw", "georadius georadiusbymember"),
         // MIGRATE only returns an error here, so it is not a write.
         ("keyspace", "b", "migrate"),

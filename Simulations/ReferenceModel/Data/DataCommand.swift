@@ -23,6 +23,9 @@ package struct DataCommand: Sendable {
         family(reads: "XRANGE XLEN XREAD XPENDING", writes: "XADD XDEL XTRIM XREADGROUP XGROUP XACK") {
             try $0.stream($1, writes: $2)
         },
+        family(reads: "JSON.GET JSON.MGET JSON.TYPE", writes: "JSON.SET JSON.MSET JSON.DEL JSON.NUMINCRBY") {
+            try $0.json($1, writes: $2)
+        },
         family(
             reads: "EXISTS TYPE PTTL PEXPIRETIME DBSIZE KEYS SCAN RANDOMKEY",
             writes: "DEL UNLINK RENAME COPY MOVE PEXPIRE PEXPIREAT PERSIST FLUSHDB SWAPDB"
@@ -52,6 +55,8 @@ package struct DataCommand: Sendable {
         case "LMOVE", "RPOPLPUSH", "SMOVE", "RENAME", "COPY", "ZRANGESTORE": Array(words[1...2])
         case "LMPOP", "ZMPOP": Array(words[2..<2 + words.number(1)])
         case "XREAD", "XREADGROUP": Array(words.rest(after: "STREAMS").prefix(words.rest(after: "STREAMS").count / 2))
+        case "JSON.MGET": Array(words.dropFirst().dropLast())
+        case "JSON.MSET": stride(from: 1, to: words.count, by: 3).map { words[$0] }
         case "XGROUP": [words[2]]
         default: Array(words.dropFirst().prefix(1))
         }

@@ -112,6 +112,7 @@ extension Databases {
                     case .hash(let fields):
                         [["HGETALL", key], ["HPEXPIRETIME", key, "FIELDS", "\(fields.count)"] + value.names]
                     case .set: [["SMEMBERS", key]]
+                    case .json: [["JSON.GET", key]]
                     case .sortedSet: [["ZRANGE", key, "0", "-1", "WITHSCORES"]]
                     case .stream(let stream):
                         [["XRANGE", key, "-", "+"]]

@@ -19,6 +19,8 @@ package enum Value: Equatable, Sendable {
     /// In ascending order.
     case sortedSet([Member])
     case stream(Stream)
+    /// An object whose members are integers, in their order.
+    case json([Field])
 
     /// As TYPE names it.
     package var type: String {
@@ -29,6 +31,7 @@ package enum Value: Equatable, Sendable {
         case .set: "set"
         case .sortedSet: "zset"
         case .stream: "stream"
+        case .json: "ReJSON-RL"
         }
     }
 
@@ -37,14 +40,14 @@ package enum Value: Equatable, Sendable {
         switch self {
         case .string: []
         case .list(let names), .set(let names): names
-        case .hash(let fields): fields.map(\.name)
+        case .hash(let fields), .json(let fields): fields.map(\.name)
         case .sortedSet(let members): members.map(\.name)
         case .stream(let stream): stream.entries.map(\.id.text)
         }
     }
 
     /// Whether it is a collection that can't exist.
-    var isEmpty: Bool { [.list([]), .hash([]), .set([]), .sortedSet([])].contains(self) }
+    var isEmpty: Bool { [.list([]), .hash([]), .set([]), .sortedSet([]), .json([])].contains(self) }
 
     /// The letter for its commands in `notify-keyspace-events`.
     var eventClass: Character {
@@ -55,6 +58,7 @@ package enum Value: Equatable, Sendable {
         case .set: "s"
         case .sortedSet: "z"
         case .stream: "t"
+        case .json: "d"
         }
     }
 }

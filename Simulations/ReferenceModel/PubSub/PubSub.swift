@@ -36,7 +36,7 @@ package struct PubSub: Sendable {
 
     mutating func configure(_ parameters: [String: String], at now: Int) {
         history.configure(parameters)
-        eventClasses = Set(parameters["notify-keyspace-events", default: ""].flatMap { $0 == "A" ? "g$lshzxet" : "\($0)" })
+        eventClasses = Set(parameters["notify-keyspace-events", default: ""].flatMap { $0 == "A" ? "g$lshzxetd" : "\($0)" })
         hasHadEvents = hasHadEvents || !eventClasses.isEmpty
         if hasHadEvents { history.trim(at: now) }
     }

@@ -36,7 +36,7 @@ package struct CommandGenerator: Sendable {
     }
 
     private static let groups: [CommandGroup] = [
-        .string, .list, .set, .hash, .sortedSet, .bitmap, .hyperloglog, .geo, .stream, .generic, .coracle, .server,
+        .string, .list, .set, .hash, .sortedSet, .bitmap, .hyperloglog, .geo, .stream, .json, .generic, .coracle, .server,
     ]
 
     /// Whether a command is drawn: it must work on the data of one database and reply without help from another client.
@@ -169,6 +169,11 @@ package struct CommandGenerator: Sendable {
         case "$lat": words.append(degrees(85))
         case "$ms": words.append(upTo([50, 2_000, 1_000_000]))
         case "$s": words.append(upTo([2, 2, 10_000]))
+        case "$root": words.append(Array(random.choice(of: ["$", "."]).utf8))
+        case "$doc": words.append(Array(jsonDocument().utf8))
+        case "$json": words.append(Array(jsonValue().utf8))
+        case "$path": words.append(Array(jsonPath(to: nil).utf8))
+        case "$array", "$number", "$object", "$string", "$flag": words.append(Array(jsonPath(to: kind.dropFirst().first).utf8))
         default: unreachable("a form names what can be drawn: \(kind)")
         }
     }
@@ -197,7 +202,7 @@ package struct CommandGenerator: Sendable {
         ValueType.allCases.first { "\($0.name)" == family } ?? .string
     }
 
-    static let keyFamilies = ["string", "list", "set", "hash", "zset", "stream", "hll"]
+    static let keyFamilies = ["string", "list", "set", "hash", "zset", "stream", "hll", "ReJSON-RL"]
 
     /// Which keys the commands of a group work on.
     private static func keyFamily(_ group: CommandGroup) -> String {
@@ -208,6 +213,7 @@ package struct CommandGenerator: Sendable {
         case .sortedSet, .geo: "zset"
         case .stream: "stream"
         case .hyperloglog: "hll"
+        case .json: "ReJSON-RL"
         case .string, .bitmap, .coracle: "string"
         default: ""
         }

@@ -50,8 +50,9 @@ struct DataDraw {
 
     // MARK: commands
 
-    /// Any command, usually on a key of this type.
-    static func command(of type: String, _ draw: any Drawing) -> Words {
+    /// Any command, usually on a key of this type. JSON is not among `types`, because older cluster versions lack it.
+    static func command(of usual: String, _ draw: any Drawing) -> Words {
+        let type: String = draw.hasJSON && draw.oneIn(8) ? "json" : usual
         let data: DataDraw = DataDraw(draw, key: DataDraw.key(of: type, draw))
         if draw.oneIn(3) { return draw.oneIn(5) ? data.databaseCommand() : data.keyCommand() }
         // RENAME and wrong types can leave any value under a name. Most commands should still succeed.
@@ -61,7 +62,25 @@ struct DataDraw {
         case "hash": return data.hashCommand()
         case "set": return data.setCommand()
         case "zset": return data.sortedSetCommand()
+        case "json", "ReJSON-RL": return draw.hasJSON ? data.jsonCommand() : data.keyCommand()
         default: return data.streamCommand()
+        }
+    }
+
+    func jsonCommand() -> Words {
+        func member() -> String { "$." + draw.choice(["a", "b", "c"]) }
+        func path() -> String { draw.oneIn(3) ? "$" : member() }
+        func assignment() -> Words {
+            draw.oneIn(2) ? ["$", #"{"a":\#(number(0...999)),"c":\#(number(-9...9))}"#] : [member(), number(0...999)]
+        }
+        return switch draw.number(0...11) {
+        case 0...3: ["JSON.SET", key] + assignment() + draw.choice([[], [], ["NX"], ["XX"]])
+        case 4...5: ["JSON.MSET"] + several { [other] + assignment() }
+        case 6: ["JSON.DEL", key, path()]
+        case 7...8: ["JSON.NUMINCRBY", key, member(), number(-9...9)]
+        case 9: ["JSON.MGET"] + several { [other] } + [path()]
+        case 10: ["JSON.TYPE", key, path()]
+        default: ["JSON.GET", key] + (draw.oneIn(2) ? [] : [path()])
         }
     }
 

@@ -36,6 +36,8 @@ protocol Drawing {
     var client: Client { get }
     var model: Model { get }
     var database: Int { get }
+    /// Whether the cluster version has the JSON commands.
+    var hasJSON: Bool { get }
 }
 
 extension Drawing {
@@ -58,6 +60,7 @@ struct Draw: Drawing {
     var isReaction: Bool = false
 
     var database: Int { conversation.session.database }
+    var hasJSON: Bool { conversation.conditions.clusterVersion >= .json }
 
     /// For a feature that nests commands but can't be nested in itself.
     func without(_ feature: any Feature) -> Draw {

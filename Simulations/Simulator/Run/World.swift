@@ -132,6 +132,8 @@ final class World {
     private lazy var refusals: [String] =
         (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
         + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : [])
+        // Shards raise their versions one by one, and a node learns of that later.
+        + (options.isSharded ? [ErrorText.upgradeNeeded] : [])
         + (options.addsShard ? ["TRYAGAIN the cluster has just"] : []))
         .flatMap { [$0, "EXECABORT Transaction discarded because of: " + $0] }
 

@@ -110,6 +110,7 @@ final class MovingKeyApplication: Application {
         let creations: [[String]] = [
             ["HSET", key, "a", "1", "b", text], ["SADD", key, "a", "b", text], ["ZADD", key, "1", "a", "2", "b", "3", text],
             ["RPUSH", key, "a", "b", hasTinySteps ? text : filler("m", count: 8_200), "c"], ["XADD", key, "5-1", "a", text],
+            ["JSON.SET", key, "$", #"{"a":[1,2],"n":1,"s":"\#(text)"}"#],
         ]
         let creation: [String] = client.random.choice(of: creations)
         let strings: [[String]] = [tag, client.random.choice(of: otherTags), "\(client.random.index(below: 4))"].map {

@@ -14,17 +14,20 @@ final class PrivateKeys: Drawing {
     }
 
     private static let now: Int = 8_000_000_000_000
-    private static let names: Set<String> = Set((DataDraw.types + ["counter"]).flatMap { [$0 + "0", $0 + "1", $0 + "2"] })
+    private static let names: Set<String> = Set(
+        (DataDraw.types + ["counter", "json"]).flatMap { [$0 + "0", $0 + "1", $0 + "2"] })
 
     let client: Client
     let database: Int = Model.databases[0]
     let usesRESP3: Bool
+    let hasJSON: Bool
     private(set) var model: Model = Model(frozenAt: PrivateKeys.now)
     /// Few types, so that a short connection also finds keys that exist.
     private let types: [String]
     private var sentNames: [String: String] = [:]
 
-    init(_ client: Client, owner: Int, tags: [String]) {
+    init(_ client: Client, owner: Int, tags: [String], hasJSON: Bool) {
+        self.hasJSON = hasJSON
         (self.client, usesRESP3) = (client, client.random.chance(1, in: 2))
         types = (0..<2).map { _ in client.random.choice(of: DataDraw.types) }
         for name in Self.names.sorted() { sentNames[name] = "\(name)@\(owner)" + (oneIn(2) ? choice(tags) : "") }
@@ -65,6 +68,7 @@ final class PrivateKeys: Drawing {
         case "hash": command(["HGETALL", key])
         case "set": command(["SMEMBERS", key])
         case "zset": command(["ZRANGE", key, "0", "-1", "WITHSCORES"])
+        case "json": command(["JSON.GET", key])
         case "stream": command(["XRANGE", key, "-", "+"])
         default: command(["PEXPIRETIME", key])
         }

@@ -1,4 +1,5 @@
 import Base
+import Commands
 import Database
 import Node
 
@@ -51,7 +52,11 @@ final class GeneratedWorkload: Component {
     func checkGeneratedReply(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
         note("generated: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if world.isRefusal(reply) { return }
-        if reply.isError("ERR unknown command") { throw Violation(.reply, "a generated command is answered with \(reply)") }
+        // A node may forward a command of the newest version to a shard that has not reached it.
+        let isNewest: Bool = words[0].withView { CommandTable.standard.find($0) }?.definition.version == .newest
+        if reply.isError("ERR unknown command") && !(isNewest && options.isSharded) {
+            throw Violation(.reply, "a generated command is answered with \(reply)")
+        }
         world.statistics.drawn += 1
         if case .error = reply { world.statistics.drawnErrors += 1 }
     }

@@ -102,7 +102,7 @@ final class PubSubFeature: Component, Feature {
     }
 
     private func drawEvents(_ draw: Draw) -> Words {
-        let classes: String = draw.oneIn(2) ? "A" : String("g$lshzxt".filter { _ in draw.oneIn(2) })
+        let classes: String = draw.oneIn(2) ? "A" : String("g$lshzxtd".filter { _ in draw.oneIn(2) })
         return [
             "KV.SET-PARAMETER", "notify-keyspace-events",
             draw.choice(["K", "E", "KE", "KE"]) + classes + draw.choice(["", "n"]),
