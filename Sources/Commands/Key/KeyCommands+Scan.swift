@@ -54,7 +54,8 @@ extension KeyCommands {
             from: start, count: options.count, isAligned: execution.alignsScans, mayEndEarly: mayEndEarly
         ) { entry in
             if !execution.isListed(entry) { return }
-            if let type = options.type, !type.equalsIgnoringCase(entry.type.name) { return }
+            // The name of the JSON type is not in lower case.
+            if let type = options.type, !type.equalsIgnoringCase(entry.holds(.json) ? "rejson-rl" : entry.type.name) { return }
             if let pattern = options.pattern, !globMatch(pattern, entry.key) { return }
             writer.bulk(entry.key)
             count += 1

@@ -17,6 +17,7 @@ import Testing
             json.set k . {"a":1} NX => +OK
             json.set k $ 2 NX => $-1
             type k => +ReJSON-RL
+            scan 0 MATCH k TYPE ReJSON-RL => *2|$1|0|*1|$1|k
             json.set k $.b [1.50] nx => +OK
             json.set k $.x.y 1 => $-1
             json.set k $.b[1] 1 => -ERR index out of bounds
