@@ -13,7 +13,7 @@ package enum Tool {
         case listShards, checkShards, addShard, removeShard, moveSlots, rebalance, abortMoves, addLocalShard, removeLocalShard
         case replaceShard
         case pinKeys, spreadKeys, unpinKeys, listRules
-        case transferLeader
+        case transferLeader, finalizeUpgrade
         case health
         case bench
         case importFile, exportFile, exportSnapshot, checkRedis
@@ -63,6 +63,7 @@ package enum Tool {
             case .addLocalShard: try ClusterShardResize.add(values)
             case .removeLocalShard: try ClusterShardResize.remove(values)
             case .transferLeader: try TransferCommand.run(values)
+            case .finalizeUpgrade: try UpgradeCommand.finalize(values)
             case .bench: try BenchCommand.run(values)
             case .importFile: try ImportOptions.run(values)
             case .exportFile: try ExportOptions.run(values)
@@ -289,7 +290,7 @@ package enum Tool {
                             """,
                         declares: [
                             nodes, shards, clientPort, peerPort, clusterPort, sentinelPort, httpPort, detach, logLevel, wait,
-                            RuleOptions.pins, RuleOptions.spreads, SnapshotSize.force, serverOptions,
+                            UpgradeCommand.holdVersion, RuleOptions.pins, RuleOptions.spreads, SnapshotSize.force, serverOptions,
                         ], action: .up),
                     ToolCommand(
                         "status", on: .server, abstract: "Shows the status of every node.",
@@ -379,6 +380,7 @@ package enum Tool {
                 "transfer-leader", on: .server,
                 abstract: "Transfers leadership to another node without waiting for an election timeout.", declares: [to, shard],
                 action: .transferLeader),
+            UpgradeCommand.command,
             ToolCommand(
                 "snapshot", abstract: "Takes, verifies and restores cluster-wide snapshots (backups).",
                 subcommands: [

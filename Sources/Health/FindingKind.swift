@@ -55,7 +55,7 @@ package struct FindingKind: Equatable, Sendable {
         .nodeLagging,
         .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
-        .remoteCopyBehind, .causalTimeAhead, .notVisible, .noBackup, .fewVoters, .openAccess,
+        .remoteCopyBehind, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters, .openAccess,
     ]
 
     package static let shardLost: FindingKind = FindingKind(
@@ -175,9 +175,15 @@ package struct FindingKind: Equatable, Sendable {
     package static let causalTimeAhead: FindingKind = FindingKind(
         "causal-time-ahead", .warning, impact: "A restore to a time gives an earlier state than expected.",
         advice: "Correct the clock that is ahead.")
+    package static let holdMissing: FindingKind = FindingKind(
+        "hold-missing", .warning, impact: "A shard in which no node has the hold may upgrade itself, and then can't go back.",
+        advice: "Restart these nodes with the same --hold-version as the others, or run 'kvctl upgrade finalize'.")
     package static let notVisible: FindingKind = FindingKind(
         "not-visible", .unknown, impact: "Problems there would go unnoticed.",
         advice: "Check the address, the password and the user's permissions, or finish the upgrade.")
+    package static let upgradeHeld: FindingKind = FindingKind(
+        "upgrade-held", .notice, impact: "The features of the new release are off, so that the previous release can still run.",
+        advice: "Once all nodes are upgraded and you won't go back, run 'kvctl upgrade finalize'.")
     package static let noBackup: FindingKind = FindingKind(
         "no-backup", .notice, impact: "Replication doesn't protect against mistakes, or against the loss of all disks.",
         advice: "Run 'kvctl snapshot schedule', unless you back up in another way or the data is a cache.")

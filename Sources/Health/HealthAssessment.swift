@@ -61,6 +61,7 @@ package struct HealthAssessment: Sendable {
         }
         assessRefusals(by: trusted)
         assessImport()
+        assessHold()
         if let report = shards[0].current, !report.isPartial { assessBackups(report.backup, now: report.time) }
         assessSymptoms()
         findings = orderedFindings
@@ -278,6 +279,23 @@ package struct HealthAssessment: Sendable {
             add(.importAbandoned, nil, [], "a live import has failed or lost its importer, and expiry is still off")
         } else if shards.contains(where: { $0.best?.isImporting == true }) {
             add(.importActive, nil, [], "a live import is active, so expiry is off")
+        }
+    }
+
+    /// Shard 0's version ends a hold, so a node that lags may still report one.
+    private mutating func assessHold() {
+        let reached: Int = shards[0].nodes.reduce(1) { max($0, $1.report?.clusterVersion ?? 0) }
+        guard let held = nodes.compactMap(\.report?.heldVersion).filter({ $0 >= reached }).min() else { return }
+        add(.upgradeHeld, nil, [], "the cluster is held at version \(held)")
+        for shard in shards {
+            // A node of the previous release needs no hold, and reports none.
+            let lacking: [Int] = shard.nodes.filter { $0.report?.heldVersion == held && $0.report?.ownHeldVersion != held }.map(
+                \.id)
+            if let version = shard.nodes.compactMap(\.report?.clusterVersion).max(), version > held {
+                add(.holdMissing, shard, [], "\(name(shard)) already has version \(version), and can't go back")
+            } else if !lacking.isEmpty {
+                add(.holdMissing, shard, lacking, "--hold-version \(held) is missing on \(Self.names(lacking))")
+            }
         }
     }
 

@@ -113,6 +113,12 @@ package struct NodeReport: Equatable, Sendable {
     package var movePermille: Int = 0
     package var moveStalledSeconds: Int = 0
 
+    // Upgrades. Release 0.5.0 reports none of these.
+    package var clusterVersion: Int = 0
+    /// The hold that it knows to be in force, and its own `--hold-version`; 0 for none.
+    package var heldVersion: Int = 0
+    package var ownHeldVersion: Int = 0
+
     package var backup: Backup = Backup()
 
     /// What the backup schedule has reported. Times are Unix times in milliseconds.
@@ -173,6 +179,7 @@ package struct NodeReport: Equatable, Sendable {
         ("backup-first", \.backup.firstReportAt), ("backup-last", \.backup.lastReportAt), ("snapshot-at", \.backup.snapshotAt),
         ("remote-since", \.backup.remoteSince), ("copied-at", \.backup.copiedAt),
         ("archived-at", \.backup.archivedAt), ("once-promised", \.oncePromisedSeconds), ("once-held", \.onceHeldSeconds),
+        ("version", \.clusterVersion), ("held-version", \.heldVersion), ("own-held-version", \.ownHeldVersion),
     ]
     private static let lists: [Field<[Int]>] = [
         ("voters", \.voters), ("learners", \.learners), ("unlinked", \.unlinked), ("unlinked-for", \.unlinkedSeconds),

@@ -96,6 +96,13 @@ extension Node {
     /// command.
     package func confirmUsers(for connection: ConnectionID) { components.clients.table[connection]?.login.confirmed = .max }
 
+    /// What CONFIG SET cluster-version does, without a client. The driver must run a turn afterwards.
+    package func finalizeUpgrade(into effects: inout NodeEffects) {
+        swap(&context.effects, &effects)
+        defer { swap(&context.effects, &effects) }
+        _ = components.replication.upgrader.finalize(at: context.options.release.newest)
+    }
+
     package var hasSubscribers: Bool {
         components.clients.table.all.contains { !$0.isClosing && components.clients.subscribers.isSubscribed($0) }
     }

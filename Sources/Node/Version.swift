@@ -6,6 +6,8 @@ package struct Release: Equatable, Sendable {
     package var name: String
     /// A digest of what log entries do, for each supported cluster version, oldest first (`CommandTable.semantics`).
     package var semantics: [UInt64]
+    /// `--hold-version`: the node asks its cluster not to go beyond this version by itself (`ClusterUpgrader`).
+    package var heldVersion: ClusterVersion?
 
     package init(name: String, semantics: [UInt64]) {
         self.name = name
@@ -19,6 +21,9 @@ package struct Release: Equatable, Sendable {
             commands.semantics(at: ClusterVersion(rawValue: $0))
         }
     }
+
+    /// The numbers that `--hold-version` takes. A lower one would hold nothing in a cluster of release 0.5.0.
+    package static let holdableVersions: ClosedRange<Int> = 6...Int(ClusterVersion.newest.rawValue)
 
     /// The newest cluster version that the release supports.
     var newest: ClusterVersion { ClusterVersion(rawValue: UInt8(semantics.count)) }

@@ -151,6 +151,14 @@ extension Options {
         "new-shard",
         help: "The shard that --id names is for a running cluster: it starts without slots and waits for 'kvctl shard add'. "
             + "--peers lists its nodes and those of shard 0. Keep the option when the node restarts.")
+    private static let holdVersion: Option<Int> = Option(
+        "hold-version", placeholder: "n",
+        help: "Keep the cluster at this cluster version until 'kvctl upgrade finalize', so that the previous release can still "
+            + "run. Set it on all nodes. It has no effect once the cluster has a later version.",
+        problem: {
+            let range: ClosedRange<Int> = Release.holdableVersions
+            return range.contains($0) ? nil : "a cluster version from \(range.lowerBound) to \(range.upperBound)"
+        })
     private static let http = Option<Address>(
         "http", placeholder: "host:port",
         help:
@@ -232,8 +240,8 @@ extension Options {
             """,
         version: Version.line(program: "kvd"),
         declares: [
-            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, newShard, logLevel, logFormat,
-            electionTimeout,
+            id, HostOrdinal.flag, clusterID, data, listen, peerListen, http, peers, shards, newShard, holdVersion, logLevel,
+            logFormat, electionTimeout,
             heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
@@ -304,6 +312,7 @@ extension Options {
         let members = nodes.filter { slots == nil || $0.id.shard == id.shard }
         var node = NodeOptions(id: id, clusterID: values[clusterID].value, members: members, commands: .standard)
         (node.slots, node.isNewShard) = (values[newShard] ? slots?.resized(to: id.shard.rawValue + 1) : slots, values[newShard])
+        node.release.heldVersion = values[ifGiven: holdVersion].map { ClusterVersion(rawValue: UInt8($0)) }
         node.otherShards = nodes.filter { !members.contains($0) }
         node.firstElectionDelay = Nanoseconds(node.dialRetryMax.rawValue * 6 / 5)
         node.scriptClock = { SystemClock.instant() }

@@ -31,6 +31,8 @@ package struct ClusterFile: Equatable, Sendable {
     package var sentinelPort: Int?
     /// The value for `kvd --log-level`.
     package var logLevel: String
+    /// The value for `kvd --hold-version`. It is not among `options`, because the previous `kvd` would refuse it.
+    package var holdVersion: Int?
     /// Extra options for every `kvd`.
     package var options: [String]
     /// The addresses of `--server`, if the cluster was discovered through them. They are not stored.
@@ -169,6 +171,7 @@ package struct ClusterFile: Equatable, Sendable {
         if let httpPort { members.append(.init("httpPort", .integer(httpPort))) }
         if let clusterPort { members.append(.init("clusterPort", .integer(clusterPort))) }
         if let sentinelPort { members.append(.init("sentinelPort", .integer(sentinelPort))) }
+        if let holdVersion { members.append(.init("holdVersion", .integer(holdVersion))) }
         if let shardCount { members.append(.init("shards", .integer(shardCount))) }
         if let firstAddedShard { members.append(.init("firstAddedShard", .integer(firstAddedShard))) }
         if isLastShardPending { members.append(.init("lastShardPending", .bool(true))) }
@@ -202,6 +205,7 @@ package struct ClusterFile: Equatable, Sendable {
         httpPort = json["httpPort"]?.integer
         clusterPort = json["clusterPort"]?.integer
         sentinelPort = json["sentinelPort"]?.integer
+        if let hold = json["holdVersion"] { holdVersion = try need(hold.integer, "holdVersion") }
         options = []
         for option in try need(json["options"]?.array, "options") { options.append(try need(option.string, "options")) }
         nodes = []

@@ -41,14 +41,16 @@ struct ClusterUp {
         if var present = found {
             try present.requireSize(of: request, in: directory.path)
             try present.move(to: request)
+            present.holdVersion = values[ifGiven: UpgradeCommand.holdVersion] ?? present.holdVersion
             stored = present
             // These options apply only to this start and are not stored.
             present.logLevel = request.logLevel ?? present.logLevel
             present.options = request.options ?? present.options
             cluster = present
         } else {
-            cluster = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
-            stored = cluster
+            stored = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
+            stored.holdVersion = values[ifGiven: UpgradeCommand.holdVersion]
+            cluster = stored
             try SnapshotSize.require(nodes: cluster.nodes.count, isForced: values[SnapshotSize.force])
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
                 throw Failure(
@@ -117,7 +119,9 @@ struct ClusterUp {
                 try RuleUpdate(service: try ShardService(values), stop: stop, isShown: !isQuiet).applyAfterStart(edits)
             }
             // Only the nodes' own warnings are final: links are still opening, and a new cluster has no backup.
-            let kinds: [FindingKind] = [.outOfMemory, .replicasDisagree, .memoryLow, .diskLow, .storageProblem, .openAccess]
+            let kinds: [FindingKind] = [
+                .outOfMemory, .replicasDisagree, .memoryLow, .diskLow, .storageProblem, .upgradeHeld, .openAccess,
+            ]
             let warnings: String = FindingText.text(status.assessment.findings.filter { kinds.contains($0.kind) }, status)
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + warnings + hints(status, values))
             if cluster.options != stored.options {

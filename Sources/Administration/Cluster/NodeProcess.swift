@@ -149,10 +149,11 @@ extension ClusterDirectory {
     func arguments(of node: ClusterFile.Node, in cluster: ClusterFile) -> [String] {
         let listeners: [String] = cluster.listeners(of: node).flatMap { ["--\($0.name)-listen", "\($0.address)"] }
         let http: [String] = cluster.http(of: node).map { ["--http", "\($0)"] } ?? []
+        let hold: [String] = cluster.holdVersion.map { ["--hold-version", "\($0)"] } ?? []
         return [
             "--id", "\(node.id)", "--cluster-id", cluster.clusterID, "--data", directory(of: node), "--listen",
             "\(node.client)", "--peer-listen", "\(node.peer)", "--log-level", cluster.logLevel,
-        ] + cluster.peerOptions(of: node) + http + listeners + cluster.options
+        ] + cluster.peerOptions(of: node) + http + listeners + hold + cluster.options
     }
 
     /// Starts a node. The caller holds the directory's lock, and has checked under it that the node is stopped.

@@ -112,7 +112,9 @@ enum MemberCommands {
         let all: [(id: Int, peer: String)] = members.map { ($0.id, $0.peer) } + service.otherMembers.map { ($0.id, $0.peer) }
         let peers: String = all.filter { !$0.peer.isEmpty }.map { "\($0.id)=\($0.peer)" }.joined(separator: ",")
         let shards: String = service.listings.isEmpty ? "" : " --shards \(service.listings.count) --cluster-listen HOST:PORT"
+        let (clusterID, held): (String, Int64) = try service.settings()
         return
-            "kvd --id \(id) --cluster-id \(try service.clusterID()) --data ./node-\(id) --listen HOST:PORT --peer-listen \(address) --peers \(peers)\(shards)"
+            "kvd --id \(id) --cluster-id \(clusterID) --data ./node-\(id) --listen HOST:PORT --peer-listen \(address) --peers \(peers)\(shards)"
+            + (held > 0 ? " --hold-version \(held)" : "")
     }
 }

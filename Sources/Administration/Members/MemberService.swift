@@ -77,12 +77,15 @@ struct MemberService {
     }
 
     /// The cluster ID, which a new node needs at startup.
-    mutating func clusterID() throws(Failure) -> String {
+    mutating func clusterID() throws(Failure) -> String { try settings().clusterID }
+
+    /// The same, and the version at which an upgrade is held (0 for none).
+    mutating func settings() throws(Failure) -> (clusterID: String, heldVersion: Int64) {
         let connection = try withLeader(allowsFollower: true) { $0.connection }
         var status = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
         try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(5000)))
         guard let id = status.text("cluster-id") else { throw Failure("\(connection.address) did not report its cluster ID") }
-        return id
+        return (id, status.number("held-cluster-version") ?? 0)
     }
 
     /// A connection to a responding node, and that node's member list. The node is usually the leader.

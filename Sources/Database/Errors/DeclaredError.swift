@@ -273,7 +273,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .upgradeNeeded:
             Facts(
                 .generic, "this command can be used when all nodes run a release that has it...", executed: .no,
-                cause: "Some nodes run an older release.",
+                cause: "Some nodes run an older release, or the upgrade is held.",
                 advice: "Finish the [upgrade](../guides/upgrading.md) first.")
         }
     }

@@ -301,6 +301,13 @@ package enum ErrorText {
             "this command can be used when all nodes run a release that has it: 'kvctl member list' shows which they run")
     }
 
+    package static func upgradeHeld(at version: ClusterVersion) -> String {
+        text(
+            .upgradeNeeded,
+            "this command can be used when all nodes run a release that has it and the upgrade is finalized: the cluster is "
+                + "held at version \(version). 'kvctl upgrade finalize' ends the hold, and with it the way back")
+    }
+
     /// Not inlined, so that a caller on the hot path contains only a call.
     @inline(never)
     static func text(_ error: DeclaredError, _ message: String) -> String { "\(error.facts.code.rawValue) \(message)" }

@@ -42,7 +42,8 @@ extension Execution {
         commandArguments.take(arguments, from: 2, count: arguments.count - 2)
         let resolution = table.resolve(commandArguments)
         guard case .command(let inner) = resolution else {
-            table.replyError(resolution, commandArguments, reply)
+            // The reply of a share is stored, and a replica of the previous release has never heard of a newer command.
+            (shard?.isRunningShare == true ? table.all : table).replyError(resolution, commandArguments, reply)
             return
         }
         if inner.isNodeSpecific { return reply.error(Execution.nodeSpecificError) }

@@ -65,8 +65,8 @@ struct UserResetter {
             context.log(
                 .warning,
                 "\(option) needs cluster version \(version.rawValue), and the cluster has \(replica.clusterVersion.rawValue). Start "
-                    + "every member with this release; if one is gone for good, use 'kvctl recover' and reset the users of the new "
-                    + "cluster")
+                    + "every member with this release and without --hold-version; if one is gone for good, use 'kvctl recover' and "
+                    + "reset the users of the new cluster")
         } else {
             context.log(
                 .warning,

@@ -38,6 +38,7 @@ final class Dispatcher {
     private let watches: ShardWatches
     private let localWatches: LocalWatches
     private let blocked: BlockedClients
+    private let upgrader: ClusterUpgrader
     /// The input after the command that takes the general path.
     private var following: ByteView = .empty
     /// The command that is being dispatched.
@@ -74,6 +75,7 @@ final class Dispatcher {
         watches = sharding.watches
         localWatches = clients.localWatches
         blocked = clients.blocked
+        upgrader = replication.upgrader
     }
 
     func bytesArrived(_ id: ConnectionID, _ bytes: ByteView) {
@@ -332,7 +334,9 @@ final class Dispatcher {
             if context.traits.local(command) == .exec { watches.unwatch(connection) }
         }
         connection.noteUnexecutedCommand()
-        if let error = router.refusalOfSlotChange(resolution, arguments) { return responder.reply(to: connection, error: error) }
+        if let error = router.refusalOfSlotChange(resolution, arguments) ?? upgrader.refusal(ofUnknown: arguments) {
+            return responder.reply(to: connection, error: error)
+        }
         return responder.reply(to: connection) { replica.table.replyError(resolution, arguments, $0) }
     }
 

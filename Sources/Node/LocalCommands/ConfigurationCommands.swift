@@ -9,10 +9,12 @@ struct ConfigurationCommands: LocalCommandFamily {
     let profiler: Profiler
     let own: OwnShard
     let clusterWide: ClusterWideCommands
+    let upgrader: ClusterUpgrader
 
     func run(_ local: LocalCommand) {
         switch local {
         case .configGet: configGet()
+        case .configSet where arguments.count == 4 && arguments[2].equalsIgnoringCase("cluster-version"): finalizeUpgrade()
         case .configSet: configSet()
         case .configResetStat: configResetStat()
         case .configHelp: CommandHelp.reply("CONFIG", Self.configHelp, connection.writer)
@@ -84,6 +86,8 @@ struct ConfigurationCommands: LocalCommandFamily {
                     "ERR CONFIG SET failed (possibly related to argument '\(name)') - this node was started with --protected-mode"
                 )
             }
+            let version: ClusterVersion = ClusterParameter.named(arguments[index])?.version ?? .first
+            if let error = upgrader.refusal(ofFeatureOf: version) { return replyError(error) }
             changes.append((position, normalized))
         }
         let replicated = changes.filter {
@@ -101,6 +105,17 @@ struct ConfigurationCommands: LocalCommandFamily {
             return own.write(.command, words: words, for: connection)
         }
         clusterWide.changeSetting(words, for: connection) { [unowned node, changes] in Self.set(changes, on: node) }
+    }
+
+    /// CONFIG SET cluster-version: replies once the version is proposed. It is active when INFO shows it.
+    ///
+    /// A command of its own would be a name that ACL rules accept here, and that the previous release refuses.
+    private func finalizeUpgrade() {
+        guard let number = parseInteger(arguments[3]).flatMap({ UInt8(exactly: $0) }) else {
+            return replyError("ERR cluster-version must be a number from 1 to \(context.options.release.newest)")
+        }
+        if let error = upgrader.finalize(at: ClusterVersion(rawValue: number)) { return replyError(error) }
+        connection.writer.ok()
     }
 
     private static func set(_ changes: [(position: Int, value: String)], on node: NodeView) {

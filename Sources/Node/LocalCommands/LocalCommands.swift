@@ -10,6 +10,7 @@ final class LocalCommands: ScriptNode {
     private let files: FileComponents
     private let archive: SnapshotArchive
     private let replica: Replica
+    private let upgrader: ClusterUpgrader
     private let busy: BusyKeepalive
     private let raft: RaftDriver
     private let store: StateFileStore
@@ -33,6 +34,7 @@ final class LocalCommands: ScriptNode {
         self.view = view
         archive = replication.archive
         replica = replication.replica
+        upgrader = replication.upgrader
         busy = replication.busyKeepalive
         self.raft = raft
         store = replication.store
@@ -82,7 +84,8 @@ final class LocalCommands: ScriptNode {
             TrackingCommands(call: call, tracker: clients.tracker).run(local)
         case .configGet, .configSet, .configResetStat, .configHelp, .configRewrite:
             ConfigurationCommands(
-                call: call, recorder: clients.recorder, profiler: clients.profiler, own: clients.own, clusterWide: settings
+                call: call, recorder: clients.recorder, profiler: clients.profiler, own: clients.own, clusterWide: settings,
+                upgrader: upgrader
             ).run(local)
         case .kvConsistency: ConsistencyCommand(call: call).run()
         case .kvPipeline: PipelineCommand(call: call).run()

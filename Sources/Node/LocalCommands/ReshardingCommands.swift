@@ -58,6 +58,11 @@ struct ReshardingCommands: LocalCommandFamily {
         guard status.role.status == .candidate, status.seed == machine.seed, members.shard.rawValue == count else {
             return replyError("ERR shard \(count) is not new: start its nodes with --new-shard and empty data directories")
         }
+        if let held = node.upgrader.heldVersion, status.role.clusterVersion > held {
+            return replyError(
+                "ERR the cluster is held at version \(held), but shard \(count) has version \(status.role.clusterVersion): start its "
+                    + "nodes with --hold-version \(held) and empty data directories")
+        }
         let version: ClusterVersion = min(status.role.clusterVersion, machine.clusterVersion)
         if let needed = machine.newShardRequirement, version < needed.version {
             let reason: String =

@@ -27,6 +27,7 @@ final class NodeView {
     let time: ReadOnly<ClusterTime>
     let rejoin: ReadOnly<RejoinGuard>
     let membership: ReadOnly<Membership>
+    let upgrader: ReadOnly<ClusterUpgrader>
     let memory: ReadOnly<MemoryManager>
     let clients: ReadOnly<ClientTable>
     let pause: ReadOnly<ClientPause>
@@ -64,6 +65,7 @@ final class NodeView {
         time = ReadOnly(replication.time)
         rejoin = ReadOnly(replication.rejoin)
         membership = ReadOnly(replication.membership)
+        upgrader = ReadOnly(replication.upgrader)
         self.memory = ReadOnly(memory)
         self.clients = ReadOnly(clients.table)
         pause = ReadOnly(clients.pause)

@@ -1,5 +1,6 @@
 import Base
 import Consensus
+import Database
 import DistributedSnapshot
 import Storage
 
@@ -223,6 +224,8 @@ package struct PeerHello: Equatable, Sendable {
     package static let protocolVersion: UInt32 = 4
     /// The oldest supported version.
     package static let protocolVersionMin: UInt32 = 4
+    /// Precedes `Release.heldVersion`, the last field. Earlier releases ignore both.
+    private static let holdTag: UInt8 = 0xA6
 
     package var version: UInt32
     package var clusterID: ClusterID
@@ -275,6 +278,7 @@ package struct PeerHello: Equatable, Sendable {
             buffer.append(byte: UInt8(release.name.utf8.count))
             buffer.append(text: release.name)
             shard?.encode(into: buffer)
+            if let held = release.heldVersion { buffer.append([PeerHello.holdTag, held.rawValue]) }
         }
         PeerFrame.end(start, in: buffer)
     }
@@ -311,6 +315,9 @@ package struct PeerHello: Equatable, Sendable {
         knownState.noteDurable(through: LogIndex(index), in: Term(term))
         knownState.votedIn = Term(vote)
         lastIndex = LogIndex(last)
+        let end: Int = reader.offset
         shard = ShardHello(&reader)
+        if shard == nil { reader.offset = end }
+        if let hold = reader.bytes(2), hold[0] == PeerHello.holdTag { release.heldVersion = ClusterVersion(rawValue: hold[1]) }
     }
 }

@@ -1,23 +1,40 @@
 import Base
 import Consensus
 import Database
+import RESP
 
 /// On the leader: raises the `ClusterVersion`, which selects the rules by which entries are applied, once every member supports the new one.
+///
+/// While a node holds the version, it goes no further until the operator finalizes the upgrade (docs/decisions/0092-holding-an-upgrade.md).
 final class ClusterUpgrader {
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
     private let proposer: Proposer
+    private let otherShards: ShardLinks
     private var proposed: (version: ClusterVersion, term: Term) = (.first, .zero)
     /// This node led the cluster before anything was written to it.
     private var hasLedBlankCluster: Bool = false
     private var hasWarned: Bool = false
 
-    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer) {
+    init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, otherShards: ShardLinks) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.proposer = proposer
+        self.otherShards = otherShards
+    }
+
+    /// The lowest hold of this node and of those that it has heard from; nil if none is in force. A hold ends once this shard or
+    /// shard 0 has a later version.
+    var heldVersion: ClusterVersion? {
+        let own: Release = context.options.release
+        if replica.clusterVersion >= own.newest { return nil }
+        let isLaterShard: Bool = context.topology.isSharded && context.id.shard != .first
+        let reached: ClusterVersion = max(
+            replica.clusterVersion, isLaterShard ? otherShards[ShardID.first].clusterVersion : .first)
+        let releases: [Release] = [own] + (transport.peers + otherShards.all.map(\.peer)).compactMap(\.release)
+        return releases.compactMap(\.heldVersion).filter { $0 >= reached && $0 < own.newest }.min()
     }
 
     func raiseVersionIfSupported() {
@@ -34,11 +51,56 @@ final class ClusterUpgrader {
             guard transport.openLink(to: peer) != nil, let release = transport[peer]?.release else { return }
             newest = min(newest, release.newest)
         }
+        newest = min(newest, heldVersion ?? newest)
         if newest <= machine.clusterVersion || proposed == (newest, raft.term) { return }
         proposed = (newest, raft.term)
         let isNew: Bool = hasLedBlankCluster && machine.clusterVersion == .first
         let enablesProtectedMode: Bool = isNew && newest >= .accessControl && context.options.access.protectsNewCluster
         proposer.propose(.clusterVersion, [UInt64(newest.rawValue)] + (enablesProtectedMode ? [1] : []))
+    }
+
+    /// Proposes a version in spite of any hold. The other shards follow shard 0 by themselves.
+    ///
+    /// - Returns: the error, if it is refused.
+    func finalize(at version: ClusterVersion) -> String? {
+        let (raft, current): (Raft, ClusterVersion) = (replica.raft, replica.clusterVersion)
+        if version < current { return "ERR the cluster has version \(current), which can't be lowered" }
+        if version == current { return nil }
+        if context.topology.isSharded && context.id.shard != .first {
+            return "ERR only the leader of shard 0 can finalize an upgrade; use 'kvctl upgrade finalize'"
+        }
+        if raft.role != .leader { return ErrorText.notLeader(hint: replica.leader) }
+        if !raft.canServe || raft.isChanging || replica.machine.isBlank { return ErrorText.membershipIsChanging }
+        if let absent = raft.peerIDs.first(where: { transport.openLink(to: $0) == nil }) {
+            return "ERR node \(absent) is not connected, so its release is unknown; start or remove it first"
+        }
+        let peers: [Peer] = raft.peerIDs.compactMap { transport[$0] } + otherShards.all.map(\.peer)
+        let nodes: [(id: NodeID, release: Release?)] = [(context.id, context.options.release)] + peers.map { ($0.id, $0.release) }
+        for node in nodes {
+            guard let release = node.release, release.newest < version else { continue }
+            return "ERR node \(node.id) runs release \(release.name), which supports cluster versions up to \(release.newest); "
+                + "upgrade it first"
+        }
+        if proposed == (version, raft.term) { return nil }
+        proposed = (version, raft.term)
+        context.log(.notice, "finalizing the upgrade to cluster version \(version)")
+        proposer.propose(.clusterVersion, [UInt64(version.rawValue)])
+        context.isTurnWanted = true
+        return nil
+    }
+
+    /// The error for a command or parameter of this version, if a hold keeps it back.
+    func refusal(ofFeatureOf version: ClusterVersion) -> String? {
+        guard version > replica.clusterVersion, let held = heldVersion, held < version else { return nil }
+        return ErrorText.upgradeHeld(at: held)
+    }
+
+    /// The same for a request that the active version's table does not resolve.
+    func refusal(ofUnknown arguments: Arguments) -> String? {
+        let table: CommandTable = context.options.commands
+        guard let outer = table.find(arguments[0]) else { return nil }
+        let inner: Command? = arguments.count > 1 ? table.find(arguments[1], in: outer) : nil
+        return refusal(ofFeatureOf: max(outer.definition.version, inner?.definition.version ?? .first))
     }
 
     /// A shard's first version is the first that has shards. Every node that accepts `--shards` supports it.

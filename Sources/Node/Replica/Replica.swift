@@ -187,6 +187,9 @@ final class Replica: NodeComponent {
         let release: Release = context.options.release
         if version <= release.newest {
             context.log(.notice, "the cluster has version \(version): all nodes support it")
+            if let held = release.heldVersion, held < version {
+                context.log(.notice, "--hold-version \(held) has no effect at this version; you can remove it")
+            }
             return true
         }
         context.log(

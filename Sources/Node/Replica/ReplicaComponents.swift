@@ -51,7 +51,7 @@ struct ReplicaComponents {
         placement = LeaderPlacement(context, transport, replica, shardLinks)
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
         readIndex = ReadIndexQueue(context, disk, replica, proposer, scripts, busyKeepalive)
-        upgrader = ClusterUpgrader(context, transport, replica, proposer)
+        upgrader = ClusterUpgrader(context, transport, replica, proposer, otherShards: shardLinks)
         absentNodes = AbsentNodeTracker(context, transport, replica, proposer, readIndex, guests: shardLinks)
         membership = Membership(context, disk, transport, replica, absentNodes)
         store = StateFileStore(context, disk, replica, proposer)

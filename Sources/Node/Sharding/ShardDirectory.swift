@@ -18,6 +18,7 @@ final class ShardDirectory: NodeComponent {
     private let absentNodes: AbsentNodeTracker
     private let space: DiskSpace
     private let scripts: ScriptSupervisor
+    private let upgrader: ClusterUpgrader
     let rollbacks: RollbackDetector
     let addresses: AddressLookup
     /// By shard: the nodes that this one was started with.
@@ -47,6 +48,7 @@ final class ShardDirectory: NodeComponent {
         absentNodes = replication.absentNodes
         space = replication.space
         scripts = replication.scripts
+        upgrader = replication.upgrader
         rollbacks = RollbackDetector(context, replication)
         addresses = AddressLookup(context, replication)
         for node in context.options.otherShards {
@@ -64,6 +66,8 @@ final class ShardDirectory: NodeComponent {
             followDirectory()
             followed = (links.changes, machine.shard?.directoryChanges, replica.generation)
             hasUnstoredMembers = true
+            // Another shard may have ended a hold, and a shard of one node has no keepalives of its own.
+            if role.leads { upgrader.raiseVersionIfSupported() }
         }
         if context.options.isNewShard && machine.isBlank { createCandidate() }
         if hasUnstoredMembers && (role.leads || role.serves) && proposer.queue.appliedThrough >= lastProposal {

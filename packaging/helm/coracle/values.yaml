@@ -7,6 +7,9 @@ imagePullSecrets: []
 # Each shard is a StatefulSet of three nodes. Run 'kvctl shard add' after you raise this, and 'kvctl shard remove' BEFORE you lower it.
 shards: 1
 
+# During an upgrade: keep the cluster at this cluster version until 'kvctl upgrade finalize' (docs/guides/upgrading.md). 0 is no hold.
+holdVersion: 0
+
 # These apply to all pods.
 nodeSelector: {}
 tolerations: []

@@ -18,6 +18,7 @@ final class Transactions: NodeComponent {
     private let watches: ShardWatches
     private let localWatches: LocalWatches
     private let router: Router
+    private let upgrader: ClusterUpgrader
     /// Bytes of all queued commands.
     private(set) var queuedBytes: Int = 0
 
@@ -35,6 +36,7 @@ final class Transactions: NodeComponent {
         watches = sharding.watches
         localWatches = clients.localWatches
         router = sharding.router
+        upgrader = replication.upgrader
     }
 
     /// MULTI outside of a transaction.
@@ -132,7 +134,7 @@ final class Transactions: NodeComponent {
     ) -> Dispatch {
         let reply = ByteBuffer()
         replica.table.replyError(resolution, arguments, ReplyWriter(reply))
-        let text: String = reply.view.slice(1, reply.count - 3).text
+        let text: String = upgrader.refusal(ofUnknown: arguments) ?? reply.view.slice(1, reply.count - 3).text
         if case .wrongArgumentCount(let command) = resolution {
             recorder.noteRejected(command)
             if context.traits.local(command) == .exec { return abort(command, arguments, connection, error: text) }

@@ -43,6 +43,9 @@ extension NodeView {
         addResources(to: &report)
         addLoad(to: &report)
         addService(to: &report)
+        report.clusterVersion = Int(replica.clusterVersion.rawValue)
+        report.heldVersion = Int(upgrader.heldVersion?.rawValue ?? 0)
+        report.ownHeldVersion = Int(options.release.heldVersion?.rawValue ?? 0)
         report.isImporting = replica.machine.execution.isImporting
         report.isImportAbandoned =
             report.isImporting && !replica.machine.execution.importState.hasImporter(at: now.wall.milliseconds)

@@ -118,8 +118,13 @@ extension InfoSection {
                 Int(clamping: $0.node.context.incarnation.rawValue)
             },
             .text("cluster_id", "Cluster ID, in hexadecimal.") { "\($0.node.options.clusterID)" },
-            .gauge("cluster_version", "Active cluster version: the highest that all nodes of this shard support.") {
+            .gauge(
+                "cluster_version", "Active cluster version: the highest that all nodes of this shard support, unless it is held."
+            ) {
                 Int($0.machine.clusterVersion.rawValue)
+            },
+            .gauge("held_cluster_version", "The cluster version at which an upgrade is held; 0 without a hold.") {
+                Int($0.node.upgrader.heldVersion?.rawValue ?? 0)
             },
             .text("standing", "`returning` while the node resyncs after data loss or divergence, otherwise `whole`.") {
                 $0.raft.isResyncing || $0.node.replica.isDiverged ? "returning" : "whole"

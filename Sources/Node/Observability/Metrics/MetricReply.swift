@@ -13,7 +13,7 @@ struct MetricReply: Sendable {
 
     static let status = MetricReply([
         "id": "node_id", "incarnation": "incarnation", "cluster-id": "cluster_id", "cluster-version": "cluster_version",
-        "version": "coracle_version", "report": "health_report",
+        "held-cluster-version": "held_cluster_version", "version": "coracle_version", "report": "health_report",
         "role": "raft_role", "term": "raft_term", "leader": "raft_leader", "commit-index": "raft_commit_index",
         "applied-index": "raft_applied_index", "last-index": "raft_last_index", "durable-index": "raft_durable_index",
         "log-bytes": "log_bytes", "connected-clients": "connected_clients", "keys": "keys", "used-memory": "used_memory",

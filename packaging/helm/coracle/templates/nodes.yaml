@@ -58,6 +58,9 @@ spec:
             {{- if $shard }}
             - { name: KVD_NEW_SHARD, value: "yes" }
             {{- end }}
+            {{- with $.Values.holdVersion }}
+            - { name: KVD_HOLD_VERSION, value: "{{ . }}" }
+            {{- end }}
             - { name: KVD_DATA, value: /var/lib/coracle/data }
             - { name: KVD_LISTEN, value: "*:7001" }
             - { name: KVD_PEER_LISTEN, value: "*:7101" }

@@ -1,0 +1,72 @@
+import ArgumentParsing
+import Client
+import Database
+import Glibc
+import Node
+
+/// `kvctl upgrade`: ends the hold of an upgrade (docs/guides/upgrading.md).
+enum UpgradeCommand {
+    static let holdVersion: Option<Int> = Option(
+        "hold-version", placeholder: "n",
+        help: "Keep the cluster at this cluster version until 'kvctl upgrade finalize'. It is stored in cluster.json.",
+        problem: Tool.between(Release.holdableVersions.lowerBound, Release.holdableVersions.upperBound))
+
+    static let command: ToolCommand<Tool.Action> = ToolCommand(
+        "upgrade", abstract: "Finishes an upgrade that was held with --hold-version.",
+        subcommands: [
+            ToolCommand(
+                "finalize", on: .server,
+                abstract: "Switches all shards to the newest cluster version. You can't go back afterwards.",
+                discussion: """
+                    It changes nothing unless every node is running the new release. No node restarts, and --hold-version has \
+                    no further effect. After an interruption, run it again.
+                    """,
+                declares: [Tool.wait], action: .finalizeUpgrade)
+        ])
+
+    static func finalize(_ values: Values) throws(Failure) -> Int32 {
+        let service: ShardService = try ShardService(values)
+        let version: Int = try commonVersion(service)
+        var lagging: ShardID = .first
+        _ = try service.wait(orFail: "shard \(lagging) has not switched to version \(version) yet; see 'kvctl status'") {
+            () throws(Failure) -> Bool? in
+            // A leader that fails may take the request with it, so it is repeated.
+            try service.ask(.first, ["CONFIG", "SET", "cluster-version", "\(version)"])
+            for shard in service.cluster.settledShards {
+                lagging = shard
+                if try service.ask(shard, ["KV.STATUS"]).number(named: "cluster-version") ?? 0 < version { return nil }
+            }
+            return true
+        }
+        if service.isLocal { try forgetHold(below: version, in: ClusterDirectory(values[Tool.data])) }
+        ShardCommands.report([("clusterVersion", "\(version)")], "the cluster has version \(version)\n", values)
+        return 0
+    }
+
+    /// The newest version of the nodes' release.
+    ///
+    /// - Throws: if a node is not running, or supports less than another node or this kvctl.
+    private static func commonVersion(_ service: ShardService) throws(Failure) -> Int {
+        var members: [ClusterMember] = []
+        for shard in service.cluster.settledShards {
+            for reply in try service.ask(shard, ["KV.MEMBER", "LIST"]).elements ?? [] { members.append(try ClusterMember(reply)) }
+        }
+        if let absent = members.first(where: { !$0.isLinked }) {
+            throw Failure("node \(absent.id) is not connected to its leader; start or remove it first. Nothing was changed")
+        }
+        let version: Int = members.reduce(Int(ClusterVersion.newest.rawValue)) { max($0, $1.clusterVersionMax ?? 0) }
+        if let old = members.first(where: { $0.clusterVersionMax != version }) {
+            throw Failure("node \(old.id) does not support cluster version \(version); upgrade it first. Nothing was changed")
+        }
+        return version
+    }
+
+    private static func forgetHold(below version: Int, in directory: ClusterDirectory) throws(Failure) {
+        let lock: Int32 = try directory.lock()
+        defer { close(lock) }
+        var cluster: ClusterFile = try directory.file()
+        guard let held = cluster.holdVersion, held < version else { return }
+        cluster.holdVersion = nil
+        try directory.write(cluster)
+    }
+}
