@@ -47,6 +47,21 @@ func printDigests(_ request: Request) -> Int32 {
     return 0
 }
 
+/// Prints the commands in RESP, for tests with servers of their own. They include Coracle's own commands and transactions.
+func printSequences(_ request: Request) -> Int32 {
+    var options = request.options
+    options.includesCoracleOnly = true
+    options.isSharded = true
+    for number in request.first..<(request.first + request.sequences) {
+        for command in CommandSequence(options, number: number).steps.filter({ !$0.isReload }).flatMap(\.commands) {
+            var bytes: [UInt8] = Array("*\(command.words.count)\r\n".utf8)
+            for word in command.words { bytes += Array("$\(word.count)\r\n".utf8) + word + [0x0D, 0x0A] }
+            if !bytes.withUnsafeBytes({ write(STDOUT_FILENO, $0.baseAddress, $0.count) == $0.count }) { return 1 }
+        }
+    }
+    return 0
+}
+
 /// The number of sequences after which a set of servers is replaced. A cluster's logs grow by 350 KB per sequence, and are
 /// usually in RAM.
 let sequencesPerCluster = 1000
@@ -154,12 +169,14 @@ func main() -> Int32 {
     )
     let json = Flag("json", help: "Print the result as one JSON object; differences go to standard error.")
     let pages = Flag("print-commands", help: "Print the command reference (docs/reference/commands) and exit.")
+    let listing = Flag("print-sequences", help: "Print the sequences of mode sharded in RESP, and exit.")
     let tool = ToolCommand<Int>(
         "kvdiff", abstract: "Runs generated commands against Coracle and a real Redis and compares every reply.",
         discussion: "Exit codes: 0 no unexpected differences, 1 a sequence failed, 64 usage error, 69 a server is unavailable.",
         version: Version.line(program: "kvdiff"),
         declares: [
             sequences, length, seed, first, jobs, family, mode, peer, fieldTTLs, newerPeer, selfTest, multiClient, json, pages,
+            listing,
         ],
         action: 0)
     switch tool.parse(CommandLine.arguments.dropFirst().map { currentFlagName($0) }) {
@@ -189,6 +206,7 @@ func main() -> Int32 {
         request.isSelfTest = values[selfTest]
         request.isJSON = values[json]
         request.isMultiClient = values[multiClient]
+        if values[listing] { return printSequences(request) }
         if request.isMultiClient { return compareMultiClient(request) }
         if let assignment = Assignment.fromEnvironment() { return Worker.main(request, assignment) }
         return request.mode == .digest ? printDigests(request) : compare(request)

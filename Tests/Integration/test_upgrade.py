@@ -1,5 +1,7 @@
 """Upgrades from the kvd of earlier releases. `programs_of` says where that comes from."""
 
+import contextlib
+import functools
 import random
 import shutil
 
@@ -8,7 +10,15 @@ from compatibility.releases import programs_of
 from failover import faults, workloads
 from failover.rounds import Clients
 from harness import BIN, until
+from workloads import bank
+from workloads.generated import GeneratedClient
+from workloads.node_clients import in_background
 from workloads.random_writes import sequence
+
+# The previous release, and its cluster version.
+PREVIOUS, HELD = "303c14ab", 6
+# A command of each family.
+FAMILIES = {"set", "hset", "hexpire", "rpush", "sadd", "zadd", "xadd", "setbit", "pfadd", "geoadd", "expire", "eval", "exec"}
 
 
 @pytest.mark.full
@@ -22,6 +32,171 @@ def test_rolling_upgrade_with_a_rollback_loses_nothing(new_cluster, new_network,
         for node, programs in [(cluster[1], BIN), (cluster[1], old), *((node, BIN) for node in cluster)]:
             clients.survive(faults.restart_with(node, programs))
     until("all nodes have the same cluster version", lambda: len({node.info()["cluster_version"] for node in cluster}) == 1)
+
+
+def figures(cluster, name):
+    return {int(node.info("coracle")[name]) for node in cluster}
+
+
+def findings(cluster):
+    return {finding["name"]: finding for finding in cluster.kvctl("status", "--json").json()["findings"]}
+
+
+class HeldUpgrade:
+    """A cluster of the previous release under load, whose nodes change their release."""
+
+    def __init__(self, cluster, seed):
+        self.cluster, self.moves = cluster, 0
+        self.generated = GeneratedClient(cluster, seed)
+        self.tellers, self.clients = [], []
+
+    @contextlib.contextmanager
+    def load(self):
+        with self.cluster[1].connect() as connection:
+            bank.open_accounts(connection)
+            # Values of this size move in fragments.
+            connection.ask_all([("RPUSH", f"large:{{{tag}}}", *["x" * 1000] * 400) for tag in "bc"])
+        self.tellers = [bank.Client(self.cluster, "teller", functools.partial(bank.transfer_once, shard)) for shard in bank.SHARDS]
+        self.clients = [*self.tellers, *(bank.Client(self.cluster, step.__name__, step) for step in bank.STEPS)]
+        try:
+            with in_background(self.generated.run):
+                yield
+        finally:
+            for client in self.clients:
+                client.stop.set()
+            for client in self.clients:
+                client.join()
+        self.check_clients()
+
+    def check_clients(self):
+        assert not [client.failure for client in self.clients if client.failure]
+
+    def work(self):
+        """Waits until every client has made progress, and every replica has then compared its digest with the others."""
+        goals = {client: client.acknowledged + 2 for client in self.clients}
+        steps = self.generated.steps + 400
+
+        def has_progressed():
+            self.check_clients()
+            return self.generated.steps >= steps and all(client.acknowledged >= goal for client, goal in goals.items())
+
+        until("all clients have made progress", has_progressed, seconds=180)
+        for node, index in [(node, int(node.info("coracle")["raft_commit_index"])) for node in self.cluster]:
+
+            def has_compared(node=node, index=index):
+                info = node.info("coracle")
+                assert (info["digest_mismatches"], info["digest_conflict"]) == ("0", "0"), f"{node} has seen another digest"
+                return int(info["digest_checked_index"]) >= index
+
+            until(f"{node} has compared its digest", has_compared, seconds=180, every=0.2)
+
+    def move_slots(self):
+        """Moves the first large list, and some accounts and generated keys, to shard 1 or back."""
+        self.moves += 1
+        self.generated.may_flush = False
+        self.work()
+        self.cluster.kvctl("shard", "move", "2000-4000", self.moves % 2)
+        self.generated.may_flush = True
+
+    def restart(self, nodes, programs):
+        for node in nodes:
+            assert node.stop() == 0
+            node.programs = programs
+        self.cluster.start()
+
+    def roll(self, programs):
+        """Restarts one node of each shard at a time. In between, both releases lead, and slots move."""
+        shards = range(self.cluster.shards)
+        for place in range(3):
+            self.restart([self.cluster.members(shard)[place] for shard in shards], programs)
+            for shard in shards if place < 2 else []:
+                successor = self.cluster.members(shard)[0 if (shard + place) % 2 else 2]
+                until(f"{successor} leads", lambda node=successor: self.cluster.kvctl("transfer-leader", "--to", node.id, code=None).code == 0)
+            if place < 2 and len(shards) > 1:
+                self.move_slots()
+            self.work()
+            assert figures(self.cluster, "cluster_version") == {HELD}
+        # The other release must read a state file, and the log after it.
+        for shard in shards:
+            assert self.cluster.members(shard)[0].ask("SAVE") == "OK"
+
+    def check_data(self):
+        with self.cluster[1].connect() as connection:
+            bank.check_total(connection.ask("MGET", *bank.ACCOUNTS))
+            for number, teller in enumerate(self.tellers):
+                assert int(connection.ask("GET", bank.receipts(number))) - teller.acknowledged in (0, 1)
+            assert [connection.ask("LRANGE", f"large:{{{tag}}}", 0, -1) for tag in "bc"] == [["x" * 1000] * 400] * 2
+        assert not FAMILIES - self.generated.executed
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("shards", [1, 3])
+def test_held_upgrade_goes_back_and_forward_and_loses_nothing(new_cluster, seed, shards):
+    old = programs_of(PREVIOUS)
+    cluster = new_cluster(shards=shards, options=["--digest-check-seconds", 1])
+    for node in cluster:
+        # The previous release ignores the variable.
+        node.programs, node.environment = old, {"KVD_HOLD_VERSION": str(HELD)}
+    upgrade = HeldUpgrade(cluster.start(), seed)
+    until("all shards have their version", lambda: figures(cluster, "cluster_version") == {HELD})
+    with upgrade.load():
+        upgrade.work()
+        assert "upgrade it first" in cluster.kvctl("upgrade", "finalize", code=1).stderr
+        upgrade.roll(BIN)
+        assert figures(cluster, "held_cluster_version") == {HELD}
+        assert "upgrade-held" in findings(cluster) and "hold-missing" not in findings(cluster)
+        upgrade.roll(old)
+        cluster[2].environment = {}
+        upgrade.roll(BIN)
+        assert findings(cluster)["hold-missing"]["nodes"] == [2]
+
+        version = cluster.kvctl("upgrade", "finalize", "--json").json()["clusterVersion"]
+        assert version > HELD
+        until("all nodes have the new version", lambda: figures(cluster, "cluster_version") == {version})
+        assert not {"upgrade-held", "hold-missing"} & findings(cluster).keys()
+        upgrade.restart([cluster[1]], BIN)
+        upgrade.work()
+    upgrade.check_data()
+
+
+@pytest.mark.full
+def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_previous_release(new_cluster, tmp_path):
+    old = programs_of(PREVIOUS, ("kvd", "kvctl"))
+    cluster = new_cluster(programs=old, spare=1).up()
+
+    def restart(programs, *options):
+        count = cluster[1].ask("INCR", "count")
+        cluster.down()
+        cluster.programs = programs
+        cluster.up(*options).wait_until_ready()
+        assert cluster[1].ask("GET", "count") == str(count)
+
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {HELD})
+    restart(BIN, "--hold-version", HELD)
+    restart(BIN)
+    cluster.kvctl("cluster", "add")
+    assert "the cluster is held at version 6 [upgrade-held]" in cluster.kvctl("status").stdout
+    assert "hold-missing" not in findings(cluster)
+    assert {node["heldClusterVersion"] for node in cluster.status().values()} == {HELD}
+    assert "kvctl upgrade finalize" in cluster.kvctl("kv.top", code=None).output
+
+    for name, programs in [("old", old), ("new", BIN)]:
+        cluster.programs = programs
+        cluster.kvctl("snapshot", "take", tmp_path / name)
+        copy = new_cluster(nodes=1, programs=programs)
+        copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, tmp_path / name)
+        copy.programs = old
+        assert copy.up()[1].ask("GET", "count") == "2"
+        copy.down()
+
+    restart(old)
+    restart(BIN, "--hold-version", HELD)
+    cluster.kvctl("cluster", "stop", 3)
+    assert "node 3 is not connected" in cluster.kvctl("upgrade", "finalize", code=1).stderr
+    cluster.start()
+    version = cluster.kvctl("upgrade", "finalize", "--json").json()["clusterVersion"]
+    until("all nodes have the new version", lambda: figures(cluster, "cluster_version") == {version})
+    assert version > HELD and "holdVersion" not in cluster.file
 
 
 def contents(node):

@@ -19,8 +19,8 @@ def extract(archive, directory):
     run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", directory)
 
 
-def programs_of(commit):
-    """The directory of a release's kvd: the variable BIN_<commit>, or else a build from the git history, which is kept."""
+def programs_of(commit, products=("kvd",)):
+    """The directory of a release's programs: the variable BIN_<commit>, or else a build from the git history, which is kept."""
     if given := os.environ.get(f"BIN_{commit}"):
         return Path(given).absolute()
     source = ROOT / ".build/released" / commit
@@ -29,17 +29,23 @@ def programs_of(commit):
     with source.with_suffix(".lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not (source / ".build/debug/kvd").exists():
-            build(commit, source)
+            check_out(commit, source)
+        for product in products:
+            if not (source / ".build/debug" / product).exists():
+                build(product, source)
     return source / ".build/debug"
 
 
-def build(commit, source):
+def check_out(commit, source):
     found = run("git", "rev-parse", "--verify", f"{commit}^{{commit}}", cwd=ROOT, code=None)
     assert found.code == 0, f"this clone lacks {commit}: run 'git fetch --unshallow', or set BIN_{commit} to its kvd's directory"
     shutil.rmtree(source, ignore_errors=True)
     source.mkdir(parents=True)
     run("git", "archive", "--output", source / "source.tar", commit, cwd=ROOT)
     run("tar", "--extract", "--file", "source.tar", cwd=source)
+
+
+def build(product, source):
     # A debug build speaks the same protocol, and compiles several times faster. One compiler process per module saves more.
     flags = ["-wmo", "-disable-batch-mode", "-no-emit-module-separately-wmo", "-num-threads", os.cpu_count()]
     options = [
@@ -48,4 +54,4 @@ def build(commit, source):
         "--disable-index-store",
         *(word for flag in flags for word in ("-Xswiftc", flag)),
     ]
-    run("swift", "build", *options, "--product", "kvd", cwd=source, timeout=3600)
+    run("swift", "build", *options, "--product", product, cwd=source, timeout=3600)
