@@ -121,7 +121,6 @@ package struct FormBoundaries: Sendable {
                 [
                     { document(withString: $0).encodedBytes - $0 }, { document(withString: $0).isBarePage ? 0 : 1 },
                     { size in written { $0.append(variable: UInt64(document(withString: size).encodedBytes)) } },
-                    { document(withString: $0).encodedBytes > JSONDocument.fragmentBytes ? 1 : 0 },
                 ]
             }
         return changes(of: everywhere + own, from: 0, to: bytesMax - 1)

@@ -120,7 +120,11 @@ struct RDBFuzz: FuzzTarget {
 
     private func value(_ random: inout RandomGenerator) -> [UInt8] {
         let count = 1 + random.index(below: random.chance(1, in: 20) ? 200 : 8)
-        switch random.index(below: 19) {
+        switch random.index(below: 20) {
+        case 19:
+            let members: [String] = (0..<count).map { "\"m\($0)\":[\(Int64(bitPattern: random.next())),0.5,null,\"é\"]" }
+            let text: [UInt8] = Array("{\(members.joined(separator: ","))}".utf8)
+            return [7, 0x81, 0x45, 0xE2, 0x52, 0x38, 0xDF, 0x91, 0x2C, 0x03, 5] + wrapped(text, &random) + [0]
         case 17, 18: return RDBBuilder.hashWithExpiries(&random, count, isForged: isForged)
         case 15, 16: return RDBBuilder.stream(&random, nodes: random.index(below: 4), isForged: isForged)
         case 0:

@@ -12,5 +12,6 @@
 //   ones.
 // - `Formats/`: JSON text, CBOR and the stored encoding. All readers feed a `DocumentBuilder`.
 // - `Paths/`: `JSONPath`, its evaluation, and regular expressions.
+// - `Copying/`: copies a document in steps while it changes (`JSONSplice`, `JSONCopyCursor`).
 //
 // `DocumentValue` in `Structures` makes a document the value of a key.

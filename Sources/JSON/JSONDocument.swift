@@ -4,7 +4,7 @@ import Base
 ///
 /// An operation builds new pages beside the old ones and installs them last, so an error leaves the document unchanged. To
 /// reserve memory for a change, make it on a copy, compare `encodedBytes`, and then keep or drop the copy.
-package struct JSONDocument {
+@usableFromInline package struct JSONDocument {
     private final class Storage {
         /// A leaf whose only entry is the root value.
         var page: JSONPage

@@ -4,7 +4,8 @@ import Forms
 /// Stored encodings that no sequence can produce, each with the reason. `kvsim` and `kvfuzz` cover them.
 package enum UnreachableForms {
     private static let always: [(form: StoredForm, reason: String)] = [
-        (.fragmentedCommand, "no generated command is split into fragments")
+        (.fragmentedCommand, "no generated command is split into fragments"),
+        (.compactDocument, "the peer has no JSON module"), (.largeDocument, "the peer has no JSON module"),
     ]
     private static let withoutFieldDeadlines = [
         StoredForm.packedHashWithExpiries, .hashTableWithExpiries, .manyFieldExpiries,

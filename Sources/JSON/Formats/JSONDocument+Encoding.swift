@@ -27,6 +27,13 @@ extension JSONDocument {
     }
 }
 
+extension JSONNode {
+    func appendEncoding(to output: ByteBuffer) {
+        var slice: EncodingSlice = EncodingSlice(skipped: 0, wanted: encodedBytes, output: output)
+        slice.append(self)
+    }
+}
+
 private struct EncodingSlice {
     /// The bytes still to pass before the slice begins, and those still to append.
     var skipped: Int

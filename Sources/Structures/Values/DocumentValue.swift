@@ -27,6 +27,8 @@ package final class DocumentValue: ValueObject, CollectionValue {
 
     /// Returns the old document if it was large, so that the caller can free it lazily.
     package func replace(with document: JSONDocument) -> JSONDocument? {
+        if document.compactEncoding != nil { exchange(&journal, with: nil)?.giveUp() }
+        if let large { journal?.replaced(large, by: document) }
         if !page.isNone { exchange(&page, with: .none).release() }
         guard let bytes = document.compactEncoding else { return exchange(&large, with: document) }
         let element: PackedElement = PackedElement(raw: bytes)

@@ -1,4 +1,5 @@
 import Base
+import JSON
 import RESP
 
 /// Receives the changes that are made to a collection in place, so that a copy elsewhere can follow them.
@@ -18,6 +19,10 @@ import RESP
     func inserted(_ element: PackedElement, at index: Int)
     func replaced(_ index: Int, by element: PackedElement)
     func removed(from index: Int, count: Int)
+
+    // MARK: JSON documents
+
+    func replaced(_ old: JSONDocument, by new: JSONDocument)
 
     // MARK: streams
 

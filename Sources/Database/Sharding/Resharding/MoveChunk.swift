@@ -18,7 +18,7 @@ package struct MoveBudget: Sendable {
 final class MoveChunk {
     /// The largest key that can move in one piece, as encoded.
     static let keyBytesMax: Int = 64 << 20
-    /// Names of keys, consumer groups and consumers are never split.
+    /// Names of keys, consumer groups, consumers and JSON members are never split.
     static let nameBytesMax: Int = 8 << 20
 
     /// The payloads of `ShardMessage.Kind.keys` and `edits`. No key is in both.
@@ -67,8 +67,10 @@ final class MoveChunk {
     func takeLargeKeys() -> [KeyName] { exchange(&largeKeys, with: []) }
 
     /// Returns false, and makes the move fail, if a name is too long.
-    func admits(name: ByteView, of key: ByteView) -> Bool {
-        if name.count <= MoveChunk.nameBytesMax { return true }
+    func admits(name: ByteView, of key: ByteView) -> Bool { admits(nameBytes: name.count, of: key) }
+
+    func admits(nameBytes: Int, of key: ByteView) -> Bool {
+        if nameBytes <= MoveChunk.nameBytesMax { return true }
         refuse("a name in the key '\(MoveChunk.shown(key))'", limit: MoveChunk.nameBytesMax)
         return false
     }

@@ -74,28 +74,35 @@ extension DocumentValue: ValueCoding {
         return DocumentValue(document)
     }
 
-    // In a move, each edit is a `put` of a fragment (`JSONDocument.appendFragment`), and its number is the depth.
+    // In a move, each edit is a `put` with a `JSONSplice`.
 
-    var supportsJournal: Bool { false }
+    var supportsJournal: Bool { !isBarePage }
     func edit(ofMember member: ByteView, seed: UInt64) -> ValueEdit? { nil }
 
     func slice(with slicer: inout ValueSlicer) {
-        let (document, fragment): (JSONDocument, ByteBuffer) = (document, ByteBuffer())
-        while let (depth, end) = document.appendFragment(at: Int(clamping: slicer.cursor.position), to: fragment) {
-            if !slicer.send(ValueEdit(.put, at: depth, fragment.view)) { return }
-            slicer.cursor.position = UInt64(end)
-            fragment.truncate(to: 0)
+        let (chunk, key, splice): (MoveChunk, ByteView, ByteBuffer) = (slicer.chunk, slicer.entry.key, ByteBuffer())
+        var position: JSONCopyCursor = slicer.cursor.group.withView(JSONCopyCursor.init)
+        while !chunk.isFull && slicer.cursor.stage != .done {
+            let bytesMax: Int = min(chunk.sliceBytes, Digest.chunkBytes)
+            let hasMore: Bool? = position.appendNext(of: document, bytesMax: bytesMax, to: splice) {
+                chunk.admits(nameBytes: $0, of: key)
+            }
+            if hasMore == false { slicer.cursor.stage = .done }
+            if hasMore != true { break }
+            ValueEdit(.put, splice.view).append(to: chunk.edits)
+            chunk.noteVisit()
+            splice.truncate(to: 0)
         }
-        slicer.cursor.stage = .done
+        slicer.cursor.group = slicer.cursor.stage == .done ? [] : position.encoded
     }
 
     static func empty(form: UInt8, _ execution: Execution) -> CollectionValue { DocumentValue(JSONDocument()) }
 
     func apply(_ edit: ValueEdit, with editor: ValueEditor) throws(ValueEditor.Failure) {
         var copy: JSONDocument = document
-        guard edit.kind == .put,
-            (try? copy.add(fragment: edit.first, depth: Int(clamping: edit.numbers[0]), seed: editor.execution.seed)) != nil
-        else { throw .malformed }
+        guard edit.kind == .put, (try? copy.apply(splice: edit.first, seed: editor.execution.seed)) != nil else {
+            throw .malformed
+        }
         editor.execution.lazyFreeQueue.free(replace(with: copy))
     }
 }

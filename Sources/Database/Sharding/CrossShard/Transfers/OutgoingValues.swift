@@ -63,7 +63,8 @@ final class OutgoingValues {
         }
         if chunk.failure != nil {
             return .failure(
-                ErrorText.needsOneShard("a stream has a group or consumer whose name is over \(MoveChunk.nameBytesMax) bytes"))
+                ErrorText.needsOneShard(
+                    "a consumer group, consumer or JSON member has a name of over \(MoveChunk.nameBytesMax) bytes"))
         }
         let isLast: Bool = first(for: receiver, of: transaction) == nil
         return .fragment(withExtendedLifetime(chunk) { [isLast ? 1 : 0] + chunk.edits.view.array })

@@ -1,4 +1,5 @@
 import Base
+import JSON
 import RESP
 import Structures
 
@@ -127,6 +128,21 @@ final class EditJournal: ValueJournal {
         if !isDone { cursor.position -= UInt64(sent) }
         if let next = nextCheckedIndex, index < next { check?.cursor.position -= UInt64(min(count, next - index)) }
         record(ValueEdit(.cut, at: index, count: sent))
+    }
+
+    // MARK: JSON documents
+
+    @inline(never)
+    func replaced(_ old: JSONDocument, by new: JSONDocument) {
+        if !admits(bytes: 0) { return }
+        var position: JSONCopyCursor = cursor.group.withView(JSONCopyCursor.init)
+        let isComplete: Bool = old.forEachSplice(to: new) { change in
+            guard let splice = isDone ? change : position.follow(change) else { return true }
+            if admits(bytes: splice.weight) { ByteBuffer.bytes(splice.append).withView { record(ValueEdit(.put, $0)) } }
+            return !isBroken
+        }
+        cursor.group = position.encoded
+        if !isComplete { giveUp() }
     }
 
     // MARK: streams

@@ -28,6 +28,7 @@ struct ValueCursor: Equatable {
     var id: StreamID = .zero
     /// How many bytes of the next element's edit are sent.
     var offset: Int = 0
+    /// In a JSON document, a `JSONCopyCursor`.
     var group: [UInt8] = []
 
     var encoded: [UInt8] {

@@ -17,7 +17,7 @@ struct ValueEdit {
         case bytes = 3
 
         /// Sets a member or field. The number is the score's bits, or the field's expiry time + 1. `second` is the field's value.
-        /// For a JSON document: a fragment, and its depth.
+        /// For a JSON document: `first` is a `JSONSplice`.
         case put = 4
         case drop = 5
 
