@@ -210,7 +210,7 @@ let package = Package(
         .testTarget(
             name: "TestSupport",
             dependencies: [
-                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms",
+                "Base", "RESP", "HTTP", "JSON", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms",
                 "Commands",
                 "Node",
                 "Restoring",
@@ -249,7 +249,7 @@ let package = Package(
         tests("DifferentialTests", ["Base", "RESP", "Database", "Forms", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("ClientTests", ["RESP", "Client"]),
-        tests("TransferTests", ["Base", "RESP", "Structures", "Database", "Commands", "Client", "Transfer"]),
+        tests("TransferTests", ["Base", "RESP", "JSON", "Structures", "Database", "Commands", "Client", "Transfer"]),
         tests(
             "AdministrationTests",
             [

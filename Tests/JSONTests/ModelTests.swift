@@ -118,6 +118,82 @@ private enum Model {
         for seed in 5...16 { try run(seed: UInt64(seed), size: seed % 3 == 0 ? 6000 : 200, changes: 200) }
     }
 
+    @Test(arguments: 1...6 as ClosedRange<UInt64>) func aCopyFollowsRandomChanges(seed: UInt64) throws {
+        try copyWhileChanging(seed: seed)
+    }
+
+    @Test(.long, arguments: 7...60 as ClosedRange<UInt64>) func manyCopiesFollowRandomChanges(seed: UInt64) throws {
+        try copyWhileChanging(seed: seed)
+    }
+
+    private func copyWhileChanging(seed: UInt64) throws {
+        var random: RandomGenerator = RandomGenerator(seed: seed)
+        var model: Model = .array([Model(size: 300, &random), Model(size: 300, &random), Model(size: 300, &random)])
+        var document: JSONDocument = try parse(model.text)
+        var (copy, cursor, isDone): (JSONDocument, JSONCopyCursor, Bool) = (JSONDocument(), JSONCopyCursor(.empty), false)
+        func apply(_ splice: [UInt8]) throws {
+            var (damaged, other): ([UInt8], JSONDocument) = (splice, copy)
+            damaged[random.index(below: min(splice.count, 12))] = UInt8(random.index(below: 40))
+            if (try? damaged.withView { try other.apply(splice: $0, seed: 2) }) != nil { other._checkInvariants() }
+            try splice.withView { try copy.apply(splice: $0, seed: 2) }
+        }
+        func splices(from old: JSONDocument, to new: JSONDocument) -> [[UInt8]] {
+            var all: [[UInt8]] = []
+            _ = old.forEachSplice(to: new) { splice in
+                all.append(encodedBytes(splice.append))
+                return true
+            }
+            return all
+        }
+        for step in 0..<1000 where step < 50 || !isDone {
+            if !isDone {
+                let (output, bytesMax): (ByteBuffer, Int) = (ByteBuffer(), step < 50 ? 1 + random.index(below: 600) : 5000)
+                isDone = cursor.appendNext(of: document, bytesMax: bytesMax, to: output) { _ in true } == false
+                if !isDone { try apply(output.view.array) }
+                cursor = cursor.encoded.withView(JSONCopyCursor.init)
+            }
+            let old: JSONDocument = document
+            if step < 50 { try document.run(model.change(at: "$", &random)) }
+            var needed: [[UInt8]] = []
+            let isFollowed: Bool = old.forEachSplice(to: document) { change in
+                if let splice = isDone ? change : cursor.follow(change) { needed.append(encodedBytes(splice.append)) }
+                return true
+            }
+            if isFollowed { try needed.forEach(apply) } else { (cursor, isDone) = (JSONCopyCursor(.empty), false) }
+            if isDone { try #require(copy.encoding == document.encoding, "step \(step)") }
+            if step % 10 != 0 { continue }
+            // A replica's pages may differ, and share nothing.
+            let loaded: JSONDocument = try JSONDocument(loading: old.encoding, sliceBytes: 1000)
+            #expect(splices(from: loaded, to: document) == splices(from: old, to: document), "step \(step)")
+        }
+        #expect(isDone)
+        copy._checkInvariants()
+    }
+
+    @Test(arguments: [
+        "add $.map.k700 1", "set $.map.new 1", "del $.map.k3", "insert $.list 5 1", "pop $.list 0", "trim $.list 9 -1",
+        "strappend $.text \"é\"", "set $.list[0:2000:500] 7",
+    ])
+    func aSmallChangeHasSmallSplices(command: String) throws {
+        let (map, text): (String, String) = (list(2000) { "\"k\($0)\":\($0)" }, String(repeating: "€", count: 5000))
+        let old: JSONDocument = try parse("{\"map\":{\(map)},\"list\":[\(list(2000) { "\($0)" })],\"text\":\"\(text)\"}")
+        var (new, copy, cursor): (JSONDocument, JSONDocument, JSONCopyCursor) = (old, JSONDocument(), JSONCopyCursor(.empty))
+        let output: ByteBuffer = ByteBuffer()
+        while cursor.appendNext(of: old, bytesMax: 1000, to: output, admits: { _ in true }) == true {
+            #expect(output.count < 1020)
+            try copy.apply(splice: output.view, seed: 1)
+            output.removeAll()
+        }
+        try new.run(command)
+        var splices: [[UInt8]] = []
+        let isFollowed: Bool = old.forEachSplice(to: new) { splice in
+            splices.append(encodedBytes(splice.append))
+            return true
+        }
+        for splice in splices { try splice.withView { try copy.apply(splice: $0, seed: 1) } }
+        #expect(isFollowed && copy.encoding == new.encoding && (1..<60).contains(splices.joined().count))
+    }
+
     private func run(seed: UInt64, size: Int, changes: Int) throws {
         var random: RandomGenerator = RandomGenerator(seed: seed)
         var model: Model = .array([Model(size: size, &random), Model(size: size, &random)])

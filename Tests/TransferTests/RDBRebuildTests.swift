@@ -1,5 +1,7 @@
 import Base
+import JSON
 import RESP
+import Structures
 import Testing
 
 @testable import Database
@@ -26,6 +28,69 @@ import Testing
                 })
         }
         return commands
+    }
+
+    @Test func aDocumentIsRebuiltInParts() throws {
+        let long: String = "\"\(String(repeating: "x", count: 400_000))\""
+        let text: String = #"{"é":[1,[\#(long),\#(long),\#(long),2],null],"whole":{"\"":[\#(long),\#(long),\#(long)]},"z":null}"#
+        let buffer = ByteBuffer()
+        RDBRebuild.write(.collection(DocumentValue(try Documents.parse(text))), key: ByteView("k"), to: CommandWriter(buffer)) {}
+        var (copy, context): (JSONDocument, JSONContext) = (JSONDocument(), JSONContext(seed: 1))
+        let all: [[String]] = commands(buffer).map { $0.map { String(decoding: $0, as: UTF8.self) } }
+        for words in all {
+            let (path, values) = (
+                try Array(words[2].utf8).withView { try JSONPath($0, context) }, try words[3...].map(Documents.parse)
+            )
+            if words[0] == "JSON.SET" {
+                _ = try copy.set(path, to: values[0], context)
+            } else {
+                _ = try copy.insert(path, values, context)
+            }
+        }
+        #expect(Documents.text(of: copy) == text)
+        expectEqual(
+            all.map { $0[2] },
+            ["$", #"$["é"]"#, #"$["é"]"#, #"$["é"][1]"#, #"$["é"][1]"#, #"$["é"]"#, #"$["whole"]"#, #"$["z"]"#])
+    }
+
+    @Test(arguments: [true, false]) func onlyReadableDocumentsAreImported(takesJSON: Bool) throws {
+        var (writer, file): (RDBFileWriter, [UInt8]) = (RDBFileWriter(auxiliaryFields: []), [])
+        for version: UInt64 in [2, 3, 4, 0x403] {
+            Array(Documents.payload([0x31], id: 0x45E2_5238_DF91_2C00 + version).dropLast(DumpPayload.footerBytes)).withView {
+                writer.append(ByteView("k"), value: $0, expiryTime: nil, database: 0)
+            }
+        }
+        writer.finish { file = $0.array }
+        let reasons: [String?] = try file.withView { view in
+            var (reader, reasons): (RDBFileReader, [String?]) = (try RDBFileReader(view), [])
+            while case .key(let key) = try reader.next() { reasons.append(ImportCommand.unsupported(key, takesJSON: takesJSON)) }
+            return reasons
+        }
+        let old: [String?] = Array(repeating: "values of module ReJSON-RL", count: 3)
+        expectEqual(
+            reasons, (takesJSON ? ["JSON documents of encoding version 2", nil, nil] : old) + ["values of module ReJSON-RM"])
+    }
+
+    /// The server refuses replies above 300 bytes.
+    @Test func aDocumentIsReadInPages() throws {
+        let text: String = #"{"a\"\n":\#(Documents.records(9)),"b":[[\#(Documents.records(4))]],"c":1}"#
+        let document: JSONDocument = try Documents.parse(text)
+        func answer(_ words: [[UInt8]]) throws -> Reply {
+            if words.count == 2 { return .bulk(Array("ReJSON-RL".utf8)) }
+            let context: JSONContext = JSONContext(seed: 1)
+            let nodes: [JSONNode] = try document.select(words[2].withView { try JSONPath($0, context) }, context)
+            switch String(decoding: words[0], as: UTF8.self) {
+            case "JSON.ARRLEN": return .array(nodes.map { $0.type == .array ? .integer(Int64($0.count)) : .null })
+            case "JSON.OBJKEYS": return .array(nodes.map { .array($0.children.map { .bulk($0.name.withBytes { $0.array }) }) })
+            default:
+                let reply: [UInt8] = Array("[\(nodes.map { Documents.text(of: JSONDocument($0)) }.joined(separator: ","))]".utf8)
+                return reply.count > 300 ? .error(Array("OOM the reply is larger".utf8)) : .bulk(reply)
+            }
+        }
+        let payload: [UInt8]? = try PagedValue.payload(of: [0x6B], on: "Coracle") { (try? answer($0)) ?? .null }
+        let driver: LogDriver = LogDriver()
+        _ = driver.call(bytes: LogDriver.words("restore k 0") + [try #require(payload)])
+        expectEqual(driver.execution.jsonText("k"), text)
     }
 
     @Test(arguments: [false, true]) func rebuiltStreamKeepsAllVisibleState(isEmptied: Bool) throws {

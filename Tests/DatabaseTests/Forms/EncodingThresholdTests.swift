@@ -28,17 +28,19 @@ import Testing
         case .sortedSet: [name("ZADD"), words[0], words[1], element]
         case .hash: [name("HSET"), words[0], words[2], element]
         case .stream: [name("XADD"), words[0], words[3], words[2], element]
+        case .json: Documents.restoring("k", "\"\(String(repeating: "m", count: element.count))\"")
         }
     }
 
     private static func look(_ type: ValueType, _ size: Int) throws -> Look {
         // From version 4 on, the state header holds the memory budget, whose length also changes with the size.
-        let subject = LogDriver(version: .third)
+        let subject = LogDriver(version: type == .json ? .json : .third)
         // Incompressible bytes, so that the dump stores the element at its own length.
         var random = RandomGenerator(seed: UInt64(size))
         let element = (0..<size).map { UInt8(truncatingIfNeeded: random.next()) | ($0 == 0 ? 0x80 : 0) }
         let reply = subject.call(bytes: commands(type, element))
         #expect(reply.first != UInt8(ascii: "-"), "\(String(decoding: reply, as: UTF8.self))")
+        subject.execution.budget.charged = 0
         let bytes = ByteBuffer()
         let record = try #require(subject.machine.openView())
         while !record.encode(into: bytes, budgetBytes: 1 << 20) {}

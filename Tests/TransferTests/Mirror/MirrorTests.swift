@@ -47,6 +47,17 @@ import Transfer
         #expect(!areEqual(key(.set, "a"), nil) && !areEqual(nil, key(.set, "a")) && areEqual(nil, nil))
     }
 
+    @Test func documentsAreComparedByValue() {
+        func json(_ text: String) -> DumpedKey { DumpedKey(payload: Documents.payload(Array(text.utf8)), expiryTime: nil) }
+        #expect(areEqual(json(#"{"a":[15,-0.0,1e18],"b":"\u0078"}"#), json(#"{"b":"x","a":[15.0,0,1000000000000000000]}"#)))
+        let different: [String] = [
+            "[1,2]", "[2,1]", "[[1],2]", "[[1,2]]", #"{"a":1,"b":2}"#, #"{"a":2,"b":1}"#, "9007199254740993", "9007199254740992",
+            "0.5",
+            "0", #""0""#, "true", "false", "null", "[]", "{}", #""""#,
+        ]
+        for first in different { expectEqual(different.filter { areEqual(json(first), json(" " + $0)) }, [first]) }
+    }
+
     @Test func expiryTimesCountUntilTheyPass() {
         #expect(!areEqual(key(.set, "a", expiryTime: 2000), key(.set, "a", expiryTime: 2001)))
         #expect(!areEqual(key(.set, "a", expiryTime: 900), key(.set, "a")))

@@ -1,5 +1,6 @@
 import Base
 import Commands
+import JSON
 import RESP
 import Testing
 
@@ -207,6 +208,50 @@ import Testing
 
     @Test(.long, arguments: 5...60 as ClosedRange<UInt64>) func moreRandomChangesArrive(seed: UInt64) throws {
         try moveWhileWriting(seed: seed, others: seed % 2 == 0)
+    }
+
+    /// - Parameter shrinks: the document sometimes becomes small, so that it is sent again.
+    @Test(arguments: 1...4 as ClosedRange<UInt64>, [false, true]) func aDocumentMovesWhileItChanges(seed: UInt64, shrinks: Bool)
+        throws
+    {
+        var random: RandomGenerator = RandomGenerator(seed: seed)
+        source.apply([("j", 150), ("small", 2)].map { Self.item(.command, Documents.restoring($0.0, Documents.records($0.1))) })
+        begin()
+        var steps: Int = 0
+        while move.phase == .copying || move.phase == .catchingUp {
+            steps += 1
+            try #require(steps < 900, "the move ends")
+            let (index, choice): (Int, Int) = (random.index(below: 100), random.index(below: shrinks ? 31 : 30))
+            let value: JSONDocument = try Documents.parse(Documents.records(random.pick([0, 1, 20])))
+            for execution in source.all.map(\.execution) {
+                try execution.setJSON("j", at: "$.n", to: "\(steps)")
+                try execution.changeJSON("j", at: choice < 20 ? "$.items" : "$.items[\(index)]") { document, path, context in
+                    switch choice {
+                    case 0..<10 where !shrinks: _ = try document.insert(path, [value], at: index, context)
+                    case 0..<20: _ = try document.pop(path, at: index, context)
+                    case 20..<30: _ = try document.merge(path, patch: value, context)
+                    default: document = value
+                    }
+                }
+            }
+            source.apply([step(visits: 1 + random.index(below: 4), bytes: random.pick([0, 900]), whole: 60)])
+            if random.chance(1, in: 3) { target.receive(from: source) }
+            if random.chance(1, in: 10) { for shard in [source, target] { try shard.reload() } }
+        }
+        try finish()
+        #expect(target.first.execution.jsonText("j")?.hasPrefix("{\"n\":\(steps),") == true || shrinks)
+        if !shrinks { expectEqual(move.keyCount, 2, "no key is sent twice") }
+    }
+
+    @Test(arguments: [60, 1 << 20]) mutating func aShardOfVersion6TakesNoDocument(whole: Int) throws {
+        target = Replicas(0, version: 6)
+        source.apply([Self.item(.command, Documents.restoring("j", Documents.records(20)))])
+        begin()
+        source.apply([step(whole: whole)])
+        target.receive(from: source)
+        #expect(target.keys.isEmpty)
+        try cleanUp()
+        #expect(target.keys.isEmpty && source.first.execution.jsonText("j") == Documents.records(20))
     }
 
     @Test(arguments: [(6, 6), (6, 7), (7, 6)] as [(UInt64, UInt64)])
