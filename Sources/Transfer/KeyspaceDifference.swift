@@ -8,7 +8,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
     package struct Value: Equatable, Sendable {
         /// The value's type, as reported by TYPE.
         package var type: String
-        /// The length of a string in bytes, or the number of elements, fields or members in a collection.
+        /// The bytes of a string or of a JSON document's encoding, or the number of elements, fields or members in a collection.
         package var size: Int
         /// The cluster's change counter when the key was last modified.
         package var version: UInt64
@@ -131,9 +131,8 @@ package struct KeyspaceDifference: Equatable, Sendable {
     }
 
     private static func value(_ entry: StoredKey) -> Value {
-        Value(
-            type: "\(entry.type.name)", size: entry.isString ? entry.stringCount : entry.collection.count, version: entry.version,
-            deadline: entry.expiryTime)
+        let size: Int = entry.isString || entry.holds(.json) ? entry.estimatedBytes : entry.collection.count
+        return Value(type: "\(entry.type.name)", size: size, version: entry.version, deadline: entry.expiryTime)
     }
 }
 
@@ -164,7 +163,7 @@ extension KeyspaceDifference {
     private func describe(_ value: Value, comparesVersions: Bool) -> String {
         let unit =
             switch value.type {
-            case "string": value.size == 1 ? "byte" : "bytes"
+            case "string", "ReJSON-RL": value.size == 1 ? "byte" : "bytes"
             case "hash": value.size == 1 ? "field" : "fields"
             case "set", "zset": value.size == 1 ? "member" : "members"
             case "stream": value.size == 1 ? "entry" : "entries"

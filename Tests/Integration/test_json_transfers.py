@@ -1,0 +1,78 @@
+"""JSON documents in files, in live copies and in moves of slots."""
+
+import json
+import random
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from harness import kvctl, until
+from test_rollback import export_once
+
+RECORDS = {"n": 0, "items": [{"id": number, "name": f"é{number}", "score": number / 4, "none": None} for number in range(6000)]}
+
+
+def store(node, key, value):
+    # A new cluster raises its version a moment after it has started.
+    until("cluster version 7", lambda: int(node.info()["cluster_version"]) >= 7)
+    node.ask("JSON.SET", key, "$", json.dumps(value))
+
+
+def read(node, key, path="."):
+    return json.loads(node.ask("JSON.GET", key, path))
+
+
+def test_documents_are_exported_imported_and_copied(new_cluster, tmp_path):
+    source, target = new_cluster(nodes=1).start()[1], new_cluster(nodes=1).start()[1]
+    documents = {"number": 12, "small": {"a": [1.5, "x"]}, "large": RECORDS}
+    for key, value in documents.items():
+        store(source, key, value)
+    store(target, "small", None)
+    source.ask("PEXPIREAT", "large", 4102444800123)
+
+    def assert_copied():
+        assert {key: read(target, key) for key in documents} == documents
+        assert target.ask("PEXPIRETIME", "large") == 4102444800123
+
+    kvctl("--server", source.endpoint, "export", tmp_path / "export.rdb")
+    kvctl("--server", target.endpoint, "import", "--replace", tmp_path / "export.rdb")
+    assert_copied()
+    target.ask("FLUSHALL")
+    export_once(source, target)
+    assert_copied()
+
+
+def test_a_busy_document_moves_to_another_shard(new_cluster):
+    cluster = new_cluster(nodes=1, shards=2).start()
+    node, stop = cluster[1], threading.Event()
+    store(node, "b", RECORDS)
+
+    def write():
+        count = 0
+        while not stop.is_set():
+            count += 1
+            assert node.ask("JSON.NUMINCRBY", "b", ".n", 1) == str(count)
+            node.ask("JSON.ARRINSERT", "b", "$.items", 0, node.ask("JSON.ARRPOP", "b", ".items"))
+        return count
+
+    with ThreadPoolExecutor() as pool:
+        writer = pool.submit(write)
+        try:
+            cluster.kvctl("shard", "move", node.ask("CLUSTER", "KEYSLOT", "b"), 1)
+        finally:
+            stop.set()
+    count, items = writer.result(), RECORDS["items"]
+    assert count > 0 and read(node, "b") == {"n": count, "items": items[-count % len(items) :] + items[: -count % len(items)]}
+
+
+@pytest.mark.full
+def test_a_document_too_large_for_dump_and_restore_is_copied(new_cluster):
+    source, target = (new_cluster(nodes=1, options=["--memory-limit", "128mb"]).start()[1] for _ in range(2))
+    parts = [random.randbytes(250_000).hex() for _ in range(56)]
+    store(source, "large", {"parts": [], "n": 1})
+    for part in parts:
+        source.ask("JSON.ARRAPPEND", "large", "$.parts", json.dumps(part))
+    export_once(source, target)
+    assert "errorstat_OOM" in source.info("errorstats")
+    assert [read(target, "large", f".parts[{index}]") for index in range(len(parts))] == parts
+    assert read(target, "large", ".n") == 1
