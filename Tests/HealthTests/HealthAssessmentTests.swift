@@ -72,6 +72,26 @@ import Testing
         #expect(found == expected, sourceLocation: location)
     }
 
+    @Test func heldUpgrades() {
+        func hold(_ cluster: inout Cluster, on ids: [Int] = [1, 2, 3, 10001, 10002, 10003]) {
+            for path in [\NodeReport.clusterVersion, \.heldVersion, \.ownHeldVersion] { cluster.set(ids, path, 6) }
+        }
+        check("healthy upgrade-held") { hold(&$0, on: [10002]) }
+        check("degraded hold-missing@2 upgrade-held") {
+            hold(&$0)
+            $0.set([2], \.ownHeldVersion, 0)
+        }
+        check("degraded hold-missing/1 upgrade-held") {
+            hold(&$0, on: [1, 2, 3])
+            $0.set([10001, 10002, 10003], \.clusterVersion, 7)
+        }
+        // The other nodes are about to follow.
+        check("healthy") {
+            hold(&$0)
+            $0.set([1], \.clusterVersion, 7)
+        }
+    }
+
     @Test func quorumsAndLinks() {
         check("healthy") { _ in }
         check("degraded node-down@10002 no-redundancy@10002") { $0.kill([10002]) }

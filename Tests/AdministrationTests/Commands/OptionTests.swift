@@ -38,6 +38,7 @@ import Testing
         "check-redis": Command("check-redis --config DIR/cluster.json", server: false, json: true),
         "snapshot export": Command("snapshot export DIR DIR/new.rdb", server: false, json: true),
         "transfer-leader": Command("transfer-leader --to 2", server: true, json: false),
+        "upgrade finalize": Command("upgrade finalize", server: true, json: true),
         "snapshot take": Command("snapshot take DIR/new", server: true, json: true),
         "snapshot fetch": Command("snapshot fetch 7 DIR/new", server: true, json: true),
         "snapshot list": Command("snapshot list", server: true, json: true),

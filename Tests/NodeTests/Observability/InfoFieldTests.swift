@@ -45,7 +45,7 @@ import Testing
     }
 
     private static let status = """
-        * id :0 incarnation :0 cluster-id 0 cluster-version :0 version 0.0.0 report …
+        * id :0 incarnation :0 cluster-id 0 cluster-version :0 held-cluster-version :0 version 0.0.0 report …
         role leader term :0 leader :0 commit-index :0 applied-index
         :0 last-index :0 durable-index :0 log-bytes :0 connected-clients :0 keys :0 used-memory :0 uptime-seconds :0
         proposals-waiting-bytes :0 standing whole peer-0-match :0 peer-0-active :0 peer-0-match :0 peer-0-active :0 *
@@ -246,6 +246,7 @@ import Testing
         incarnation:0
         cluster_id:0
         cluster_version:0
+        held_cluster_version:0
         standing:whole
         diverged:0
         digest_conflict:0

@@ -140,6 +140,10 @@ import Testing
         hello.knownState.noteDurable(through: LogIndex(8), in: Term(7))
         hello.knownState.votedIn = Term(9)
         expectEqual(encodedBytes { hello.encodeFrame(into: $0) }, frame(1, payload(version: 4)))
+        var held = hello
+        held.release.heldVersion = .sixth
+        expectEqual(encodedBytes { held.encodeFrame(into: $0) }, frame(1, payload(version: 4).byte(0xA6).byte(6)))
+        expectEqual(decode(payload(version: 4).byte(0xA6).byte(6)), held)
         hello.version = 5
         expectEqual([payload(version: 5).filled(100)].compactMap(decode), [hello])
         expectEqual(payload(version: 4).truncations.compactMap(decode), [])
