@@ -32,6 +32,18 @@ import Testing
         #expect(report.violation?.kind == .compatibility && report.summary.contains("gets " + format), "\(report.summary)")
     }
 
+    @Test(.long) func aHeldUpgradeIsFinalized() {
+        let drawn = (1...300).lazy.map { RunOptions.sharded(seed: $0, duration: .milliseconds(2_000)) }.filter(\.mixesReleases)
+        let isFound = drawn.contains { options in
+            let simulation = Simulation(options)
+            if !simulation.world.isUpgradeHeld { return false }
+            let report = simulation.run()
+            #expect(report.violation == nil, "\(report.summary)")
+            return Set(report.statistics.versions) == [.newest]
+        }
+        #expect(isFound)
+    }
+
     @Test(.long) func shardsRunAtDifferentVersions() {
         let drawn = (1...100).lazy.map { RunOptions.sharded(seed: $0, duration: .milliseconds(800)) }.filter(\.mixesReleases)
         let isFound = drawn.contains { options in

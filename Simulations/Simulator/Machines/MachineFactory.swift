@@ -70,7 +70,7 @@ final class MachineFactory: Component {
         var result: NodeOptions = options.node
         (result.id, result.raft.id, result.clusterID) = (machine.id, machine.id, machine.identity.clusterID)
         result.members = members.ordered { $0.id < $1.id }
-        result.release = RollingUpgrade.release(of: machine)
+        result.release = upgrade.release(of: machine)
         // Clocks that have not jumped count as correct, so the tolerance must cover their initial offsets.
         let spread = options.planted == .trustOwnClock ? 1 << 40 : options.wallOffsetMax
         result.clockTolerance = Nanoseconds(result.clockTolerance.rawValue + spread * 1000)

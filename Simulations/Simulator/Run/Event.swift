@@ -23,6 +23,7 @@ enum Event: Sendable {
     case restart(machine: Int, generation: UInt64)
     /// A node is due to be restarted with the current release.
     case upgrade(machine: Int)
+    case finalizeUpgrade
     /// The next fault is due.
     case fault
     /// A fault strikes that was triggered by a fork.

@@ -199,6 +199,7 @@ package final class Simulation {
         case .clientDialled(let client, let epoch, let index):
             clientDriver.clientDialled(world.clients[client], epoch: epoch, machine: machine(index))
         case .upgrade(let index): upgrade.restart(machine(index))
+        case .finalizeUpgrade: upgrade.finalize()
         case .fault: try injector.injectNext()
         case .triggeredFault: if activeFaults.mayInjectFault { try injector.injectRandom() }
         case .aimedFault(let kind, let index): if activeFaults.mayInjectFault { try injector.inject(kind, at: machine(index)) }

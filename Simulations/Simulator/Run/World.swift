@@ -29,6 +29,8 @@ final class World {
     var unsettledReason = ""
     /// Whether a node has had a turn while its disk was full.
     var hasHadFullDisk: Bool = false
+    /// Whether every node may still go back to the previous release.
+    var isUpgradeHeld: Bool = false
     /// The placement rules of the workloads' keys, and whether `RuleApplication` still has to set them.
     var rules: [PlacementRule]
     var awaitsRules: Bool

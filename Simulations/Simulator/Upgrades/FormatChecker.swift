@@ -5,6 +5,7 @@ import Node
 import RESP
 
 /// Rejects what the previous release could not read. A node of that release runs today's code, which would accept it.
+/// During a hold, every node may go back to that release, so the log and the state of all nodes are checked.
 final class FormatChecker: Component {
     /// The position in one direction of a peer link.
     private struct Stream {
@@ -43,7 +44,7 @@ final class FormatChecker: Component {
 
     /// Call after a node's turn.
     func checkLog(of machine: Machine, _ raft: Raft) throws(Violation) {
-        if machine.isUpgraded { return }
+        if machine.isUpgraded && !world.isUpgradeHeld { return }
         let checked: (term: Term, index: LogIndex) = checkedEntries[machine.shard] ?? (.zero, .zero)
         if (raft.lastTerm, raft.lastIndex) <= checked { return }
         checkedEntries[machine.shard] = (raft.lastTerm, raft.lastIndex)
@@ -80,7 +81,9 @@ final class FormatChecker: Component {
 
     /// Call between entries.
     func checkState(of machine: Machine, _ state: StateMachine) throws(Violation) {
-        if machine.isUpgraded || state.appliedIndex <= checkedStates[machine.shard] ?? .zero { return }
+        if machine.isUpgraded && !world.isUpgradeHeld { return }
+        if state.clusterVersion > known.version { throw unknown("cluster version \(state.clusterVersion)", at: machine) }
+        if state.appliedIndex <= checkedStates[machine.shard] ?? .zero { return }
         checkedStates[machine.shard] = state.appliedIndex
         var kind: UInt8?
         state.execution.keyspaces[Execution.databases].forEachEntry {
