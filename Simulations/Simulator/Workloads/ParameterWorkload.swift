@@ -164,6 +164,7 @@ final class ParameterWorkload: Component {
             }
             // A parameter may need a cluster version that the cluster had not reached when the command was sent.
             if reply.description.hasSuffix("is not a parameter of the cluster"), isUpgrading { return }
+            if reply.isError("ERR this command can be used when all nodes run a release"), isUpgrading { return }
             let culprit: Int? = places.firstIndex {
                 reply.isError("ERR CONFIG SET failed (possibly related to argument '\($0.name)')")
             }
