@@ -1,6 +1,7 @@
-/// The 64-bit XXH3 hash with seed 0 and the default secret, as specified in "xxHash fast digest algorithm".
+/// The 64-bit and 128-bit XXH3 hashes with seed 0 and the default secret, as specified in "xxHash fast digest algorithm".
 ///
-/// Clients compute the same function to compare a value by its digest (DIGEST, IFDEQ). It is not a cryptographic hash.
+/// Clients compute the same function to compare a value by its digest (DIGEST, IFDEQ), and Redis identifies stream entries by it
+/// (IDMPAUTO). It is not a cryptographic hash.
 package struct XXH3 {
     private let input: ByteView
     private let secret: ByteView
@@ -74,7 +75,9 @@ package struct XXH3 {
     private static let stripeBytes: Int = 64
     private static let stripesPerBlock: Int = 16
 
-    private func large() -> UInt64 {
+    private func large() -> UInt64 { merge(stripeSums(), keyAt: 11, start: length &* XXH3.prime1) }
+
+    private func stripeSums() -> Lanes {
         var sums: Lanes = Lanes(
             XXH3.smallPrime3, XXH3.prime1, XXH3.prime2, XXH3.prime3, XXH3.prime4, XXH3.smallPrime2, XXH3.prime5, XXH3.smallPrime1)
         // The last stripe is left out here even if it is complete.
@@ -87,8 +90,12 @@ package struct XXH3 {
             }
         }
         accumulate(&sums, at: input.count - XXH3.stripeBytes, keyAt: secret.count - 71)
-        sums ^= XXH3.lanes(secret, at: 11)
-        var result: UInt64 = length &* XXH3.prime1
+        return sums
+    }
+
+    private func merge(_ sums: Lanes, keyAt position: Int, start: UInt64) -> UInt64 {
+        let sums: Lanes = sums ^ XXH3.lanes(secret, at: position)
+        var result: UInt64 = start
         for pair in 0..<4 { result &+= XXH3.fold(sums[2 * pair], sums[2 * pair + 1]) }
         return XXH3.avalanche(result)
     }
@@ -161,4 +168,77 @@ package struct XXH3 {
         0x2B, 0x16, 0xBE, 0x58, 0x7D, 0x47, 0xA1, 0xFC, 0x8F, 0xF8, 0xB8, 0xD1, 0x7A, 0xD0, 0x31, 0xCE,
         0x45, 0xCB, 0x3A, 0x8F, 0x95, 0x16, 0x04, 0x28, 0xAF, 0xD7, 0xFB, 0xCA, 0xBB, 0x4B, 0x40, 0x7E,
     ]
+}
+
+extension XXH3 {
+    package typealias Wide = (high: UInt64, low: UInt64)
+
+    package static func wideHash(_ input: ByteView) -> Wide {
+        defaultSecret.withView { (secret: ByteView) -> Wide in
+            let hasher: XXH3 = XXH3(input: input, secret: secret)
+            switch input.count {
+            case 0: return (shortAvalanche(hasher.key(80) ^ hasher.key(88)), shortAvalanche(hasher.key(64) ^ hasher.key(72)))
+            case 1...3: return hasher.wideUpTo3()
+            case 4...8: return hasher.wideUpTo8()
+            case 9...16: return hasher.wideUpTo16()
+            case 17...240: return hasher.wideUpTo240()
+            default:
+                let sums: Lanes = hasher.stripeSums()
+                return (
+                    hasher.merge(sums, keyAt: secret.count - stripeBytes - 11, start: ~(hasher.length &* prime2)),
+                    hasher.merge(sums, keyAt: 11, start: hasher.length &* prime1)
+                )
+            }
+        }
+    }
+
+    private func wideUpTo3() -> Wide {
+        let count: Int = input.count
+        let ends: UInt32 = UInt32(input[count - 1]) | UInt32(input[0]) << 16
+        let swapped: UInt32 = (ends | UInt32(count) << 8 | UInt32(input[count / 2]) << 24).byteSwapped
+        let flip: UInt32 = secret.integer(at: 8, as: UInt32.self) ^ secret.integer(at: 12, as: UInt32.self)
+        return (XXH3.shortAvalanche(UInt64((swapped << 13 | swapped >> 19) ^ flip)), upTo3())
+    }
+
+    private func wideUpTo8() -> Wide {
+        let first: UInt64 = UInt64(input.integer(at: 0, as: UInt32.self))
+        let last: UInt64 = UInt64(input.integer(at: input.count - 4, as: UInt32.self))
+        let keyed: UInt64 = key(16) ^ key(24) ^ (first | last << 32)
+        var (high, low): (UInt64, UInt64) = keyed.multipliedFullWidth(by: XXH3.prime1 &+ length << 2)
+        high &+= low << 1
+        low ^= high >> 3
+        low = (low ^ low >> 35) &* XXH3.mixPrime2
+        return (XXH3.avalanche(high), low ^ low >> 28)
+    }
+
+    private func wideUpTo16() -> Wide {
+        let last: UInt64 = word(input.count - 8)
+        let keyed: UInt64 = key(32) ^ key(40) ^ word(0) ^ last
+        let keyedLast: UInt64 = key(48) ^ key(56) ^ last
+        var (high, low): (UInt64, UInt64) = keyed.multipliedFullWidth(by: XXH3.prime1)
+        low &+= (length - 1) << 54
+        high &+= keyedLast &+ (keyedLast & 0xFFFF_FFFF) &* (XXH3.smallPrime2 - 1)
+        let product: Wide = (low ^ high.byteSwapped).multipliedFullWidth(by: XXH3.prime2)
+        return (XXH3.avalanche(product.high &+ high &* XXH3.prime2), XXH3.avalanche(product.low))
+    }
+
+    private func wideUpTo240() -> Wide {
+        var (high, low): (UInt64, UInt64) = (0, length &* XXH3.prime1)
+        func take(_ first: Int, _ second: Int, keyAt position: Int) {
+            low = (low &+ mix(at: first, keyAt: position)) ^ (word(second) &+ word(second + 8))
+            high = (high &+ mix(at: second, keyAt: position + 16)) ^ (word(first) &+ word(first + 8))
+        }
+        if input.count <= 128 {
+            for round in (0...(input.count - 1) / 32).reversed() {
+                take(16 * round, input.count - 16 * (round + 1), keyAt: 32 * round)
+            }
+        } else {
+            for chunk in 0..<4 { take(32 * chunk, 32 * chunk + 16, keyAt: 32 * chunk) }
+            (high, low) = (XXH3.avalanche(high), XXH3.avalanche(low))
+            for chunk in 4..<input.count / 32 { take(32 * chunk, 32 * chunk + 16, keyAt: 32 * (chunk - 4) + 3) }
+            take(input.count - 16, input.count - 32, keyAt: 103)
+        }
+        let mixed: UInt64 = low &* XXH3.prime1 &+ high &* XXH3.prime4
+        return (0 &- XXH3.avalanche(mixed &+ length &* XXH3.prime2), XXH3.avalanche(low &+ high))
+    }
 }

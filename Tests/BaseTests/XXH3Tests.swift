@@ -20,6 +20,17 @@ import Testing
         for row in expected { expectEqual(hash(ofPrefix: row.count), row.hash, "\(row.count) bytes") }
     }
 
+    /// The expected value comes from `XXH3_128bits` of libxxhash 0.8.4.
+    @Test func wideHashesMatchForEveryLengthUpToThreeBlocks() {
+        let hashes: ByteBuffer = ByteBuffer()
+        for count in 0...data.count {
+            let hash: XXH3.Wide = data.withView { XXH3.wideHash($0.slice(0, count)) }
+            hashes.append(integer: hash.high)
+            hashes.append(integer: hash.low)
+        }
+        expectEqual(XXH3.hash(hashes.view), 0xE822_BA4D_E29D_8684)
+    }
+
     @Test func hashesMatchForEveryLengthUpToThreeBlocks() {
         let hashes: ByteBuffer = ByteBuffer()
         for count in 0...data.count { hashes.append(integer: hash(ofPrefix: count)) }
