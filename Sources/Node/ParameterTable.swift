@@ -1,4 +1,5 @@
 import Database
+import Structures
 
 /// The parameters of Redis 7.2 that clients and test suites read or set. They have Redis's defaults, except where that would
 /// misdescribe this server.
@@ -68,6 +69,8 @@ enum ParameterTable {
             parameter("hll-sparse-max-bytes", anyCount, "3000", replicated: true),
             parameter("stream-node-max-bytes", anyCount, "4096", replicated: true),
             parameter("stream-node-max-entries", anyCount, "100", replicated: true),
+            parameter("stream-idmp-duration", .integer(StreamProducers.Summary.secondsRange), "100", replicated: true),
+            parameter("stream-idmp-maxsize", .integer(StreamProducers.Summary.idsRange), "100", replicated: true),
             parameter("activerehashing", .boolean, "yes"),
         ]
     }

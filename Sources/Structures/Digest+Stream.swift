@@ -27,3 +27,14 @@ extension Digest {
         append(consumer)
     }
 }
+
+extension Digest {
+    package mutating func append(_ summary: StreamProducers.Summary) { for number in summary.numbers { append(number) } }
+
+    package mutating func append(_ record: StreamProducers.Record, seed: UInt64) {
+        append(Digest(record.producer, seed: seed))
+        append(Digest(record.name, seed: seed))
+        append(record.id.milliseconds)
+        append(record.id.sequence)
+    }
+}

@@ -2,15 +2,23 @@ import Base
 
 /// An entry that was delivered to a consumer and is not acknowledged yet.
 @usableFromInline package struct StreamPending: Equatable, Sendable {
-    /// The consumer's number within its group.
+    /// The consumer's number within its group, or `noConsumer`.
     @usableFromInline package var consumer: UInt64
-    /// Milliseconds since 1970.
+    /// Milliseconds since 1970. A released entry has its place in the order of the releases here instead.
     @usableFromInline package var deliveryTime: Int64
     @usableFromInline package var deliveryCount: Int64
 
     @inlinable package init(consumer: UInt64, deliveryTime: Int64, deliveryCount: Int64) {
         (self.consumer, self.deliveryTime, self.deliveryCount) = (consumer, deliveryTime, deliveryCount)
     }
+
+    /// The owner of the entries that XNACK has released. The numbers of consumers begin at 1.
+    @inlinable package static var noConsumer: UInt64 { 0 }
+
+    @inlinable package var isReleased: Bool { consumer == StreamPending.noConsumer }
+
+    /// The delivery time that clients see: 0 for a released entry, as in Redis.
+    @inlinable package var shownTime: Int64 { isReleased ? 0 : deliveryTime }
 }
 
 /// A consumer of a group.
@@ -33,20 +41,20 @@ import Base
 ///
 /// `pending` holds the delivered but unacknowledged entries by ID, and `owned` holds them by (consumer number, ID). `consumers`
 /// is keyed by name and `names` by number. So every operation is O(log n), and a copy or point-in-time view costs four reference
-/// counts.
+/// counts. A group that is read with CLAIM also has a `ClaimIndex`.
 ///
 /// Like `Page`, this is a bare pointer. Setters and mutating functions require an unshared page.
 ///
 /// Layout after the page header: 16 last delivered ID (two UInt64), 32 entries read (Int64, -1: unknown), 40 next consumer's
 /// number, 48 roots of pending, owned, consumers, names, 80 length of the name (UInt32), 84 unused, 88 bytes of consumers (Int),
-/// 96 name.
+/// 96 root of the claim index or zero, 104 number of released entries (Int), 112 name.
 @usableFromInline package struct StreamGroup {
     @usableFromInline package let page: Page
     /// The stream's journal, in a group that `StreamValue.edit` has opened.
     unowned(unsafe) var journal: (any ValueJournal)?
 
     @inlinable static var rootsOffset: Int { 48 }
-    @inlinable static var nameOffset: Int { 96 }
+    @inlinable static var nameOffset: Int { 112 }
 
     @inline(__always) init(page: Page) { self.page = page }
 
@@ -57,6 +65,8 @@ import Base
         page.start.storeBytes(of: 1, toByteOffset: 40, as: UInt64.self)
         page.start.storeBytes(of: UInt32(name.count), toByteOffset: 80, as: UInt32.self)
         page.start.storeBytes(of: 0, toByteOffset: 88, as: Int.self)
+        claimIndex = nil
+        releasedCount = 0
         (page.start + StreamGroup.nameOffset).copyMemory(from: name.start, byteCount: name.count)
         setRoot(.pending, KeyedLeaf(hasValues: true).page)
         setRoot(.owned, KeyedLeaf(hasValues: false).page)
@@ -66,7 +76,7 @@ import Base
         self.entriesRead = entriesRead
     }
 
-    /// An unshared copy of the group's page. The four trees stay shared.
+    /// An unshared copy of the group's page. The trees stay shared.
     func copied() -> StreamGroup {
         let copy = Page.allocate(.streamGroup, bytes: page.capacity)
         (copy.start + Page.headerBytes).copyMemory(
@@ -96,6 +106,7 @@ import Base
     /// Calls `body` with the roots of the trees.
     func forEachRoot(_ body: (Page) -> Void) {
         for which in [Tree.pending, .owned, .consumers, .names] { body(tree(which).root) }
+        if let claimIndex { body(claimIndex.tree.root) }
     }
 
     /// Changes one of the trees.
@@ -156,8 +167,27 @@ import Base
         nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 88, as: Int.self) }
     }
 
-    /// A constant-time estimate of the memory used by the page, the four trees and their contents.
-    var bytes: Int { page.capacity + 4 * 128 + consumerBytes + pendingCount * StreamGroup.pendingBytes }
+    /// The number of pending entries that XNACK has released.
+    package private(set) var releasedCount: Int {
+        get { page.start.load(fromByteOffset: 104, as: Int.self) }
+        nonmutating set { page.start.storeBytes(of: newValue, toByteOffset: 104, as: Int.self) }
+    }
+
+    /// The setter neither retains nor releases a root.
+    var claimIndex: ClaimIndex? {
+        @inline(__always) get {
+            guard let root = page.start.load(fromByteOffset: 96, as: UnsafeMutableRawPointer?.self) else { return nil }
+            return ClaimIndex(tree: KeyedTree(root: Page(start: root)))
+        }
+        nonmutating set {
+            page.start.storeBytes(of: newValue?.tree.root.start, toByteOffset: 96, as: UnsafeMutableRawPointer?.self)
+        }
+    }
+
+    /// A constant-time estimate of the memory used by the page, the trees and their contents.
+    var bytes: Int {
+        page.capacity + 4 * 128 + consumerBytes + pendingCount * StreamGroup.pendingBytes + (claimIndex?.bytes ?? 0)
+    }
 
     /// The size of one entry in `pending` and one in `owned`, with their slots and an eighth of slack.
     private static let pendingBytes = (10 + 9 + 25 + 10 + 17) * 9 / 8
@@ -182,8 +212,9 @@ import Base
         tree(.consumers).find(StreamGroup.key(name), name).map { StreamGroup.consumer($0.leaf, $0.index) }
     }
 
-    /// The name of the consumer with this number; valid until the next change.
+    /// The name of the consumer with this number, which is empty for a released entry; valid until the next change.
     package func consumerName(_ number: UInt64) -> ByteView {
+        if number == StreamPending.noConsumer { return .empty }
         let names = tree(.names)
         let (leaf, index) = names.entry(at: names.countBelow(number))
         check(leaf.key(index) == number, "a consumer has a name")
@@ -252,6 +283,7 @@ import Base
         journal?.removed(consumer: name)
         let pending = pendingCount(of: consumer)
         forEachOwned(consumer) { id in
+            if claimIndex != nil { reindex(id, from: self.pending(id), to: nil) }
             let removed = change(.pending) { tree in id.withSequence { tree.remove(id.milliseconds, $0) } }
             check(removed, "a consumer's entries are pending in its group")
             return true
@@ -326,6 +358,24 @@ import Base
         }
     }
 
+    /// The released entries, in the order of their release.
+    package var releasedEntries: [(id: StreamID, pending: StreamPending)] {
+        var released: [(id: StreamID, pending: StreamPending)] = []
+        forEachOwned(StreamConsumer(number: StreamPending.noConsumer, seenTime: 0, activeTime: 0)) { id in
+            if let found = pending(id) { released.append((id, found)) }
+            return true
+        }
+        return released.ordered { ($0.pending.deliveryTime, $0.id) < ($1.pending.deliveryTime, $1.id) }
+    }
+
+    /// Makes an entry pending without a consumer, after the entries that were released earlier.
+    package func release(_ id: StreamID, deliveryCount: Int64, old: StreamPending?) {
+        // Any number that grows and is stored with the group gives the order.
+        let place: Int64 = Int64(clamping: nextConsumer)
+        nextConsumer += 1
+        put(id, StreamPending(consumer: StreamPending.noConsumer, deliveryTime: place, deliveryCount: deliveryCount), old: old)
+    }
+
     /// Adds or updates a pending entry. `old` is its previous value, from `pending(_:)`.
     package func put(_ id: StreamID, _ pending: StreamPending, old: StreamPending?) {
         journal?.changed(id, pending)
@@ -336,14 +386,17 @@ import Base
             }
         }
         check((put == .inserted) == (old == nil), "a pending entry is new exactly when no old value is given")
+        if claimIndex != nil { reindex(id, from: old, to: pending) }
         if old?.consumer == pending.consumer { return }
         if let old { removeOwnership(id, old.consumer) }
+        if pending.isReleased { releasedCount += 1 }
         let owned = id.withBytes { bytes in change(.owned) { $0.put(pending.consumer, KeyedElement(bytes)) } }
         check(owned == .inserted, "a pending entry has one consumer")
     }
 
     /// Removes a pending entry; false if it is not pending.
     package func removePending(_ id: StreamID) -> Bool {
+        if claimIndex != nil { reindex(id, from: pending(id), to: nil) }
         var consumer: UInt64?
         let removed = id.withSequence { sequence in
             change(.pending) { tree in
@@ -361,12 +414,14 @@ import Base
         let removed = id.withSequence { sequence in change(.pending) { $0.remove(id.milliseconds, sequence) } }
         check(removed, "only an existing pending entry is removed")
         journal?.removed(pending: id)
+        if claimIndex != nil { reindex(id, from: old, to: nil) }
         removeOwnership(id, old.consumer)
     }
 
     private func removeOwnership(_ id: StreamID, _ consumer: UInt64) {
         let removed = id.withBytes { bytes in change(.owned) { $0.remove(consumer, bytes) } }
         check(removed, "a pending entry has a consumer")
+        if consumer == StreamPending.noConsumer { releasedCount -= 1 }
     }
 
     // MARK: The whole group
@@ -380,7 +435,9 @@ import Base
             setRoot(which, root)
             if !isDone { return false }
         }
-        return true
+        guard var root = claimIndex?.tree.root else { return true }
+        defer { claimIndex = ClaimIndex(tree: KeyedTree(root: root)) }
+        return CountedTree.discard(&root, budget: &budget)
     }
 
     /// The digest of the content.
@@ -401,6 +458,11 @@ import Base
         return digest
     }
 
+    /// What a pending entry's digest has of its consumer.
+    package func digest(ofConsumer number: UInt64, seed: UInt64) -> Digest {
+        number == StreamPending.noConsumer ? Digest() : Digest(consumerName(number), seed: seed)
+    }
+
     /// Crashes if an invariant is violated.
     func _checkInvariants() {
         check(page.kind == .streamGroup && page.count == 1, "a group lives in a page of its kind")
@@ -419,7 +481,8 @@ import Base
                 return true
             }
         }
-        check(owned == pendingCount && bytes == consumerBytes, "a group's counters match its contents")
+        check(owned + releasedCount == pendingCount && bytes == consumerBytes, "a group's counters match its contents")
+        check(releasedEntries.count == releasedCount, "a group counts its released entries")
     }
 }
 

@@ -8,6 +8,8 @@ import Base
     package private(set) var bytes = 0
     /// The number of consumers and pending entries of all groups: the cost of freeing them.
     package private(set) var elements = 0
+    /// The number of released entries of all groups.
+    package private(set) var releasedCount: Int = 0
 
     init() {}
 
@@ -89,6 +91,7 @@ import Base
         package internal(set) var group: StreamGroup
         fileprivate let bytes: Int
         fileprivate let elements: Int
+        fileprivate let releasedCount: Int
     }
 
     private static func path(_ tree: CountedTree, _ name: ByteView) -> TreePath {
@@ -103,7 +106,8 @@ import Base
     /// Opens the group `name` for changing; nil if it does not exist. Nothing else may be changed until `finish`.
     mutating func edit(_ name: ByteView) -> Edit? {
         guard let group = findUnshared(name) ?? unshare(name) else { return nil }
-        return Edit(group: group, bytes: group.bytes, elements: StreamGroupTree.elements(group))
+        return Edit(
+            group: group, bytes: group.bytes, elements: StreamGroupTree.elements(group), releasedCount: group.releasedCount)
     }
 
     /// Finds a group if neither it nor an ancestor is shared. It can then be changed in place, because the nodes store only its
@@ -139,12 +143,23 @@ import Base
     mutating func finish(_ edit: Edit) {
         bytes += edit.group.bytes - edit.bytes
         elements += StreamGroupTree.elements(edit.group) - edit.elements
+        releasedCount += edit.group.releasedCount - edit.releasedCount
+    }
+
+    @inline(never)
+    mutating func dropClaimIndexes() {
+        for rank in 0..<count where group(at: rank).hasClaimIndex {
+            guard let edit = group(at: rank).name.array.withView({ edit($0) }) else { continue }
+            edit.group.dropClaimIndex()
+            finish(edit)
+        }
     }
 
     /// Adds a group and takes ownership of it. Its name must be new.
     mutating func insert(_ group: StreamGroup) {
         bytes += group.bytes
         elements += StreamGroupTree.elements(group)
+        releasedCount += group.releasedCount
         guard let tree else {
             self.tree = CountedTree(root: group.page)
             return
@@ -176,6 +191,7 @@ import Base
         let group = StreamGroup(page: path.leaf)
         bytes -= group.bytes
         elements -= StreamGroupTree.elements(group)
+        releasedCount -= group.releasedCount
         if path.depth == 0 {
             tree = nil
             return

@@ -6,7 +6,7 @@ import Structures
 /// The definition of equal values: a digest of the content that doesn't depend on the encoding, so it is equal for Redis and Coracle.
 ///
 /// It leaves out how a stream's entries are split into nodes, and when its consumers were last seen, which RDB version 10 stores only in
-/// part.
+/// part. Each server expires a stream's idempotent ids by itself, so it leaves those out too.
 struct ContentDigest {
     /// How one value was made from the other.
     enum Copy {
@@ -22,6 +22,10 @@ struct ContentDigest {
     private var unordered: Digest = Digest()
     /// Whether it is a hash whose fields all count as missing.
     private(set) var isAbsent: Bool = false
+
+    /// A stream's IDMP-DURATION and IDMP-MAXSIZE, unless it has no state for producers. They are not part of `value`, because a server
+    /// gives such a stream its own defaults.
+    private(set) var producerSettings: [Int]?
 
     private init() {}
 
@@ -156,6 +160,7 @@ struct ContentDigest {
                 group.forEachPending { id, pending in
                     part.add(id)
                     part.add(group.consumerName(pending.consumer))
+                    part.add(pending.isReleased ? 1 : 0)
                     return true
                 }
             }
@@ -163,6 +168,7 @@ struct ContentDigest {
     }
 
     private mutating func addCounters(of stream: StreamValue) {
+        producerSettings = stream.producers.map { [$0.summary.seconds, $0.summary.idsMax] }
         add(stream.position.maxDeletedID)
         add(stream.position.entriesAdded)
         stream.forEachGroup { group in
@@ -170,7 +176,7 @@ struct ContentDigest {
             add(UInt64(group.consumerCount))
             group.forEachConsumer { name, _ in add(name) }
             group.forEachPending { _, pending in
-                add(UInt64(bitPattern: pending.deliveryTime))
+                add(UInt64(bitPattern: pending.shownTime))
                 add(UInt64(bitPattern: pending.deliveryCount))
                 return true
             }

@@ -68,6 +68,8 @@ struct ExportRun {
     private var databases: [Int] = []
     /// Hashes whose field TTLs were dropped, because the exported RDB version can't store them.
     private var withoutFieldTTLs = 0
+    /// Streams that lost their idempotent ids, or whose released entries got a consumer.
+    private var downgradedStreams: Int = 0
     private var written = ExportDigest()
     private let commands = ByteBuffer(capacity: 64 << 10)
     /// The number of keys per pipelined batch, adapted to the size of their values.
@@ -271,7 +273,9 @@ struct ExportRun {
 
     private mutating func append(_ name: [UInt8], _ payload: [UInt8], deadline: Int64?, _ database: Int) throws(Failure) {
         var problem: String?
-        payload.withView { payload in
+        let older: DumpedKey? = DumpedKey(payload: payload, expiryTime: nil).downgradingStream(to: version)
+        if older != nil { downgradedStreams += 1 }
+        (older?.payload ?? payload).withView { payload in
             guard let (body, needed) = DumpPayload.open(payload), !body.isEmpty else {
                 problem = "its payload is damaged, or has an unknown version"
                 return
@@ -308,7 +312,7 @@ struct ExportRun {
                 return nil
             }
             let buffer = ByteBuffer(capacity: body.count)
-            RDBEncoder(buffer, keepsFieldExpiries: false).append(value)
+            RDBEncoder(buffer, versionMax: RDBFormat.versionWritten).append(value)
             return buffer
         }
     }
@@ -341,13 +345,21 @@ struct ExportRun {
                 ? ""
                 : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL. "
                     + "--rdb-version \(RDBFormat.versionWithFieldExpiries) keeps it\n")
+            + downgradeNote
+    }
+
+    private var downgradeNote: String {
+        if downgradedStreams == 0 { return "" }
+        return
+            "\(counted(downgradedStreams, "stream")) had idempotent ids or released entries that this RDB version can't store. "
+            + "--rdb-version \(RDBFormat.versionWrittenMax) keeps them\n"
     }
 
     func json(_ seconds: Double) -> String {
         JSON.object([
             ("file", JSON.string(file.path)), ("version", "\(version)"), ("keys", "\(keys)"),
             ("libraries", "\(libraries)"),
-            ("withoutFieldDeadlines", "\(withoutFieldTTLs)"),
+            ("withoutFieldDeadlines", "\(withoutFieldTTLs)"), ("downgradedStreams", "\(downgradedStreams)"),
             ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(file.bytesWritten)"),
             ("seconds", fixed(seconds, 3)), account.field,
         ]) + "\n"

@@ -34,9 +34,8 @@ struct PagedValue {
     {
         var value: PagedValue = PagedValue(key: key, server: server, send: send)
         let payload: ByteBuffer = ByteBuffer()
-        guard let type = try value.read(into: RDBWriter(payload)) else { return nil }
-        DumpPayload.appendFooter(
-            to: payload, version: type == .hashExpiries ? RDBFormat.versionWithFieldExpiries : RDBFormat.versionWritten)
+        if try value.read(into: RDBWriter(payload)) == nil { return nil }
+        DumpPayload.appendFooterForType(to: payload)
         return payload.view.array
     }
 
@@ -244,8 +243,14 @@ struct PagedValue {
             lastID: lastID, entriesAdded: UInt64(max(stream.count, info.number(named: "entries-added") ?? 0)),
             maxDeletedID: try id(info.value(named: "max-deleted-entry-id")))
         for group in info.value(named: "groups")?.elements ?? [] { try add(group, to: stream) }
+        // No command returns the idempotent ids themselves.
+        if let seconds = info.number(named: "idmp-duration"), let idsMax = info.number(named: "idmp-maxsize"),
+            let summary = StreamProducers.Summary(seconds: UInt64(clamping: seconds), idsMax: UInt64(clamping: idsMax))
+        {
+            stream.setProducerSummary(summary)
+        }
         RDBEncoder(writer.buffer).append(stream as CollectionValue)
-        return .streamListpacks2
+        return stream.rdbType(versionMax: .max)
     }
 
     private func append(_ entries: [Reply], to stream: StreamValue) throws(MirrorError) {
@@ -282,6 +287,14 @@ struct PagedValue {
                 let pending: StreamPending = StreamPending(consumer: number, deliveryTime: time, deliveryCount: deliveries)
                 edit.group.put(try id(parts[0]), pending, old: nil)
             }
+        }
+        // The entries that no consumer has are released.
+        for entry in group.value(named: "pending")?.elements ?? [] {
+            guard let parts = entry.elements, parts.count == 4, let deliveries = parts[3].wholeNumber else {
+                throw malformed("XINFO")
+            }
+            let pending: StreamID = try id(parts[0])
+            if edit.group.pending(pending) == nil { edit.group.release(pending, deliveryCount: deliveries, old: nil) }
         }
     }
 

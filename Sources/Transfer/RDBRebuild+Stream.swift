@@ -5,7 +5,8 @@ import Structures
 
 // Rebuilds streams entry by entry. An untrimmed stream is often too large for one RESTORE.
 extension RDBRebuild {
-    /// Writes the commands that recreate a stream, except for the times at which its consumers were last seen.
+    /// Writes the commands that recreate a stream, except for the times at which its consumers were last seen, and the counters
+    /// of its idempotent ids.
     static func write(_ stream: StreamValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
         func command(_ name: StaticString, _ rest: String...) {
             writer.begin(2 + rest.count)
@@ -21,8 +22,8 @@ extension RDBRebuild {
                 "XSETID", text(position.lastID), "ENTRIESADDED", "\(entriesAdded)", "MAXDELETEDID", text(position.maxDeletedID))
         }
 
-        // XCLAIM ignores an ID without an entry, so a deleted message that is still pending gets a temporary one.
-        let placeholders: [StreamID] = deletedPendingIDs(of: stream)
+        // XCLAIM, XNACK and XIDMPRECORD need an entry, so a deleted one that is still referred to gets a temporary one.
+        let placeholders: [StreamID] = deletedReferencedIDs(of: stream)
         var unwritten: ArraySlice<StreamID> = placeholders[...]
         stream.entries.forEach { entry in
             while let id = unwritten.first, id < entry.id { command("XADD", text(unwritten.removeFirst()), "field", "value") }
@@ -45,6 +46,17 @@ extension RDBRebuild {
         let entriesAdded: Int64 = Int64(clamping: position.entriesAdded)
         setPosition(entriesAdded: max(entriesAdded, Int64(stream.count + placeholders.count)))
         stream.forEachGroup { write($0, key: key, to: writer, commandWritten) }
+        if let producers = stream.producers {
+            command("XCFGSET", "IDMP-DURATION", "\(producers.summary.seconds)", "IDMP-MAXSIZE", "\(producers.summary.idsMax)")
+            producers.forEach { record in
+                if record.id > position.lastID || record.id == .zero { return true }
+                writer.command([
+                    Array("XIDMPRECORD".utf8), key.array, record.producer.array, record.name.array, Array(text(record.id).utf8),
+                ])
+                commandWritten()
+                return true
+            }
+        }
         if placeholders.isEmpty { return }
 
         // XDEL raises the largest deleted ID, which XSETID can't reset to zero. So trim wherever the original may have been trimmed.
@@ -53,15 +65,15 @@ extension RDBRebuild {
         setPosition(entriesAdded: entriesAdded)
     }
 
-    /// The pending IDs whose entries were deleted, in order.
-    private static func deletedPendingIDs(of stream: StreamValue) -> [StreamID] {
+    /// The IDs of deleted entries that are pending or have an idempotent id, in order.
+    private static func deletedReferencedIDs(of stream: StreamValue) -> [StreamID] {
         var ids: Set<StreamID> = []
-        stream.forEachGroup { group in
-            group.forEachPending { id, _ in
-                if id <= stream.position.lastID && stream.entries.find(id) == nil { ids.insert(id) }
-                return true
-            }
+        func take(_ id: StreamID) -> Bool {
+            if id > .zero && id <= stream.position.lastID && stream.entries.find(id) == nil { ids.insert(id) }
+            return true
         }
+        stream.forEachGroup { $0.forEachPending { id, _ in take(id) } }
+        stream.producers?.forEach { take($0.id) }
         return ids.ordered()
     }
 
@@ -84,7 +96,15 @@ extension RDBRebuild {
             writer.argument(name)
             commandWritten()
         }
+        for (id, pending) in group.releasedEntries {
+            let options: [String] = [
+                "FAIL", "RETRYCOUNT", "\(pending.deliveryCount)", "FORCE", "IDS", "1", id.withText { $0.text },
+            ]
+            writer.command([Array("XNACK".utf8), key.array, group.name.array] + options.map { Array($0.utf8) })
+            commandWritten()
+        }
         group.forEachPending { id, pending in
+            if pending.isReleased { return true }
             writer.begin(12)
             writer.argument("XCLAIM")
             writer.argument(key)

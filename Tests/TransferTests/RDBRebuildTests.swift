@@ -42,7 +42,10 @@ import Testing
         machine.call("xclaim s g bob 0 20-5 21-5 retrycount 9")
         machine.call("xadd s 252-1 last one")
         machine.call("xclaim s g bob 0 252-1 force")
-        machine.call("xdel s 30-5 252-1")
+        machine.call("xnack s g fatal ids 4 40-5 30-5 12-5 200-5 force")
+        machine.call("xcfgset s idmp-duration 500")
+        let added: [String] = ["a", "b"].map { machine.call("xadd s idmp p \($0) * f v") }
+        machine.call("xdel s 30-5 252-1 1700000000000-0")
         machine.call("xtrim s minid 15")
         if isEmptied { machine.call("xtrim s maxlen 0") }
         guard let stream = Array("s".utf8).withView({ machine.machine.execution.keyspaces[0].find($0)?.collection }) else {
@@ -75,6 +78,9 @@ import Testing
             }
         }
         expectEqual(facts[0], facts[1])
+        expectEqual(["a", "b"].map { machine.call("xadd copy idmp p \($0) * f v") }, added)
+        let claims = ["s", "copy"].map { machine.run("xreadgroup group g c claim 9 count 2 streams \($0) >").suffix(100) }
+        expectEqual(claims[0], claims[1])
     }
 
     /// Each command has at most 4 MB and a limited number of arguments.

@@ -16,8 +16,9 @@ enum ExportOptions {
     private static let rdbVersion: Option<Int> = Option(
         "rdb-version", default: Int(RDBFormat.versionWritten), placeholder: "version",
         help:
-            "RDB version of the file, from 10 to 12. Only 12 keeps the TTLs of hash fields; Coracle and Redis 7.4 or later load it.",
-        problem: Tool.between(Int(RDBFormat.versionWritten), Int(RDBFormat.versionWithFieldExpiries)))
+            "RDB version of the file, from 10 to 14. The TTLs of hash fields need 12 (Redis 7.4), the idempotent ids of streams 13 "
+            + "(Redis 8.6), and their released entries 14 (Redis 8.8).",
+        problem: Tool.between(Int(RDBFormat.versionWritten), Int(RDBFormat.versionWrittenMax)))
     private static let finish: Flag = Flag(
         "finish", help: "With --follow: once the lag is zero, compare all keys and exit. SIGUSR1 does this for a running export.")
     private static let skipComparison: Flag = Flag(

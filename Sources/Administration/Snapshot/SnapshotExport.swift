@@ -21,11 +21,14 @@ enum SnapshotExport {
     private static let file: Argument<String> = Argument("file", help: "Path of the RDB file to write.")
     private static let replace: Flag = Flag("replace", help: "Overwrite an existing file.")
     private static let dropFieldTTLs: Flag = Flag(
-        "drop-field-ttls", help: "Write hash fields without their TTLs, so that Redis before 7.4 and Valkey can load the file.")
+        "drop-field-ttls",
+        help:
+            "Write RDB version 10, which Redis 7.0 and Valkey can load. It has no TTLs of hash fields, and no idempotent ids of streams."
+    )
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "export", on: .files,
-        abstract: "Converts a snapshot into an RDB file for Redis 7.0 or later (7.4 if hash fields have TTLs).",
+        abstract: "Converts a snapshot into an RDB file for Redis 7.0 or later (a newer one if the data needs it).",
         discussion: """
             The file has the keys and function libraries that restoring the snapshot would produce. The snapshot is verified \
             first and is not modified. The file appears only once it is complete. For a sharded cluster it has \
@@ -62,7 +65,13 @@ enum SnapshotExport {
         text += "(\(byteSize(Int64(output.bytesWritten))), RDB version \(export.version))\n"
         text += export.account.text + "\n"
         if dropped { text += "the TTLs of hash fields were dropped\n" }
-        if export.version != RDBFormat.versionWritten {
+        if values[dropFieldTTLs] && source.machine.rdbVersion > RDBFormat.versionWithFieldExpiries {
+            text += "streams lost their idempotent ids, and released entries got a consumer with an empty name\n"
+        }
+        if export.version > RDBFormat.versionWithFieldExpiries {
+            text += "streams have idempotent ids or released entries, so the file needs Redis "
+            text += "\(export.version == RDBFormat.versionWrittenMax ? "8.8" : "8.6") or newer; otherwise use --drop-field-ttls\n"
+        } else if export.version != RDBFormat.versionWritten {
             text +=
                 "hash fields have TTLs, so the file needs Redis 7.4 or newer; for Valkey or an older Redis, use --drop-field-ttls\n"
         }

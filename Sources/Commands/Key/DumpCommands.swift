@@ -41,9 +41,7 @@ enum DumpCommands {
         if !execution.allowsTemporaryMemory(entry.holds(.json) ? size : entry.estimatedBytes) { return }
         let payload = ByteBuffer(capacity: 256)
         RDBEncoder(payload).append(entry)
-        let hasExpiries = payload.view[0] == RDBType.hashExpiries.byte
-        DumpPayload.appendFooter(
-            to: payload, version: hasExpiries ? RDBFormat.versionWithFieldExpiries : RDBFormat.versionWritten)
+        DumpPayload.appendFooterForType(to: payload)
         execution.reply.bulk(payload.view)
     }
 

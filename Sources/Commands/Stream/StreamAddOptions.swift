@@ -25,6 +25,11 @@ struct StreamAddOptions {
     /// The index of the first argument after the options, which for XADD is the ID.
     var end = 0
 
+    /// The index of the producer after IDMP or IDMPAUTO.
+    private(set) var producer: Int?
+    /// IDMPAUTO: the fields and values give the idempotent id, which otherwise follows the producer.
+    private(set) var derivesName: Bool = false
+
     private var hasLimit = false
     /// How trimming treats consumer groups; nil means KEEPREF.
     private var policy: StreamReferencePolicy?
@@ -55,9 +60,18 @@ struct StreamAddOptions {
                 execution.clusterVersion >= .optionsOfRedis8
             {
                 options.policy = policy
+            } else if adds && (more > 1 && word.equalsIgnoringCase("idmp") || more > 0 && word.equalsIgnoringCase("idmpauto"))
+                && execution.clusterVersion >= .streamsOfRedis88
+            {
+                guard options.parseProducer(execution, &index) else { return nil }
             } else if adds {
                 guard let parsed = StreamID.parse(word, allowsStar: true) else {
                     execution.invalidStreamID()
+                    return nil
+                }
+                // The source of a live import replicates the ID that it has generated.
+                if options.producer != nil && (parsed.lacksSequence || !execution.isImporting) {
+                    execution.reply.error("ERR syntax error, IDMP/IDMPAUTO can be used only with auto-generated IDs")
                     return nil
                 }
                 options.id = parsed.lacksSequence ? .inMillisecond(parsed.id.milliseconds) : .given(parsed.id)
@@ -117,6 +131,29 @@ struct StreamAddOptions {
         }
         goal = .count(Int(count))
         return true
+    }
+
+    /// Parses `IDMP producer id` or `IDMPAUTO producer`, and leaves `index` at its last argument. Returns false after replying with
+    /// an error.
+    @inline(never)
+    private mutating func parseProducer(_ execution: Execution, _ index: inout Int) -> Bool {
+        let (arguments, reply): (Arguments.Views, ReplyWriter) = (execution.arguments, execution.reply)
+        if producer != nil {
+            reply.error("ERR syntax error, IDMP/IDMPAUTO specified multiple times")
+            return false
+        }
+        let first: Int = index + 1
+        producer = first
+        derivesName = arguments[index].equalsIgnoringCase("idmpauto")
+        index += derivesName ? 1 : 2
+        if arguments[first].isEmpty {
+            reply.error(text: "ERR syntax error, \(derivesName ? "IDMPAUTO" : "IDMP") requires a non-empty producer ID")
+        } else if arguments[index].isEmpty {
+            reply.error("ERR syntax error, IDMP requires a non-empty idempotent ID")
+        } else {
+            return StreamCommands.admitsNames(first...index, execution)
+        }
+        return false
     }
 
     /// Checks that the options are compatible, and sets the default limit. Returns false after replying with an error.

@@ -58,9 +58,13 @@ extension StreamCommands {
                 continue
             }
             if old == nil && !claim.forces { continue }
-            if let old, claim.idleMin > 0, now &- old.deliveryTime < claim.idleMin { continue }
+            if let old, !old.isReleased, claim.idleMin > 0, now &- old.deliveryTime < claim.idleMin { continue }
             var count = old?.deliveryCount ?? 1
-            if claim.deliveryCount >= 0 { count = claim.deliveryCount } else if !claim.justIDs { count &+= 1 }
+            if claim.deliveryCount >= 0 {
+                count = claim.deliveryCount
+            } else if !claim.justIDs {
+                count = execution.nextDeliveryCount(after: count)
+            }
             let time = deliveryTime(claim, now: now)
             group.put(id, StreamPending(consumer: consumer.number, deliveryTime: time, deliveryCount: count), old: old)
             if claim.justIDs { reply.streamID(id) } else { reply.streamEntry(entry) }
@@ -71,6 +75,7 @@ extension StreamCommands {
         group.put(consumer, named: arguments[3])
         value.finish(edit)
         execution.metadataChanged(value, at: arguments[1])
+        if claimed > 0 { execution.notePendingEntries(at: arguments[1]) }
     }
 
     /// The delivery time that a claim sets. An implausible time becomes now, because the client's clock may differ.
@@ -138,6 +143,10 @@ extension StreamCommands {
         var start: StreamID
         var count = 100
         var justIDs = false
+
+        func takes(_ pending: StreamPending, now: Int64) -> Bool {
+            idleMin == 0 || pending.isReleased || now &- pending.deliveryTime >= idleMin
+        }
     }
 
     /// The number of entries examined for each one that may be claimed, as in Redis.
@@ -156,7 +165,7 @@ extension StreamCommands {
         var attempts: Int = claim.count * attemptsPerClaim
         var next: (id: StreamID, pending: StreamPending)? = group.firstPending(from: claim.start)
         while attempts > 0, let (id, old) = next {
-            if value.entries.find(id) == nil || claim.idleMin == 0 || now &- old.deliveryTime >= claim.idleMin { return false }
+            if value.entries.find(id) == nil || claim.takes(old, now: now) { return false }
             attempts -= 1
             next = id.next.flatMap { group.firstPending(from: $0) }
         }
@@ -184,8 +193,8 @@ extension StreamCommands {
         while attempts > 0 && left > 0, let (id, old) = next {
             attempts -= 1
             if value.entries.find(id) != nil {
-                if claim.idleMin == 0 || now &- old.deliveryTime >= claim.idleMin {
-                    let count = claim.justIDs ? old.deliveryCount : old.deliveryCount &+ 1
+                if claim.takes(old, now: now) {
+                    let count = claim.justIDs ? old.deliveryCount : execution.nextDeliveryCount(after: old.deliveryCount)
                     let new = StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: count)
                     group.put(id, new, old: old)
                     consumer.activeTime = now
@@ -202,6 +211,7 @@ extension StreamCommands {
         group.put(consumer, named: arguments[3])
         value.finish(edit)
         execution.metadataChanged(value, at: arguments[1])
+        if !claimed.isEmpty { execution.notePendingEntries(at: arguments[1]) }
         let reply = execution.reply
         reply.array(3)
         reply.streamID(next?.id ?? .zero)

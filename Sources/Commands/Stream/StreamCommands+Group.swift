@@ -66,7 +66,7 @@ extension StreamCommands {
         if value?.group(arguments[3]) != nil {
             return execution.reply.error("BUSYGROUP Consumer Group name already exists")
         }
-        let stream = value ?? StreamValue()
+        let stream = value ?? execution.makeStream()
         stream.addGroup(arguments[3], lastID: id, entriesRead: execution.entriesRead(options.entriesRead, of: stream))
         if value == nil { execution.setCollection(key, stream) } else { execution.metadataChanged(stream, at: key) }
         execution.notify(.stream, "xgroup-create", key)

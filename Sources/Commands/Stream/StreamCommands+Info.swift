@@ -40,7 +40,7 @@ extension StreamCommands {
         guard let value = streamForInfo(execution) else { return }
         let options = arguments.count - 3
         if options == 0 {
-            reply.map(10)
+            reply.map(value.hasRedis8State ? 16 : 10)
             replyCommonFields(value, execution)
             reply.bulk("groups")
             reply.integer(value.groups.count)
@@ -60,7 +60,7 @@ extension StreamCommands {
             count = given < 0 ? 10 : given
         }
         let limit = count == 0 ? Int.max : Int(count)
-        reply.map(9)
+        reply.map(value.hasRedis8State ? 15 : 9)
         replyCommonFields(value, execution)
         reply.bulk("entries")
         replyEntries(value, count: limit, reply)
@@ -124,7 +124,7 @@ extension StreamCommands {
         return value
     }
 
-    /// Replies with the seven fields that both forms of XINFO STREAM share. Redis reports the nodes of its radix tree; here that
+    /// Replies with the fields that both forms of XINFO STREAM share. Redis reports the nodes of its radix tree; here that
     /// number is the pages of entries plus one for the stream.
     private static func replyCommonFields(_ value: StreamValue, _ execution: Execution) {
         let reply: ReplyWriter = execution.reply
@@ -145,6 +145,25 @@ extension StreamCommands {
         reply.integer(Int64(bitPattern: position.entriesAdded))
         reply.bulk("recorded-first-entry-id")
         reply.streamID(position.firstID)
+        // Clients that predate these fields, such as go-redis, fail on them. So other streams keep the reply of Redis 7.4.
+        if value.hasRedis8State { replyProducerFields(value, execution) }
+    }
+
+    private static func replyProducerFields(_ value: StreamValue, _ execution: Execution) {
+        let (reply, summary): (ReplyWriter, StreamProducers.Summary) = (execution.reply, value.producerSummary)
+        let tracked: (producers: Int, ids: Int) = value.producers?.tracked(now: execution.observedTime.milliseconds) ?? (0, 0)
+        reply.bulk("idmp-duration")
+        reply.integer(summary.seconds)
+        reply.bulk("idmp-maxsize")
+        reply.integer(summary.idsMax)
+        reply.bulk("pids-tracked")
+        reply.integer(tracked.producers)
+        reply.bulk("iids-tracked")
+        reply.integer(tracked.ids)
+        reply.bulk("iids-added")
+        reply.integer(Int64(bitPattern: summary.added))
+        reply.bulk("iids-duplicates")
+        reply.integer(Int64(bitPattern: summary.duplicates))
     }
 
     /// Replies with the first entry of an iteration, or null.
@@ -171,12 +190,16 @@ extension StreamCommands {
     /// Replies with a group for XINFO STREAM FULL: its consumers, and up to `limit` pending entries for the group and each
     /// consumer.
     private static func replyFull(_ group: StreamGroup, of value: StreamValue, limit: Int, _ reply: ReplyWriter) {
-        reply.map(7)
+        reply.map(value.hasRedis8State ? 8 : 7)
         reply.bulk("name")
         reply.bulk(group.name)
         replyProgress(group, of: value, reply)
         reply.bulk("pel-count")
         reply.integer(group.pendingCount)
+        if value.hasRedis8State {
+            reply.bulk("nacked-count")
+            reply.integer(group.releasedCount)
+        }
         reply.bulk("pending")
         reply.array(min(group.pendingCount, limit))
         var written = 0
@@ -184,7 +207,7 @@ extension StreamCommands {
             reply.array(4)
             reply.streamID(id)
             reply.bulk(group.consumerName(pending.consumer))
-            reply.integer(pending.deliveryTime)
+            reply.integer(pending.shownTime)
             reply.integer(pending.deliveryCount)
             written += 1
             return written < limit

@@ -3,7 +3,7 @@ import Database
 import RESP
 import Structures
 
-// Pending entries: XACK and XPENDING.
+// Pending entries: XACK, XNACK and XPENDING.
 extension StreamCommands {
     static let pendingDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -12,6 +12,12 @@ extension StreamCommands {
             complexity: "O(log N) for each ID",
             summary: "Acknowledges entries, which removes them from a group's pending entries.",
             body: .write(xack, reply: .short, work: .argumentsAndReply)),
+        CommandDefinition(
+            "xnack", "key:k group (SILENT | FAIL | FATAL) IDS (numids:i id...) [RETRYCOUNT count:i] [FORCE]",
+            arity: -7, [.write, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream, since: "8.8.0",
+            complexity: "O(log N) for each ID",
+            summary: "Releases pending entries from their consumers, so that they can be claimed at once.",
+            version: .streamsOfRedis88, body: .write(xnack, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "xpending", "key:k group [[IDLE min-idle-time:i] start end count:i [consumer]]",
             arity: -3, [.readonly], [.stream], keys: [.key(1, [.readOnly, .access])], group: .stream, since: "5.0.0",
@@ -38,6 +44,30 @@ extension StreamCommands {
         }
         value.finish(edit)
         if acknowledged > 0 { execution.metadataChanged(value, at: arguments[1]) }
+    }
+
+    private static func xnack(_ execution: Execution) {
+        let arguments: Arguments.Views = execution.arguments
+        let found: Execution.Found<StreamValue> = execution.write(StreamValue.self, at: arguments[1])
+        guard case .value(let value) = execution.found(found, { _ in noSuchKeyOrGroup(execution) }) else { return }
+        if value.group(arguments[2]) == nil { return noSuchKeyOrGroup(execution) }
+        guard let request = StreamReleaseRequest(execution), let edit = value.edit(arguments[2]) else { return }
+        var released: Int = 0
+        for index in request.ids {
+            guard let id = StreamID.parse(arguments[index])?.id else { unreachable("the IDs were validated") }
+            let old: StreamPending? = edit.group.pending(id)
+            if old == nil {
+                if !request.forces || value.entries.find(id) == nil { continue }
+                execution.charge(bytes: 2 * MemoryBudget.overheadBytes)
+            }
+            edit.group.release(id, deliveryCount: request.deliveryCount(after: old?.deliveryCount ?? 0), old: old)
+            released += 1
+        }
+        value.finish(edit)
+        execution.reply.integer(released)
+        if released == 0 { return }
+        execution.metadataChanged(value, at: arguments[1])
+        execution.noteReleasedEntries(at: arguments[1])
     }
 
     /// The arguments of the extended form of XPENDING.
@@ -123,11 +153,11 @@ extension StreamCommands {
         let write: (StreamID, StreamPending) -> Bool = { id, pending in
             if written == range.count || id > range.end { return false }
             let idle = now &- pending.deliveryTime
-            if range.idleMin != 0 && idle < range.idleMin { return true }
+            if range.idleMin != 0 && !pending.isReleased && idle < range.idleMin { return true }
             reply.array(4)
             reply.streamID(id)
             reply.bulk(group.consumerName(pending.consumer))
-            reply.integer(max(idle, 0))
+            reply.integer(pending.isReleased ? -1 : max(idle, 0))
             reply.integer(pending.deliveryCount)
             written += 1
             return true

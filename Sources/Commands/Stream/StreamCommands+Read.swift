@@ -20,7 +20,8 @@ extension StreamCommands {
             body: .write(xread, reply: .storedData, work: .argumentsAndReply).polled(by: pollRead, argumentsMin: 6)),
         CommandDefinition(
             "xreadgroup",
-            "GROUP (group consumer) [COUNT count:i] [BLOCK milliseconds:i] [NOACK] STREAMS (key:k... id...)",
+            "GROUP (group consumer) [COUNT count:i] [BLOCK milliseconds:i] [CLAIM min-idle-time:i] [NOACK] "
+                + "STREAMS (key:k... id...)",
             arity: -7, [.write, .blocking], [.stream],
             keys: [
                 KeySpecification(
@@ -28,7 +29,7 @@ extension StreamCommands {
             ], sharding: .elements(.streams(inGroup: true)), blocking: .streams(inGroup: true),
             group: .stream, since: "5.0.0",
             complexity: "O(M log N) for each stream, for M entries returned",
-            summary: "Reads new or pending entries as a consumer in a group, and can block until there are new ones.",
+            summary: "Reads new, pending or idle entries as a consumer in a group, and can block until there are some.",
             access: .streams,
             body: .write(xreadgroup, reply: .storedData, work: .argumentsAndReply).polled(by: pollGroupRead)),
     ]
@@ -86,7 +87,7 @@ extension StreamCommands {
             else {
                 unreachable("a group that was found still exists")
             }
-            let now = execution.nowMilliseconds
+            let (now, streamsBefore): (Int64, Int) = (execution.nowMilliseconds, streams)
             var consumer = consumer(named: arguments[names + 1], in: edit.group, now: now, of: key, execution)
             switch start {
             case .after(let last):
@@ -94,20 +95,17 @@ extension StreamCommands {
                 replyHistory(value, edit.group, consumer, after: last, request, execution)
                 streams += 1
             case .undelivered:
-                if value.position.lastID > edit.group.lastID, let newest = value.entries.lastID, newest > edit.group.lastID {
-                    beginStream(key, reply)
-                    deliver(value, edit.group, &consumer, request, execution)
-                    streams += 1
-                }
+                if deliver(key, value, edit.group, &consumer, request, execution) { streams += 1 }
             }
             edit.group.put(consumer, named: arguments[names + 1])
             value.finish(edit)
             execution.metadataChanged(value, at: key)
+            if streams > streamsBefore { execution.notePendingEntries(at: key) }
         }
         end(execution, request, begun, streams)
     }
 
-    /// XREADGROUP without BLOCK, if no stream has new entries.
+    /// XREADGROUP without BLOCK, if no stream has entries for it.
     private static func pollGroupRead(_ execution: Execution) -> Bool {
         guard let request = StreamReadRequest.parse(execution, inGroup: true, isPoll: true), !request.blocks,
             let names = request.group
@@ -119,13 +117,17 @@ extension StreamCommands {
                 let group = value.group(arguments[names]), !hasEntries(value, after: group.lastID),
                 wasSeenRecently(arguments[names + 1], in: group, execution)
             else { return false }
+            guard let idleMin = request.idleMin else { continue }
+            // Only the log can give the group its index.
+            if !group.hasClaimIndex { return false }
+            if value.firstClaimTime(in: group, idleMin: idleMin) ?? .max <= execution.observedTime.milliseconds { return false }
         }
         execution.reply.nullArray()
         return true
     }
 
-    /// Whether the command can reply: the group has undelivered entries, or the request is for pending entries, which replies
-    /// even if there are none.
+    /// Whether the command can reply: the group has undelivered or claimable entries, or the request is for pending entries,
+    /// which replies even if there are none.
     private static func canReply(_ execution: Execution, _ request: StreamReadRequest, group: Int) -> Bool {
         for index in 0..<request.streams {
             guard case .undelivered = request.start(index),
@@ -133,6 +135,11 @@ extension StreamCommands {
                 let group = value.group(execution.arguments[group])
             else { return true }
             if let newest = value.entries.lastID, newest > group.lastID { return true }
+            if let idleMin = request.idleMin,
+                value.firstClaimTime(in: group, idleMin: idleMin) ?? .max <= execution.nowMilliseconds
+            {
+                return true
+            }
         }
         return false
     }
@@ -154,6 +161,10 @@ extension StreamCommands {
                     first = id
                     return false
                 }
+            } else if let idleMin = request.idleMin, let (id, pending) = value.firstClaimable(in: group),
+                pending.claimTime(idleMin: idleMin) <= execution.nowMilliseconds
+            {
+                first = id
             }
             guard let first else { continue }
             value.entries.forEach(from: first) { entry in
@@ -165,10 +176,18 @@ extension StreamCommands {
     }
 
     /// Adds an entry to XREADGROUP's reply, and returns its estimated size.
-    private static func append(_ entry: StreamEntry, _ execution: Execution) -> Int {
+    ///
+    /// - Parameter claim: what follows each entry with CLAIM.
+    private static func append(_ entry: StreamEntry, claim: (idle: Int64, deliveries: Int64)? = nil, _ execution: Execution)
+        -> Int
+    {
         let bytes: Int = estimatedBytes(of: entry)
         execution.countReply(bytes: bytes)
-        execution.reply.streamEntry(entry)
+        execution.reply.streamEntry(entry, following: claim == nil ? 0 : 2)
+        if let claim {
+            execution.reply.integer(claim.idle)
+            execution.reply.integer(claim.deliveries)
+        }
         return bytes
     }
 
@@ -233,24 +252,43 @@ extension StreamCommands {
         group.consumer(named: name).map { $0.seenTime > execution.observedTime.milliseconds - 1_000 } ?? false
     }
 
-    /// Replies with the group's undelivered entries, and makes them pending for the consumer.
+    /// Replies with the entries that the request claims and then with the undelivered ones, and makes them pending for the consumer.
+    /// Returns false without a reply if there are none.
     private static func deliver(
-        _ value: StreamValue, _ group: StreamGroup, _ consumer: inout StreamConsumer, _ request: StreamReadRequest,
-        _ execution: Execution
-    ) {
+        _ key: ByteView, _ value: StreamValue, _ group: StreamGroup, _ consumer: inout StreamConsumer,
+        _ request: StreamReadRequest, _ execution: Execution
+    ) -> Bool {
         let (reply, now) = (execution.reply, execution.nowMilliseconds)
+        var hasClaims: Bool = false
+        if let idleMin = request.idleMin {
+            value.prepareClaimIndex(of: group)
+            hasClaims = value.firstClaimTime(in: group, idleMin: idleMin) ?? .max <= now
+        }
+        if !hasClaims && !hasEntries(value, after: group.lastID) { return false }
+        beginStream(key, reply)
         let begun = reply.beginArray()
-        var written = 0
-        guard let first = group.lastID.next else { return reply.end(begun, count: 0) }
-        var bytes: Int = 0
+        var (written, bytes): (Int, Int) = (0, 0)
+        defer { reply.end(begun, count: written) }
         let bytesMax: Int = min(execution.deliveryBytesMax, execution.replyBytesRemaining)
+        if hasClaims, let idleMin = request.idleMin {
+            value.forEachClaimable(in: group, idleMin: idleMin, now: now) { entry, old in
+                bytes += append(entry, claim: (max(now &- old.shownTime, 0), old.deliveryCount), execution)
+                let count: Int64 = execution.nextDeliveryCount(after: old.deliveryCount)
+                group.put(entry.id, StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: count), old: old)
+                written += 1
+                return written < request.count && bytes < bytesMax
+            }
+            consumer.activeTime = now
+            if written == request.count || bytes >= bytesMax { return true }
+        }
+        guard let first = group.lastID.next else { return true }
         value.entries.forEach(from: first) { entry in
             if execution.isFirstReleaseEntry {
                 FirstReleaseRules.advance(group, to: entry.id, in: value)
             } else {
                 value.advance(group, to: entry.id)
             }
-            bytes += append(entry, execution)
+            bytes += append(entry, claim: request.idleMin == nil ? nil : (0, 0), execution)
             if !request.needsNoAcknowledgement {
                 let pending = StreamPending(consumer: consumer.number, deliveryTime: now, deliveryCount: 1)
                 group.put(entry.id, pending, old: group.pending(entry.id))
@@ -260,7 +298,7 @@ extension StreamCommands {
             written += 1
             return written < request.count && bytes < bytesMax
         }
-        reply.end(begun, count: written)
+        return true
     }
 
     /// Replies with the consumer's pending entries, and counts a delivery for each. An entry that was deleted from the stream has
@@ -281,7 +319,8 @@ extension StreamCommands {
                 bytes += append(entry, execution)
                 if let old = group.pending(id) {
                     let new = StreamPending(
-                        consumer: old.consumer, deliveryTime: now, deliveryCount: old.deliveryCount &+ 1)
+                        consumer: old.consumer, deliveryTime: now,
+                        deliveryCount: execution.nextDeliveryCount(after: old.deliveryCount))
                     group.put(id, new, old: old)
                 }
             } else {

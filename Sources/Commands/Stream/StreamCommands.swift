@@ -9,8 +9,10 @@ extension ReplyWriter {
     func streamID(_ id: StreamID) { id.withText { bulk($0) } }
 
     /// Writes an entry: its ID, then its fields and values.
-    func streamEntry(_ entry: StreamEntry) {
-        array(2)
+    ///
+    /// - Parameter following: how many elements the caller adds.
+    func streamEntry(_ entry: StreamEntry, following: Int = 0) {
+        array(2 + following)
         streamID(entry.id)
         array(2 * entry.fieldCount)
         entry.forEachField { field, value in
@@ -76,6 +78,17 @@ extension Execution {
         return nil
     }
 
+    func nextDeliveryCount(after count: Int64) -> Int64 {
+        count == .max && clusterVersion >= .streamsOfRedis88 ? count : count &+ 1
+    }
+
+    /// An empty stream with the cluster's settings.
+    func makeStream() -> StreamValue {
+        let stream: StreamValue = StreamValue()
+        if producerDefaults != StreamProducers.Summary() { stream.setProducerSummary(producerDefaults) }
+        return stream
+    }
+
     /// Stores a new stream, or records the change of an existing one.
     @inline(__always)
     func store(_ value: StreamValue, isNew: Bool, at key: ByteView) {
@@ -86,14 +99,15 @@ extension Execution {
 enum StreamCommands {
     static let definitions: [CommandDefinition] = .sorted(
         basicDefinitions, claimDefinitions, deleteDefinitions, groupDefinitions, infoDefinitions, pendingDefinitions,
-        rangeDefinitions,
-        readDefinitions)
+        producerDefinitions, rangeDefinitions, readDefinitions)
 
     private static let trimming = "(MAXLEN | MINID) [= | ~] threshold [LIMIT count:i]"
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(
-            "xadd", "key:k [NOMKSTREAM] \(StreamReferencePolicy.syntax) [\(trimming)] (* | id) (field value)...",
+            "xadd",
+            "key:k [NOMKSTREAM] \(StreamReferencePolicy.syntax) [IDMPAUTO pid | IDMP (pid iid)] [\(trimming)] (* | id) "
+                + "(field value)...",
             arity: -5, [.write, .denyOOM, .fast], [.stream], keys: [.key(1, [.readWrite, .update])], group: .stream,
             since: "5.0.0",
             complexity: "O(1) to add, O(N) for N entries trimmed",
@@ -148,14 +162,22 @@ enum StreamCommands {
         case .value(let found): value = found
         case .absent:
             if options.makesNoStream { return execution.reply.null() }
-            value = StreamValue()
+            value = execution.makeStream()
             isNew = true
         }
+        let name: [UInt8]? = options.producer == nil ? nil : idempotentID(options, execution)
+        if let name, answersRepeat(of: name, options, value, execution) { return }
         guard let id = nextID(options.id, after: value.position.lastID, execution) else { return }
         if isTooLarge(arguments, from: first) { return execution.reply.error("ERR Elements are too large to be stored") }
         value.append(id, arguments, from: first, limits: execution.limits)
         let trimmed: Int = options.trim(value, execution)
+        if value.producers != nil { value.removeExpiredIDs(now: execution.nowMilliseconds) }
         execution.store(value, isNew: isNew, at: key)
+        if let name, let producer = options.producer {
+            name.withView {
+                remember(StreamProducers.Record(producer: arguments[producer], name: $0, id: id), in: value, execution)
+            }
+        }
         execution.notify(.stream, "xadd", key)
         if trimmed > 0 { execution.notify(.stream, "xtrim", key) }
         execution.reply.streamID(id)
@@ -202,6 +224,7 @@ enum StreamCommands {
         guard case .value(let value) = execution.found(found, { $0.integer(0) }) else { return }
         let removed = options.trim(value, execution)
         if removed > 0 {
+            if value.producers != nil { value.removeExpiredIDs(now: execution.nowMilliseconds) }
             execution.changed(value, at: key)
             execution.notify(.stream, "xtrim", key)
         }

@@ -21,6 +21,8 @@ struct StreamReadRequest {
     var timeout: Int64 = 0
     /// NOACK: delivered entries don't become pending.
     var needsNoAcknowledgement = false
+    /// CLAIM: pending entries that have been idle for this many milliseconds come before the new ones.
+    var idleMin: Int64?
     /// Index of the group's name (the consumer's is after it); nil for XREAD.
     var group: Int?
     /// Index of the first key.
@@ -101,12 +103,31 @@ struct StreamReadRequest {
                     return false
                 }
                 needsNoAcknowledgement = true
+            } else if more > 0 && word.equalsIgnoringCase("claim") && execution.clusterVersion >= .streamsOfRedis88 {
+                guard parseClaim(execution, index + 1, inGroup: inGroup) else { return false }
+                index += 1
             } else {
                 execution.syntaxError()
                 return false
             }
             index += 1
         }
+        return true
+    }
+
+    private mutating func parseClaim(_ execution: Execution, _ index: Int, inGroup: Bool) -> Bool {
+        if !inGroup {
+            execution.reply.error("ERR The CLAIM option is only supported by XREADGROUP. You called XREAD instead.")
+            return false
+        }
+        guard let idle = execution.streamInteger(index, error: "ERR min-idle-time is not an integer or out of range") else {
+            return false
+        }
+        if idle < 0 {
+            execution.reply.error("ERR min-idle-time must be a positive integer")
+            return false
+        }
+        idleMin = idle
         return true
     }
 

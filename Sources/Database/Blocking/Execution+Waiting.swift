@@ -104,6 +104,7 @@ extension Execution {
         let expiryTime = blockRequest.timeout == 0 ? nil : nowMilliseconds + blockRequest.timeout
         setSystemKey(.waiter, sequenceKey(sequence), value.view, expiryTime: expiryTime)
         index(sequence: sequence, value.view, expiryTime: expiryTime)
+        if let waiter = waiters[sequence], waiter.group?.idleMin != nil { waiter.lines.forEach(setClaimTimer) }
         blocking.block()
     }
 
@@ -174,6 +175,7 @@ extension Execution {
             }
             walk.advance(in: queue, after: sequence)
         }
+        if line.claimers > 0 { setClaimTimer(of: line) }
     }
 
     /// Retries a blocked command. Returns false if it stays blocked.
@@ -258,6 +260,7 @@ extension Execution {
     func removeWaiter(_ waiter: Waiter) {
         waiters.remove(waiter)
         removeSystemKey(.waiter, sequenceKey(waiter.sequence))
+        removeClaimTimers(after: waiter)
     }
 
     /// Called after a blocked command's system key has expired: the command timed out.
@@ -266,6 +269,7 @@ extension Execution {
             unreachable("a client to unblock is registered as blocked")
         }
         waiters.remove(waiter)
+        removeClaimTimers(after: waiter)
         answer(waiter) { $0.nullArray() }
         observersChanged()
     }
@@ -297,17 +301,20 @@ extension StateMachine {
 }
 
 extension Execution {
-    /// Extracts the group name from a valid XREADGROUP command whose keys start at index `keys`.
-    private static func group(in arguments: Arguments, before keys: Int) -> [UInt8]? {
-        var (index, group) = (1, [UInt8]?.none)
+    /// Extracts the options of a valid XREADGROUP command whose keys start at index `keys`.
+    private static func group(in arguments: Arguments, before keys: Int) -> GroupRead? {
+        var (index, group, idleMin): (Int, [UInt8]?, Int64?) = (1, nil, nil)
         while index < keys - 1 {
             if arguments[index].equalsIgnoringCase("group") {
                 group = arguments[index + 1].array
                 index += 3
             } else {
+                if arguments[index].equalsIgnoringCase("claim") {
+                    idleMin = parseInteger(arguments[index + 1]).map { max($0, 0) }
+                }
                 index += arguments[index].equalsIgnoringCase("noack") ? 1 : 2
             }
         }
-        return group
+        return group.map { GroupRead(name: $0, idleMin: idleMin) }
     }
 }

@@ -2,6 +2,18 @@ import Base
 import RESP
 import Structures
 
+/// The options of XREADGROUP that decide whether a stream has entries for it.
+package struct GroupRead: Hashable {
+    package let name: [UInt8]
+    /// The argument of CLAIM.
+    package let idleMin: Int64?
+
+    package init(name: [UInt8], idleMin: Int64?) {
+        self.name = name
+        self.idleMin = idleMin
+    }
+}
+
 /// A blocked command. Its arguments are stored only in its system key.
 package final class Waiter {
     /// Gives the arrival order of all waiters, and is the name of the waiter's system key.
@@ -16,8 +28,8 @@ package final class Waiter {
     let type: ValueType
     /// Whether the command is also retried, and then fails, when a key is deleted or changes type (XREADGROUP).
     let unblocksOnDelete: Bool
-    /// The consumer group of an XREADGROUP.
-    let group: [UInt8]?
+    /// What an XREADGROUP reads.
+    let group: GroupRead?
     /// The KV.ONCE id without its slot, if the command has one.
     let once: OnceID?
     /// The first key of such a command. Its slot is not kept, because the rules may change while the command is blocked.
@@ -29,7 +41,7 @@ package final class Waiter {
     /// The wait lists that it belongs to, one per key.
     var lines: [KeyWaitList] = []
 
-    init(_ head: WaiterHeader, group: [UInt8]?, sequence: UInt64, expiryTime: Int64?, byteCount: Int) {
+    init(_ head: WaiterHeader, group: GroupRead?, sequence: UInt64, expiryTime: Int64?, byteCount: Int) {
         self.sequence = sequence
         client = head.client
         item = head.item

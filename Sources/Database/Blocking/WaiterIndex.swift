@@ -3,26 +3,28 @@ import Structures
 
 /// The clients blocked on one key for one value type, in arrival order.
 ///
-/// XREADGROUP clients have one queue per consumer group. If a group has nothing for its first waiter, it has nothing for the
+/// XREADGROUP clients have one queue per `GroupRead`. If a group has nothing for its first waiter, it has nothing for the
 /// others. So with thousands of blocked readers, an XADD pays only for those that get the entry.
 final class KeyWaitList {
     /// A queue of waiters that compete for the same data in the key.
     final class Queue {
-        /// The consumer group; nil for waiters other than XREADGROUP.
-        let group: [UInt8]?
+        /// Nil for waiters other than XREADGROUP.
+        let group: GroupRead?
         /// The waiters' sequence numbers, ascending.
         fileprivate(set) var sequences: OrderedSet<UInt64> = OrderedSet()
 
-        fileprivate init(group: [UInt8]?) { self.group = group }
+        fileprivate init(group: GroupRead?) { self.group = group }
     }
 
     let database: Int
     let key: [UInt8]
     let type: ValueType
     /// The non-empty queues.
-    fileprivate var queues: [[UInt8]?: Queue] = [:]
+    fileprivate var queues: [GroupRead?: Queue] = [:]
     /// The number of waiters, including those of absent nodes.
     fileprivate var members = 0
+    /// How many of them have the option CLAIM.
+    fileprivate(set) var claimers: Int = 0
     /// The sequence number of the waiter added last. It detects a command that names a key twice.
     fileprivate var lastAdded: UInt64?
     /// The key has changed since its waiters were last tried.
@@ -36,6 +38,9 @@ final class KeyWaitList {
 
     fileprivate var isEmpty: Bool { queues.isEmpty }
     fileprivate var firstSequence: UInt64 { queues.values.reduce(.max) { min($0, $1.sequences.first ?? .max) } }
+
+    /// What the queued XREADGROUP clients read, in no particular order.
+    var groupReads: [GroupRead] { queues.keys.compactMap { $0 } }
 
     /// The sequence numbers of all queued waiters, ascending.
     fileprivate var sequences: [UInt64] { queues.values.flatMap(\.sequences).ordered() }
@@ -169,6 +174,7 @@ package final class WaiterIndex {
             line.lastAdded = waiter.sequence
             waiter.lines.append(line)
             line.members += 1
+            if waiter.group?.idleMin != nil { line.claimers += 1 }
         }
         if !absent.contains(waiter.client.owner) { enqueueWaiter(waiter) }
     }
@@ -178,6 +184,7 @@ package final class WaiterIndex {
         leave(waiter)
         for line in waiter.lines {
             line.members -= 1
+            if waiter.group?.idleMin != nil { line.claimers -= 1 }
             if line.members == 0 { drop(line) }
         }
         waiters[waiter.sequence] = nil
@@ -237,6 +244,14 @@ package final class WaiterIndex {
         // They are stored in the order of their creation, which a state file does not keep.
         if found.count > 1 && version >= .historyIndependence { found = found.ordered { $0.firstSequence < $1.firstSequence } }
         for line in found where line.database == database && line.key.withView({ $0.equals(key) }) { markReady(line) }
+    }
+
+    /// The same for a change of a stream's pending entries, which concerns only the waiters with CLAIM.
+    func pendingEntriesChanged(_ key: ByteView, _ database: Int) {
+        for line in lines[hash(key, database)] ?? []
+        where line.claimers > 0 && line.database == database && line.key.withView({ $0.equals(key) }) {
+            markReady(line)
+        }
     }
 
     /// Notes that all keys of a database may have changed.

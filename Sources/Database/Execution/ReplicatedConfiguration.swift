@@ -12,6 +12,7 @@ import Structures
     private(set) var reads: ReadParameters = ReadParameters()
     private(set) var crossShard: CrossShardParameters = CrossShardParameters()
     private(set) var once: OnceParameters = OnceParameters()
+    private(set) var producers: StreamProducers.Summary = StreamProducers.Summary()
     private(set) var rules: PlacementRules = PlacementRules()
     /// Whether the end of an entry removes expired keys (DEBUG SET-ACTIVE-EXPIRE).
     package private(set) var removesExpiredKeys: Bool = true
@@ -35,6 +36,7 @@ import Structures
         (collections, notified, scripts, reads) = (values.collections, values.notified, values.scripts, values.reads)
         crossShard = values.crossShard
         once = values.once
+        producers = values.producers
     }
 
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }
@@ -60,6 +62,8 @@ extension Execution {
     @inline(__always) package var table: CommandTable { configuration.table }
     /// The sizes at which collections leave their compact encoding.
     @inlinable @inline(__always) package var limits: CollectionLimits { configuration.collections }
+    /// The settings for idempotent ids that a new stream gets.
+    package var producerDefaults: StreamProducers.Summary { configuration.producers }
     /// `notify-keyspace-events`.
     @inlinable @inline(__always) package var notified: KeyspaceEventKinds { configuration.notified }
     @inline(__always) package var scriptLimits: ScriptLimits { configuration.scripts }

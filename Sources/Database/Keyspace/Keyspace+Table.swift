@@ -54,10 +54,12 @@ extension Keyspace {
     func subtractBytes(of entry: StoredKey) {
         addCollectionBytes(-entry.collectionBytes, of: entry)
         entry.object?._withUnsafeGuaranteedRef { $0.accountedBytes = 0 }
+        if entry.type == .stream { newerStreams.remove(unsafeDowncast(entry.collection, to: StreamValue.self)) }
     }
 
     /// Adds the collection of a moved or loaded key to the accounted memory.
     func accountMoved(_ entry: StoredKey) {
+        if entry.type == .stream { newerStreams.count(unsafeDowncast(entry.collection, to: StreamValue.self)) }
         if let value = entry.object?.takeUnretainedValue() {
             account(value, of: entry, bytes: value.collection.memoryBytes)
         } else {
@@ -202,6 +204,7 @@ extension Keyspace {
         heap = ExpiryHeap()
         if let fieldExpiries { lazyFreeQueue.enqueueForFreeing(fieldExpiries) }
         fieldExpiries = nil
+        newerStreams = NewerStreams()
     }
 
     /// Checks table, counts and heap against each other; for tests. Slow.

@@ -142,6 +142,7 @@ extension Keyspace {
         place(entry, location, slot, hash, expiryTime: newExpiryTime, stamp, isOldHeld: isHeld)
         account(value, of: entry, bytes: value.memoryBytes)
         if type == .hash { fieldExpiriesChanged(entry) }
+        if type == .stream { newerStreams.count(unsafeDowncast(value, to: StreamValue.self)) }
     }
 
     /// The in-place case of `mutableString(_:byteCount:stamp:)`. Nil if the capacity is too small, or if an open view needs the
@@ -322,6 +323,7 @@ extension Keyspace {
         if entry.version <= viewVersion { openViews.changed(entry, in: self) }
         let stream = unsafeDowncast(value, to: StreamValue.self)
         stream.metadataVersion = stamp.version
+        newerStreams.count(stream)
         account(stream, of: entry, bytes: stream.memoryBytes)
     }
 

@@ -25,6 +25,7 @@ package final class Keyspace {
     var heap = ExpiryHeap()
     /// The hashes with field TTLs, by earliest field expiry; nil until the first one is added.
     var fieldExpiries: SortedSetValue?
+    var newerStreams: NewerStreams = NewerStreams()
     /// `1 << directoryDepth` words. Each has a subtable's address, with the subtable's depth in the upper 16 bits.
     var directory: UnsafeMutablePointer<UInt64>
     /// Bits of the hash that index the directory.

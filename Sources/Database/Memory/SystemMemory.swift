@@ -12,7 +12,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
         case .outbox: self = .outboxes
         case .subscription, .subscriberName: self = .subscriptions
         case .departure: self = .positions
-        case .waiter: self = .blockedCommands
+        case .waiter, .claimTimer: self = .blockedCommands
         case .watch: self = .watches
         case .script: self = .scripts
         case .parkedCommand, .share, .transaction, .skippedKey, .messagePart, .outgoingValue: self = .transactions

@@ -13,6 +13,12 @@ package enum DumpPayload {
         buffer.append(integer: CRC64.checksum(buffer.view.dropFirst(start)))
     }
 
+    /// Appends the footer to a value that `RDBEncoder` has written, with the lowest version that has its type.
+    package static func appendFooterForType(to buffer: ByteBuffer) {
+        let type: RDBType? = RDBType(byte: buffer.view[0], version: Int(RDBFormat.versionWrittenMax))
+        appendFooter(to: buffer, version: type?.version ?? RDBFormat.versionWritten)
+    }
+
     /// Splits a payload into its body (type and value) and its version; nil if the checksum is wrong or the version is unknown.
     package static func open(_ payload: ByteView) -> (body: ByteView, version: UInt16)? {
         guard payload.count >= footerBytes else { return nil }

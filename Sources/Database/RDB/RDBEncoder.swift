@@ -5,20 +5,21 @@ import Structures
 /// the seed, so it is the same on every node.
 package struct RDBEncoder {
     let writer: RDBWriter
-    let keepsFieldExpiries: Bool
+    let versionMax: UInt16
     /// A value that is written in slices ends each one at this size of the buffer. It has a plain encoding, which needs only a count
     /// before the elements. Nil for a value that is written at once.
     let limit: Int?
 
     /// An encoder that appends to `buffer`.
     ///
-    /// - Parameter keepsFieldExpiries: whether to write hash field TTLs, which only Redis 7.4 and later can read.
-    package init(_ buffer: ByteBuffer, keepsFieldExpiries: Bool = true, limit: Int? = nil) {
+    /// - Parameter versionMax: it leaves out what needs a later RDB version: hash field TTLs, idempotent ids, or that entries are released.
+    package init(_ buffer: ByteBuffer, versionMax: UInt16 = RDBFormat.versionWrittenMax, limit: Int? = nil) {
         writer = RDBWriter(buffer)
-        self.keepsFieldExpiries = keepsFieldExpiries
+        self.versionMax = versionMax
         self.limit = limit
     }
 
+    var keepsFieldExpiries: Bool { versionMax >= RDBFormat.versionWithFieldExpiries }
     var isWhole: Bool { limit == nil }
     var isFull: Bool { writer.buffer.count >= limit ?? .max }
 
@@ -56,6 +57,8 @@ struct RDBCursor {
     var rank: Int = 0
     /// The number of consumer groups encoded so far; nil before the stream's position is written.
     var groups: Int?
+    /// The same for its idempotent ids.
+    var idempotentIDs: Int?
     var text: JSONTextSlices?
 
     /// Continues a string until it is complete (returns true) or `output` has `limit` bytes.

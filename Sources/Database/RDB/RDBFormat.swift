@@ -17,6 +17,8 @@ package enum RDBFormat {
     /// The version of a value with hash field TTLs: that of Redis 7.4. Older servers reject it instead of silently dropping the
     /// TTLs.
     package static let versionWithFieldExpiries: UInt16 = 12
+    /// The version of a stream with released entries, that of Redis 8.8. Idempotent ids need 13.
+    package static let versionWrittenMax: UInt16 = 14
     /// The RDB versions that Coracle reads: those of Redis up to 8.12, and of Valkey up to 8.
     package static let versions = 1...17
     /// The versions of Valkey 9, whose format diverges from Redis's.
@@ -60,6 +62,8 @@ package enum RDBError: Error, Equatable, Sendable {
     case tooLarge
     /// A stream's parts contradict one another.
     case invalidStream
+    /// A producer or one of its idempotent ids exceeds `StreamProducers.nameBytesMax`.
+    case longIdempotentID
     /// A hash field's expiry time is out of range.
     case invalidExpiryTime
     /// A hash refers to a missing template, or has the wrong number of values for it.
@@ -82,6 +86,7 @@ package enum RDBError: Error, Equatable, Sendable {
         case .unsupportedType(let type): "value type \(type) is not supported"
         case .tooLarge: "a string is longer than 512 MiB, or compressed strings expand beyond that limit"
         case .invalidStream: "a stream is inconsistent"
+        case .longIdempotentID: "a stream's producer ID or idempotent ID is longer than 4096 bytes"
         case .invalidExpiryTime: "a hash field's expiry time is out of range"
         case .invalidTemplate: "a hash's field template is missing or does not match its values"
         case .invalidJSON(let problem): "a JSON document can't be read: \(problem)"

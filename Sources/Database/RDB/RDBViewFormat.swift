@@ -5,7 +5,7 @@ import Structures
 ///
 /// The view decides which key comes when, and this type writes it. Of the system keys, only function libraries are written.
 package final class RDBViewFormat {
-    /// The file's RDB version: 10, or 12 if it contains hash field TTLs.
+    /// The file's RDB version: the lowest from 10 on that can store its values.
     package let version: UInt16
     private let head: ByteBuffer = ByteBuffer()
     private let scratch: ByteBuffer = ByteBuffer()
@@ -13,9 +13,9 @@ package final class RDBViewFormat {
 
     /// Call it between log entries, directly before the view opens.
     ///
-    /// - Parameter keepsFieldExpiries: false drops hash field TTLs, which Redis 7.2 and Valkey can't read.
+    /// - Parameter keepsFieldExpiries: false gives version 10, which drops what Redis 7.2 and Valkey can't read.
     package init(of machine: StateMachine, auxiliaryFields: [(name: String, value: String)], keepsFieldExpiries: Bool) {
-        version = keepsFieldExpiries && machine.hasFieldExpiries ? RDBFormat.versionWithFieldExpiries : RDBFormat.versionWritten
+        version = keepsFieldExpiries ? machine.rdbVersion : RDBFormat.versionWritten
         let writer = RDBFileWriter(auxiliaryFields: auxiliaryFields, version: version)
         if machine.execution.scripting.cache.libraryCount > 0 {
             machine.execution.forEachSystemKey(.script) { key, source, _ in
@@ -59,7 +59,7 @@ package final class RDBViewFormat {
             return check(isDone == true, "a small value is encoded at once")
         }
         scratch.truncate(to: 0)
-        if let value { RDBEncoder(scratch).append(value) } else { RDBEncoder(scratch).append(entry) }
+        if let value { RDBEncoder(scratch, versionMax: version).append(value) } else { RDBEncoder(scratch).append(entry) }
         appendName(of: entry, type: scratch.view[0], output)
         output.append(scratch.view.dropFirst(1))
     }
@@ -67,7 +67,7 @@ package final class RDBViewFormat {
     /// Appends what precedes a large value, and returns the value's encoder; nil for a key that the file leaves out.
     func begin(_ entry: StoredKey, _ value: CollectionValue?, _ database: Int, _ output: ByteBuffer) -> RDBCursor? {
         if database >= Execution.databases { return nil }
-        let encoder = RDBEncoder(output, keepsFieldExpiries: version == RDBFormat.versionWithFieldExpiries, limit: .max)
+        let encoder = RDBEncoder(output, versionMax: version, limit: .max)
         let slices = RDBCursor(type: value?.coding.rdbType(for: encoder) ?? .string)
         appendName(of: entry, type: slices.type.byte, output)
         return slices
@@ -86,6 +86,12 @@ package final class RDBViewFormat {
 extension StateMachine {
     /// Whether any hash has a field with a TTL.
     package var hasFieldExpiries: Bool { execution.databases.contains { $0.nextFieldExpiryTime != nil } }
+
+    /// The lowest RDB version that can store all values.
+    package var rdbVersion: UInt16 {
+        let least: UInt16 = hasFieldExpiries ? RDBFormat.versionWithFieldExpiries : RDBFormat.versionWritten
+        return execution.databases.reduce(least) { max($0, $1.newerStreams.rdbVersion) }
+    }
 
     /// Like `openView`, for a view that encodes an RDB file.
     package func openView(as format: RDBViewFormat) -> StateView? {

@@ -69,6 +69,9 @@ enum StateForm {
     static let integers: UInt8 = 2
     /// Added to the form of a hash whose fields have TTLs.
     static let fieldExpiries: UInt8 = 2
+    /// Added to the form of a stream with `StreamProducers`, and of one with released entries. Since cluster version 7.
+    static let producers: UInt8 = 1
+    static let releasedEntries: UInt8 = 2
 
     /// The highest valid form for a type.
     static func last(of type: ValueType) -> UInt8 { type.coding?.lastStateForm ?? integer }

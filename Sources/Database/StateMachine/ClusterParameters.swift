@@ -16,6 +16,8 @@ package struct ClusterParameter: Sendable {
         package var reads: ReadParameters = ReadParameters()
         package var crossShard: CrossShardParameters = CrossShardParameters()
         package var once: OnceParameters = OnceParameters()
+        /// The settings of new streams.
+        package var producers: StreamProducers.Summary = StreamProducers.Summary()
         var budget: MemoryBudget = MemoryBudget()
 
         var serialized: [Serialized] {
@@ -79,7 +81,16 @@ package struct ClusterParameter: Sendable {
 
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
-        + ReadParameters.parameters + CrossShardParameters.parameters + OnceParameters.parameters
+        + ReadParameters.parameters + CrossShardParameters.parameters + OnceParameters.parameters + producers
+
+    private static let producers: [ClusterParameter] = [
+        ClusterParameter(name: "stream-idmp-duration", range: StreamProducers.Summary.secondsRange, version: .streamsOfRedis88) {
+            access(&$0.producers.seconds, $1)
+        },
+        ClusterParameter(name: "stream-idmp-maxsize", range: StreamProducers.Summary.idsRange, version: .streamsOfRedis88) {
+            access(&$0.producers.idsMax, $1)
+        },
+    ]
 
     /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
@@ -121,7 +132,8 @@ extension Execution {
     package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
             collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
-            memory: memory, reads: configuration.reads, crossShard: crossShard, once: configuration.once, budget: budget)
+            memory: memory, reads: configuration.reads, crossShard: crossShard, once: configuration.once,
+            producers: configuration.producers, budget: budget)
     }
 
     /// Sets the parameters and applies the side effects of the change. Ignores `values.budget`, which only the leader's internal

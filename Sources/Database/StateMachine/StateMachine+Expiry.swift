@@ -38,7 +38,8 @@ extension StateMachine {
             // A timeout may be behind any number of overdue system keys.
             if execution.system.nextExpiryTime ?? .max <= time.milliseconds { return time }
             _ = execution.system.heap.countDue(by: limit.milliseconds) { entry in
-                if entry.key[0] == SystemKeyKind.waiter.rawValue { next = min(next, entry.expiryField) }
+                let kind: SystemKeyKind? = SystemKeyKind(rawValue: entry.key[0])
+                if kind == .waiter || kind == .claimTimer { next = min(next, entry.expiryField) }
                 return false
             }
         }

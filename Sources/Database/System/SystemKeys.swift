@@ -80,6 +80,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case unconfirmedReplies = 44
     /// The pinned prefixes under which a shard has keys with other tags (`StrayKeys`). Since cluster version 7.
     case strayKeys = 45
+    /// When a blocked XREADGROUP can next claim an entry of a stream. Since cluster version 7.
+    case claimTimer = 46
     /// Why a shard serves no clients (`RepairState`).
     case shardRepair = 48
 }

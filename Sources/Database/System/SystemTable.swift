@@ -60,6 +60,7 @@ enum SystemTables {
         VolatileChannelSystemTable.self,
         AbsentNodeSystemTable.self,
         WaiterSystemTable.self,
+        ClaimTimerSystemTable.self,
         PendingDeliverySystemTable.self,
         WatchSystemTable.self,
         OnceSystemTable.self,

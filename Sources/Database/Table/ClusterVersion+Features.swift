@@ -137,6 +137,8 @@ extension ClusterVersion {
     @inlinable package static var movingRuleChanges: Self { seventh }
     /// In a transaction across shards, TIME is the time of the execution and not of the lock.
     @inlinable package static var currentTimeInShares: Self { seventh }
+    /// XREADGROUP CLAIM, XNACK and idempotent XADD, with their state. Delivery counts stop at the largest integer.
+    @inlinable package static var streamsOfRedis88: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }

@@ -111,7 +111,8 @@ final class CrossShardCommands {
         let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
         let hasOptions: Bool = !isOldFormat && replica.clusterVersion >= .transactionOptions
         // The limits depend on the shards, which only the plan tells.
-        var options: TransactionOptions = TransactionOptions(workBytes: 0, home: home)
+        var options: TransactionOptions = TransactionOptions(
+            workBytes: 0, home: home, allowsFragments: replica.clusterVersion >= .streamsOfRedis88)
         options.copiesElements = request.copiesElements
         sender.encode(request, limit: nil, options: hasOptions ? options : nil, into: arguments)
         let decoded: TransactionRequest = decode(arguments)
@@ -132,7 +133,7 @@ final class CrossShardCommands {
             request.copiesElements = false
             return transact(command, request, scripts: scripts, for: connection)
         }
-        let allowsFragments: Bool = takesFragments && plan.hasGatheredCommands
+        let allowsFragments: Bool = takesFragments && (plan.hasGatheredCommands || plan.hasClaims)
         if home == nil && plan.hasGatheredCommands {
             let resume: (ShardID, ClientConnection) -> Void = { [unowned self] in
                 transact(command, request, scripts: scripts, at: $0, for: $1)

@@ -23,9 +23,13 @@ import RESP
     @usableFromInline package private(set) var entries: StreamTree
     @usableFromInline package private(set) var groups: StreamGroupTree
     package private(set) var position = Position()
+    /// Nil while the stream has the default settings and has never had an idempotent id.
+    package internal(set) var producers: StreamProducers?
     /// The change counter when the groups last changed, for open views. Group changes don't update the key's version. Not
     /// replicated.
     package var metadataVersion: UInt64 = 0
+    /// The RDB version under which its keyspace has counted it; 0 for none. Not replicated.
+    package var countedRDBVersion: UInt16 = 0
 
     /// An empty stream.
     package init() {
@@ -46,6 +50,7 @@ import RESP
         entries = other.entries.shared()
         groups = other.groups.shared()
         position = other.position
+        producers = other.producers.map { StreamProducers(copying: $0) }
         super.init(.stream, page: .none)
     }
 
@@ -70,16 +75,16 @@ import RESP
 
     package var isBarePage: Bool { false }
 
-    package var elementsToFree: Int { entries.count + groups.elements + groups.count }
+    package var elementsToFree: Int { entries.count + groups.elements + groups.count + (producers?.count ?? 0) }
 
-    package var memoryBytes: Int { 160 + entries.bytes + entries.nodeCount * 28 + groups.bytes }
+    package var memoryBytes: Int { 160 + entries.bytes + entries.nodeCount * 28 + groups.bytes + (producers?.bytes ?? 0) }
 
     package var encodingName: StaticString { "stream" }
 
     package func copy() -> CollectionValue { StreamValue(copying: self) }
 
     package func discard(budget: inout Int) -> Bool {
-        entries.discard(budget: &budget) && groups.discard(budget: &budget)
+        entries.discard(budget: &budget) && groups.discard(budget: &budget) && (producers?.discard(budget: &budget) ?? true)
     }
 
     /// The digest covers node boundaries and tombstones, because approximate trimming depends on them.
@@ -87,6 +92,12 @@ import RESP
         var total = positionDigest
         entries.forEachNode { total.append($0, elements: Digest($0.elements, seed: seed)) }
         groups.forEach { total.append($0.digest(seed: seed)) }
+        guard let producers else { return total }
+        total.append(producers.summary)
+        producers.forEach { record in
+            total.append(record, seed: seed)
+            return true
+        }
         return total
     }
 
@@ -103,6 +114,11 @@ import RESP
 
     package func sharesContent(with other: ValueObject) -> Bool {
         guard let other = other as? StreamValue else { return false }
+        if let mine = producers, let theirs = other.producers {
+            if !mine.sharesContent(with: theirs) { return false }
+        } else if producers !== other.producers {
+            return false
+        }
         return entries.tree.root.isSame(other.entries.tree.root) && groups.isSame(as: other.groups) && position == other.position
     }
 
@@ -173,6 +189,7 @@ import RESP
 
     /// Sets the position (XSETID).
     package func setPosition(lastID: StreamID, entriesAdded: UInt64?, maxDeletedID: StreamID?) {
+        if lastID < position.lastID { groups.dropClaimIndexes() }
         position.lastID = lastID
         if let entriesAdded { position.entriesAdded = entriesAdded }
         if let maxDeletedID { position.maxDeletedID = maxDeletedID }
@@ -300,6 +317,9 @@ import RESP
     func _checkInvariants() {
         entries._checkInvariants()
         groups._checkInvariants()
+        groups.forEach(_checkClaimIndex)
+        producers?._checkInvariants()
+        check(producers?.isBlank != true, "a stream has no state for producers unless it needs one")
         check(position.firstID == entries.firstID ?? .zero, "a stream's cached first ID is correct")
         check((entries.lastID ?? .zero) <= position.lastID, "no entry's ID is greater than the last ID")
     }

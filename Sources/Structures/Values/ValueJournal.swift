@@ -25,6 +25,9 @@ import RESP
     func removed(_ id: StreamID, from entries: StreamTree)
     func trimmed(_ count: Int, from entries: StreamTree)
     func removed(group name: ByteView)
+    func changed(_ record: StreamProducers.Record)
+    func removed(_ record: StreamProducers.Record)
+    func reset(producers summary: StreamProducers.Summary)
 
     /// Called before and after a group changes. Returns whether the journal needs the group's changes, which follow.
     @discardableResult func select(_ group: StreamGroup) -> Bool

@@ -54,7 +54,7 @@ struct StreamTranslator {
         } else if shard.slots != nil && (name.equalsIgnoringCase("flushall") || name.equalsIgnoringCase("flushdb")) {
             // Here it would remove the keys of the other shards too.
             return .needsFullSync
-        } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) {
+        } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) && !StreamTranslator.isRepeat(arguments) {
             let target: ImportBatch = transaction ?? batch
             switch try layout.route(arguments) {
             case .one(let number): copy(arguments, to: number, of: target)
@@ -138,27 +138,40 @@ struct StreamTranslator {
             for index in [0, 1, 2, arguments.count - 1] + Array(3..<arguments.count - 1) { writer.argument(arguments[index]) }
             return
         }
-        guard let limit = trimLimit(arguments) else { return writer.command(arguments) }
+        guard let limit = streamOptions(arguments).limit else { return writer.command(arguments) }
         writer.begin(arguments.count - 2)
         for index in 0..<arguments.count where index != limit && index != limit + 1 { writer.argument(arguments[index]) }
     }
 
-    /// The index of LIMIT in XADD or XTRIM. Redis replicates an approximate trim as an exact one but keeps its LIMIT, which
-    /// replicas ignore and which is an error from anyone else.
-    private static func trimLimit(_ arguments: Arguments) -> Int? {
-        guard arguments[0].equalsIgnoringCase("xadd") || arguments[0].equalsIgnoringCase("xtrim") else { return nil }
-        var index: Int = 2
+    /// Redis replicates a repeated idempotent XADD although it has added nothing. Only then does the ID stay `*`.
+    private static func isRepeat(_ arguments: Arguments) -> Bool {
+        let (_, isIdempotent, end): (Int?, Bool, Int) = streamOptions(arguments)
+        return isIdempotent && end < arguments.count && arguments[end].equals(ByteView("*"))
+    }
+
+    /// Parses the options of XADD or XTRIM, which end at index `end`.
+    ///
+    /// `limit` is the index of LIMIT. Redis replicates an approximate trim as an exact one but keeps its LIMIT, which replicas ignore
+    /// and which is an error from anyone else.
+    private static func streamOptions(_ arguments: Arguments) -> (limit: Int?, isIdempotent: Bool, end: Int) {
+        var (limit, isIdempotent, index): (Int?, Bool, Int) = (nil, false, 2)
+        guard arguments[0].equalsIgnoringCase("xadd") || arguments[0].equalsIgnoringCase("xtrim") else { return (nil, false, 0) }
         while index + 1 < arguments.count {
             let word: ByteView = arguments[index]
-            if word.equalsIgnoringCase("limit") { return index }
-            if word.equalsIgnoringCase("maxlen") || word.equalsIgnoringCase("minid") {
-                index += arguments[index + 1].equalsIgnoringCase("=") ? 3 : 2
+            if word.equalsIgnoringCase("limit") {
+                limit = limit ?? index
+                index += 2
+            } else if word.equalsIgnoringCase("maxlen") || word.equalsIgnoringCase("minid") {
+                index += ["=", "~"].contains(where: arguments[index + 1].equalsIgnoringCase) ? 3 : 2
+            } else if word.equalsIgnoringCase("idmp") || word.equalsIgnoringCase("idmpauto") {
+                isIdempotent = true
+                index += word.equalsIgnoringCase("idmp") ? 3 : 2
             } else if ["nomkstream", "keepref", "delref", "acked"].contains(where: word.equalsIgnoringCase) {
                 index += 1
             } else {
-                return nil
+                break
             }
         }
-        return nil
+        return (limit, isIdempotent, index)
     }
 }

@@ -18,7 +18,7 @@ package struct DumpedKey {
 
     package init(payload: [UInt8], expiryTime: Int64?) { (self.payload, self.expiryTime) = (payload, expiryTime) }
 
-    /// Whether two servers have the same key, whatever their encodings. Nil is a missing key.
+    /// Whether the target has in `b` what the source has in `a`, whatever their encodings. Nil is a missing key.
     ///
     /// - Parameters:
     ///   - horizon: keys and hash fields that expire by then count as missing, because either server may have removed them.
@@ -29,8 +29,11 @@ package struct DumpedKey {
         {
             return true
         }
-        let first: Content = a?.content(horizon, comparesFieldTTLs) ?? .absent
-        return first != .unknown && first == b?.content(horizon, comparesFieldTTLs) ?? .absent
+        let (first, settings): (Content, [Int]?) = a?.content(horizon, comparesFieldTTLs) ?? (.absent, nil)
+        let (second, copied): (Content, [Int]?) = b?.content(horizon, comparesFieldTTLs) ?? (.absent, nil)
+        let initial: StreamProducers.Summary = StreamProducers.Summary()
+        return first != .unknown && first == second
+            && (settings == nil || settings == copied ?? [initial.seconds, initial.idsMax])
     }
 
     /// The size with its strings decompressed, and whether it is a stream. Nil if that size is at most `bytes`.
@@ -57,11 +60,11 @@ package struct DumpedKey {
         }
     }
 
-    private func content(_ horizon: Int64, _ comparesFieldTTLs: Bool) -> Content {
-        if let expiryTime, expiryTime <= horizon { return .absent }
+    private func content(_ horizon: Int64, _ comparesFieldTTLs: Bool) -> (Content, producerSettings: [Int]?) {
+        if let expiryTime, expiryTime <= horizon { return (.absent, nil) }
         let copy: ContentDigest.Copy = .restored(horizon: comparesFieldTTLs ? horizon : nil)
-        guard let digest = payload.withView({ ContentDigest(payload: $0, copy) }) else { return .unknown }
-        return digest.isAbsent ? .absent : .value(digest.value, expiryTime: expiryTime)
+        guard let digest = payload.withView({ ContentDigest(payload: $0, copy) }) else { return (.unknown, nil) }
+        return (digest.isAbsent ? .absent : .value(digest.value, expiryTime: expiryTime), digest.producerSettings)
     }
 
     /// For a hash with field TTLs: a payload without them, which every Redis and Valkey accepts, and the TTLs. Otherwise nil.
@@ -76,9 +79,26 @@ package struct DumpedKey {
                 }
             }
             let buffer = ByteBuffer(capacity: payload.count)
-            RDBEncoder(buffer, keepsFieldExpiries: false).append(collection)
+            RDBEncoder(buffer, versionMax: RDBFormat.versionWritten).append(collection)
             DumpPayload.appendFooter(to: buffer)
             return (buffer.view.array, fields)
+        } ?? nil
+    }
+
+    /// For a stream with state that needs a later RDB version: the key without that state. Otherwise nil.
+    package func downgradingStream(to versionMax: UInt16) -> DumpedKey? {
+        let isTooNew: Bool = [RDBType.streamListpacks4, .streamListpacks5].contains {
+            $0.byte == payload.first && $0.version > versionMax
+        }
+        if !isTooNew { return nil }
+        return withValue { value -> DumpedKey? in
+            guard case .collection(let collection) = value, let stream = collection as? StreamValue,
+                stream.rdbType(versionMax: .max).version > versionMax
+            else { return nil }
+            let buffer: ByteBuffer = ByteBuffer(capacity: payload.count)
+            RDBEncoder(buffer, versionMax: versionMax).append(collection)
+            DumpPayload.appendFooterForType(to: buffer)
+            return DumpedKey(payload: buffer.view.array, expiryTime: expiryTime)
         } ?? nil
     }
 

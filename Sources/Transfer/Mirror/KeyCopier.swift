@@ -31,6 +31,8 @@ final class KeyCopier {
     let source: MirrorSide
     let target: MirrorSide
     private let hasFieldTTLs: Bool
+    /// The latest RDB version whose streams the target can store.
+    private let streamVersionMax: UInt16
     /// False for a source without PEXPIRETIME, which came with Redis 7.0.
     private let hasExpiryTimes: Bool
     private let progress: MirrorProgress
@@ -70,6 +72,12 @@ final class KeyCopier {
             hasExpiryTimes = try !link.attempt("PEXPIRETIME", unusedKey).isError
             hasFieldTTLs = true
         }
+        // Valkey has its own RDB types, and lacks XCFGSET.
+        let known: [Bool] =
+            try target.first.attempt("COMMAND", "INFO", "XCFGSET", "XNACK").elements?.map { $0.elements != nil } ?? []
+        let isNewest: Bool = known == [true, true] || known.isEmpty && target.isCoracle
+        let streamType: RDBType = isNewest ? .streamListpacks5 : known.first == true ? .streamListpacks4 : .streamListpacks2
+        streamVersionMax = streamType.version
         // Keeps these reads from affecting eviction, if the user may.
         for link in source.links { try link.attempt("CLIENT", "NO-TOUCH", "ON") }
     }
@@ -319,7 +327,13 @@ final class KeyCopier {
         guard case .bulk(let payload) = value, case .integer(let time) = expiry else {
             throw .fatal("\(link.name) sent an unexpected reply for the value or the expiry time of \(describe(name))")
         }
-        return DumpedKey(payload: payload, expiryTime: time < 0 ? nil : min(time, .max - start) + start)
+        let key: DumpedKey = DumpedKey(payload: payload, expiryTime: time < 0 ? nil : min(time, .max - start) + start)
+        guard side === source, let older = key.downgradingStream(to: streamVersionMax) else { return key }
+        let lost: String = streamVersionMax < RDBType.streamListpacks4.version ? "idempotent ids are left out, and " : ""
+        progress.warnOnce(
+            "\(target.name) can't store all state of streams: \(lost)entries released with XNACK get a consumer with an empty name"
+        )
+        return older
     }
 
     /// Writes the commands that replace one key atomically, and returns their number.

@@ -433,7 +433,8 @@ import Testing
         machine.expect(
             """
             XPENDING six g - + 9 => *2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$3|ann|:1000|:3
-            XPENDING eight g - + 9 => *2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$0||:1000|:3
+            XPENDING eight g - + 9 => *2|*4|$3|1-0|$3|ann|:1000|:1|*4|$3|2-0|$0||:-1|:3
+            XINFO STREAM six => *32|…|idmp-duration|:60|$12|idmp-maxsize|:50|…|iids-added|:9|$15|iids-duplicates|:3|…
             GET k => $1|v
             XAUTOCLAIM eight g bob 0 2 JUSTID => *3|$3|0-0|*1|$3|2-0|*0
             """)

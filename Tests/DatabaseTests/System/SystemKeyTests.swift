@@ -133,6 +133,8 @@ import Testing
         absent.append(.subscriberCount)
         // It needs cluster version 7. `StrayKeyTests` corrupts it.
         absent.append(.strayKeys)
+        // It needs cluster version 7. `StreamClaimTests` corrupts it.
+        absent.append(.claimTimer)
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

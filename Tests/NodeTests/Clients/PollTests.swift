@@ -99,6 +99,15 @@ import Testing
         expectEqual(client("XAUTOCLAIM events g c 1500 0 JUSTID"), "*3 0-0 *1 1-1 *0")
     }
 
+    @Test func aClaimIsAPollUntilAnEntryIsIdleEnough() {
+        let read: String = "XREADGROUP GROUP g c CLAIM 800 STREAMS events >"
+        _ = cluster.call("XGROUP CREATE events g 0", read, on: leader)
+        let client: ShardedClient = poller(read, on: leader)
+        expectEqual(entries { expectEqual(client(read), "*-1") }, 0)
+        cluster.skip(milliseconds: 800)
+        #expect(client(read).fits("*1 *2 events *1 *4 1-1 *2 a 1 :… :1"))
+    }
+
     @Test func aPoolAndAWorkerWithOtherCommandsPollToo() {
         for _ in 0..<2 { _ = cluster.call("RPOP jobs", on: leader) }
         let client: ShardedClient = ShardedClient(cluster, on: leader)

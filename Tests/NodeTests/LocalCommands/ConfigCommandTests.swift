@@ -20,6 +20,7 @@ import Testing
             ("maxmemory-samples", 5, count), ("lfu-log-factor", 10, count), ("lfu-decay-time", 1, count),
             ("read-lease-ms", 100, 0...200), ("read-max-staleness-ms", 1_000, 1...3_600_000),
             ("cross-shard-timeout-ms", 5_000, 10...60_000), ("cross-shard-max-bytes", 8_388_608, 128...33_554_432),
+            ("stream-idmp-duration", 100, 1...86_400), ("stream-idmp-maxsize", 100, 1...10_000),
             ("once-window-seconds", 600, 1...86_400), ("once-max-replies", 0, 0...1_000_000_000),
             ("key-load-delay", 0, signed), ("rdb-key-save-delay", 0, signed),
         ]

@@ -177,7 +177,11 @@ struct RandomCommands {
 
     private mutating func stream() -> [String] {
         let key = self.key("x")
-        switch below(8) {
+        switch below(10) {
+        case 8: return ["XADD", key, "IDMP", "p\(below(3))", "\(below(200))", "*", "a", value()]
+        case 9:
+            return chance(8)
+                ? ["XCFGSET", key, "IDMP-MAXSIZE", pick(["2", "100"])] : ["XADD", key, "IDMPAUTO", "p", "*", "a", value()]
         case 0, 1, 2: return ["XADD", key, "*", "a", value(), pick(["b", "c"]), value()]
         case 3: return ["XADD", key, "MAXLEN", pick(["~", "="]), "\(below(60))", "*", "a", value()]
         case 4: return ["XDEL", key, id(), id()]
@@ -189,7 +193,9 @@ struct RandomCommands {
 
     private mutating func group() -> [String] {
         let (key, group, consumer) = (self.key("x"), "g\(below(3))", "c\(below(4))")
-        switch below(10) {
+        switch below(12) {
+        case 10: return ["XNACK", key, group, pick(["SILENT", "FATAL"]), "IDS", "2", id(), id(), "FORCE"]
+        case 11: return ["XREADGROUP", "GROUP", group, consumer, "COUNT", "3", "CLAIM", pick(["0", "50"]), "STREAMS", key, ">"]
         case 0: return ["XGROUP", "CREATE", key, group, pick(["0", "$"]), "MKSTREAM"]
         case 1, 2, 3: return ["XREADGROUP", "GROUP", group, consumer, "COUNT", "\(1 + below(20))", "STREAMS", key, ">"]
         case 4: return ["XACK", key, group, id(), id()]

@@ -104,6 +104,7 @@ private func encoded(_ commands: String...) -> String {
     @Test(arguments: [
         ("XADD s NOMKSTREAM MAXLEN = 5 LIMIT 9 1-1 f v", "XADD s NOMKSTREAM MAXLEN = 5 1-1 f v"),
         ("XTRIM s MINID = 5-0 LIMIT 9", "XTRIM s MINID = 5-0"), ("XADD limit 1-1 limit 9", "XADD limit 1-1 limit 9"),
+        ("XADD s IDMP limit * MAXLEN = 2 LIMIT 4 1-1 f v", "XADD s IDMP limit * MAXLEN = 2 1-1 f v"),
         ("HPEXPIREAT h 9 FIELDS 1 a NX", "HPEXPIREAT h 9 NX FIELDS 1 a"),
         ("HPEXPIREAT h 9 FIELDS 2 a NX", "HPEXPIREAT h 9 FIELDS 2 a NX"),
         ("JSON.SET a $ 1", "JSON.SET a $ 1"), ("FLUSHALL", "FLUSHALL"),
@@ -112,6 +113,13 @@ private func encoded(_ commands: String...) -> String {
         var replica: Replica = Replica()
         try replica.receive("+CONTINUE\r\n" + encoded(command))
         expectEqual(replica.commands, encoded("SELECT 2", expected))
+    }
+
+    @Test func repeatedIdempotentAdditionsAreLeftOut() throws {
+        var replica: Replica = Replica()
+        let added: String = "XADD s IDMPAUTO * 1-1 f *"
+        try replica.receive("+CONTINUE\r\n" + encoded("XADD s IDMP p a MAXLEN ~ 0 * f v", added, "XADD s ACKED IDMPAUTO p * f v"))
+        expectEqual(replica.commands, encoded("SELECT 2", added))
     }
 
     @Test func sentinelsOwnMessagesAreLeftOut() throws {

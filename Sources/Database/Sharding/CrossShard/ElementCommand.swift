@@ -40,6 +40,8 @@ struct ElementCommand {
     private var takesHead: Bool = false
     private var putsHead: Bool = true
     private var group: [UInt8]?
+    /// Whether it is XREADGROUP with CLAIM, which releases before cluster version 7 gather.
+    private(set) var claims: Bool = false
 
     /// Nil for other commands, and if the arguments are unusual. The command is then gathered, and so finds its own errors.
     init?(_ command: Command, _ arguments: Arguments, keys indexes: [Int], owners: [ShardID]) {
@@ -84,6 +86,9 @@ struct ElementCommand {
                 group = words[index + 1]
                 index += 3
             } else if matches(index, "count") || matches(index, "block") {
+                index += 2
+            } else if matches(index, "claim") {
+                claims = true
                 index += 2
             } else if matches(index, "noack") {
                 index += 1

@@ -210,7 +210,9 @@ package struct TransactionPlan {
             let (keys, owners): ([Int], [ShardID]) = (
                 step.keys.map { $0 - step.range.lowerBound }, step.keys.map { slots.owner(of: arguments[$0], rules) }
             )
-            if let command = ElementCommand(step.command, inner, keys: keys, owners: owners) {
+            if let command = ElementCommand(step.command, inner, keys: keys, owners: owners),
+                !command.claims || request.options?.allowsFragments == true
+            {
                 steps[position].place = .elements(command)
             }
         }
@@ -279,5 +281,12 @@ extension TransactionPlan.Step {
         case .split(let split): split.parts.first { $0.shard == shard }?.indexes.map { $0 + range.lowerBound }
         default: nil
         }
+    }
+}
+
+extension TransactionPlan {
+    /// Whether it has XREADGROUP CLAIM across shards. Only `TransactionOptions.allowsFragments` tells the home that all shards know it.
+    package var hasClaims: Bool {
+        steps.contains { if case .elements(let command)? = $0.place { command.claims } else { false } }
     }
 }

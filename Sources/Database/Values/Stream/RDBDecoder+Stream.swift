@@ -43,9 +43,31 @@ extension RDBDecoder {
         isDone = true
         let groups = try reader.count(bytesEach: 4)
         for _ in 0..<groups { try group(form, of: stream) }
-        // The producers' deduplication state is dropped, because Coracle handles retries per connection.
-        if form >= 4 { try reader.skipProducerDeduplicationState() }
+        if form < 4 { return stream }
+        if clusterVersion >= .streamsOfRedis88 { try producers(of: stream) } else { try reader.skipProducerDeduplicationState() }
         return stream
+    }
+
+    private func producers(of stream: StreamValue) throws(RDBError) {
+        guard var summary = StreamProducers.Summary(seconds: try reader.number(), idsMax: try reader.number()) else {
+            throw .invalidStream
+        }
+        stream.setProducerSummary(summary)
+        for _ in 0..<(try reader.count(bytesEach: 2)) {
+            let producer: [UInt8] = try reader.string().array
+            for _ in 0..<(try reader.count(bytesEach: 3)) {
+                let name: [UInt8] = try reader.string().array
+                if max(producer.count, name.count) > StreamProducers.nameBytesMax { throw .longIdempotentID }
+                if producer.isEmpty || name.isEmpty { throw .invalidStream }
+                let id: StreamID = try id()
+                producer.withView { producer in
+                    name.withView { stream.remember(StreamProducers.Record(producer: producer, name: $0, id: id)) }
+                }
+            }
+        }
+        summary.added = try reader.number()
+        summary.duplicates = try reader.number()
+        stream.setProducerSummary(summary)
     }
 
     private func id() throws(RDBError) -> StreamID {
@@ -115,10 +137,12 @@ extension RDBDecoder {
         if released > 0 { try release(released, pending, in: group) }
     }
 
-    /// Reads the IDs of pending entries without a consumer. In Coracle every pending entry needs a consumer, so they get one with
-    /// an empty name, which is also what Redis's XPENDING shows for them.
+    /// Reads the IDs of pending entries without a consumer. Before cluster version 7 they get one with an empty name.
     private func release(_ count: Int, _ pending: [Unowned], in group: StreamGroup) throws(RDBError) {
-        let consumer = group.consumer(named: .empty) ?? group.addConsumer(named: .empty, seenTime: 0, activeTime: -1)
+        var consumer: StreamConsumer?
+        if clusterVersion < .streamsOfRedis88 {
+            consumer = group.consumer(named: .empty) ?? group.addConsumer(named: .empty, seenTime: 0, activeTime: -1)
+        }
         for _ in 0..<count {
             let id = StreamID(bytes: try reader.bytes(16))
             guard let position = RDBDecoder.place(of: id, in: pending), !pending[position].hasOwner, group.pending(id) == nil
@@ -126,6 +150,10 @@ extension RDBDecoder {
                 throw .invalidStream
             }
             let found = pending[position]
+            guard let consumer else {
+                group.release(id, deliveryCount: found.count, old: nil)
+                continue
+            }
             group.put(
                 id, StreamPending(consumer: consumer.number, deliveryTime: found.time, deliveryCount: found.count), old: nil)
         }

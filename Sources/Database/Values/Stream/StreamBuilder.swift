@@ -1,9 +1,10 @@
 import Base
 import Structures
 
-/// Loads a stream: its position, its nodes, and its groups with their consumers and pending entries.
+/// Loads a stream: its position, its nodes, its groups with their consumers and pending entries, and its idempotent ids.
 final class StreamBuilder: BuilderState, CollectionBuilder {
-    private enum Part { case position, node, groups, group, consumer, pendings, pending }
+    private enum Part { case position, node, groups, group, consumer, pendings, pending, producers, record }
+    var form: UInt8 = StateForm.packed
     private var part = Part.position
     private var stream = StreamValue()
     /// The number of elements left in the current part.
@@ -23,7 +24,13 @@ final class StreamBuilder: BuilderState, CollectionBuilder {
         case .groups:
             groupsLeft = try reader.count()
             part = .group
-            return groupsLeft == 0
+            return groupsLeft == 0 && endGroups()
+        case .producers:
+            try producers(&reader)
+            return left == 0
+        case .record:
+            try record(&reader)
+            return left == 0
         case .group: try group(&reader)
         case .consumer: try consumer(&reader)
         case .pendings:
@@ -110,6 +117,9 @@ final class StreamBuilder: BuilderState, CollectionBuilder {
         let entriesRead = try reader.signed()
         let nextConsumer = try reader.number()
         left = try reader.count()
+        if !(1..<StateLoader.counterLimit).contains(nextConsumer) {
+            throw .bad("a consumer's number is duplicated or out of range")
+        }
         if !stream.addGroup(name, lastID: lastID, entriesRead: entriesRead) { throw .bad("a consumer group is duplicated") }
         guard let edit = stream.edit(name) else { throw .bad("a consumer group is missing after it was added") }
         self.edit = edit
@@ -129,7 +139,9 @@ final class StreamBuilder: BuilderState, CollectionBuilder {
             throw .bad("a group's consumers are out of order")
         }
         lastConsumer = name.array
-        if consumer.number >= group.nextConsumer || group.hasConsumer(consumer.number) {
+        if consumer.number == StreamPending.noConsumer || consumer.number >= group.nextConsumer
+            || group.hasConsumer(consumer.number)
+        {
             throw .bad("a consumer's number is duplicated or out of range")
         }
         group.add(consumer, named: name)
@@ -143,24 +155,56 @@ final class StreamBuilder: BuilderState, CollectionBuilder {
         let id = StreamID(milliseconds: milliseconds, sequence: try reader.number())
         let pending = StreamPending(
             consumer: try reader.number(), deliveryTime: try reader.signed(), deliveryCount: try reader.signed())
-        guard let group = edit?.group, group.hasConsumer(pending.consumer) else {
+        guard let group = edit?.group,
+            pending.isReleased ? form & StateForm.releasedEntries != 0 : group.hasConsumer(pending.consumer)
+        else {
             throw .bad("a pending entry has an unknown consumer")
         }
         if let lastPending, id <= lastPending { throw .bad("a group's pending entries are out of order") }
         lastPending = id
         if buildsState { group.put(id, pending, old: nil) }
-        groupDigest.append(id, pending, consumer: Digest(group.consumerName(pending.consumer), seed: seed))
+        groupDigest.append(id, pending, consumer: group.digest(ofConsumer: pending.consumer, seed: seed))
         left -= 1
     }
 
-    /// Stores the group in its stream; returns whether it was the last group.
+    /// Stores the group in its stream; returns whether the stream is complete.
     private func endGroup() -> Bool {
         if let edit { stream.finish(edit) }
         edit = nil
         digest.append(groupDigest)
         groupsLeft -= 1
         part = .group
-        return groupsLeft == 0
+        return groupsLeft == 0 && endGroups()
+    }
+
+    private func endGroups() -> Bool {
+        part = .producers
+        return form & StateForm.producers == 0
+    }
+
+    // MARK: idempotent ids
+
+    private func producers(_ reader: inout StateReader) throws(StateReadError) {
+        let summary: StreamProducers.Summary? = StreamProducers.Summary(
+            seconds: try reader.number(), idsMax: try reader.number(), added: try reader.number(), duplicates: try reader.number()
+        )
+        left = try reader.count()
+        guard let summary, left > 0 || summary != StreamProducers.Summary() else {
+            throw .bad("a stream's settings for idempotent ids are invalid")
+        }
+        stream.setProducerSummary(summary)
+        digest.append(summary)
+        part = .record
+    }
+
+    private func record(_ reader: inout StateReader) throws(StateReadError) {
+        let record = StreamProducers.Record(producer: try reader.bytes(), name: try reader.bytes(), id: try reader.id())
+        if !record.isValid || stream.producers?.find(producer: record.producer, name: record.name) != nil {
+            throw .bad("an idempotent id is too long or duplicated")
+        }
+        if buildsState { stream.put(record) }
+        digest.append(record, seed: seed)
+        left -= 1
     }
 
     func finish() -> CollectionValue { stream }

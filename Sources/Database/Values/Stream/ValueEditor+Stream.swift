@@ -4,7 +4,7 @@ import Structures
 
 extension ValueEditor {
     func apply(_ edit: ValueEdit, to stream: StreamValue) throws(Failure) {
-        if edit.kind.rawValue >= ValueEdit.Kind.consumer.rawValue {
+        if (ValueEdit.Kind.consumer.rawValue...ValueEdit.Kind.dropPending.rawValue).contains(edit.kind.rawValue) {
             guard let group = group?.group else { throw .malformed }
             return try apply(edit, to: group)
         }
@@ -25,6 +25,25 @@ extension ValueEditor {
             opened.group.nextConsumer = max(opened.group.nextConsumer, edit.numbers[3])
             group = opened
         case .dropGroup: if let remains = stream.removeGroup(edit.first) { execution.lazyFreeQueue.enqueueForFreeing(remains) }
+        default: try applyToProducers(edit, of: stream)
+        }
+    }
+
+    private func applyToProducers(_ edit: ValueEdit, of stream: StreamValue) throws(Failure) {
+        let numbers: ValueEdit.Numbers = edit.numbers
+        let record: StreamProducers.Record = StreamProducers.Record(producer: edit.first, name: edit.second, id: edit.id)
+        if execution.clusterVersion < .streamsOfRedis88 || !record.isValid { throw .malformed }
+        switch edit.kind {
+        case .producers:
+            guard
+                let summary = StreamProducers.Summary(
+                    seconds: numbers[0], idsMax: numbers[1], added: numbers[2], duplicates: numbers[3])
+            else { throw .malformed }
+            if numbers[4] == 0 { return stream.setProducerSummary(summary) }
+            execution.lazyFreeQueue.enqueueForFreeing(stream.resetProducers(summary))
+        case .idempotentID: stream.put(record)
+        case .dropIdempotentID:
+            if let stored = stream.producers?.find(producer: edit.first, name: edit.second) { stream.forget(stored) }
         default: throw .malformed
         }
     }
@@ -55,7 +74,7 @@ extension ValueEditor {
     private func apply(_ edit: ValueEdit, to group: StreamGroup) throws(Failure) {
         let numbers: ValueEdit.Numbers = edit.numbers
         switch edit.kind {
-        case .consumer where numbers[0] < StateLoader.counterLimit:
+        case .consumer where numbers[0] != StreamPending.noConsumer && numbers[0] < StateLoader.counterLimit:
             let consumer: StreamConsumer = StreamConsumer(
                 number: numbers[0], seenTime: StateFormat.unzigzag(numbers[1]), activeTime: StateFormat.unzigzag(numbers[2]))
             let known: UInt64? = group.consumer(named: edit.first)?.number
@@ -64,7 +83,9 @@ extension ValueEditor {
             group.nextConsumer = max(group.nextConsumer, consumer.number + 1)
             group.add(consumer, named: edit.first)
         case .dropConsumer: _ = group.removeConsumer(named: edit.first)
-        case .pending where group.hasConsumer(numbers[2]):
+        case .pending
+        where numbers[2] == StreamPending.noConsumer
+            ? execution.clusterVersion >= .streamsOfRedis88 : group.hasConsumer(numbers[2]):
             let pending: StreamPending = StreamPending(
                 consumer: numbers[2], deliveryTime: StateFormat.unzigzag(numbers[3]),
                 deliveryCount: StateFormat.unzigzag(numbers[4]))

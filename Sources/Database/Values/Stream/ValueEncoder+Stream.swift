@@ -18,6 +18,8 @@ struct StreamCursor {
     /// Where the scan of pending entries continues, and the last pending ID encoded.
     var nextPending: StreamID? = .zero
     var lastPending = StreamID.zero
+    /// The number of idempotent ids encoded so far; nil before their summary.
+    var records: Int?
 }
 
 // The encoding of streams.
@@ -27,7 +29,10 @@ struct StreamCursor {
 //     group    name, last ID, signed entries read, next consumer's number;
 //              number of consumers, each: name, number, time seen and time active (Int64);
 //              number of pending entries, each: milliseconds (delta from the previous one), sequence, consumer's number,
-//              signed delivery time, signed delivery count
+//              signed delivery time, signed delivery count. A released entry has the consumer 0.
+//
+// With `StateForm.producers`, the groups are followed by the duration, the most ids per producer, the ids added, the duplicates, and
+// the number of idempotent ids, each: producer, name, ID.
 extension ValueEncoder {
     mutating func stream(_ stream: StreamValue, _ output: ByteBuffer, _ limit: Int) -> Bool {
         if !hasBegun {
@@ -51,7 +56,27 @@ extension ValueEncoder {
             if output.count >= limit { return false }
             encode(stream.groups.group(at: place.groups), output, limit)
         }
-        return true
+        guard let producers = stream.producers else { return true }
+        return encode(producers, output, limit)
+    }
+
+    private mutating func encode(_ producers: StreamProducers, _ output: ByteBuffer, _ limit: Int) -> Bool {
+        if place.records == nil {
+            for number in producers.summary.numbers + [UInt64(producers.count)] { output.append(variable: number) }
+            digest.append(producers.summary)
+        }
+        var done: Int = place.records ?? 0
+        producers.forEach(from: done) { record in
+            if output.count >= limit { return false }
+            StoredArguments.append(record.producer, to: output)
+            StoredArguments.append(record.name, to: output)
+            ValueEncoder.append(record.id, output)
+            digest.append(record, seed: seed)
+            done += 1
+            return true
+        }
+        place.records = done
+        return done == producers.count
     }
 
     private static func append(_ id: StreamID, _ output: ByteBuffer) {
@@ -126,7 +151,7 @@ extension ValueEncoder {
             output.append(variable: pending.consumer)
             output.append(variable: StateFormat.zigzag(pending.deliveryTime))
             output.append(variable: StateFormat.zigzag(pending.deliveryCount))
-            place.group.append(id, pending, consumer: Digest(group.consumerName(pending.consumer), seed: seed))
+            place.group.append(id, pending, consumer: group.digest(ofConsumer: pending.consumer, seed: seed))
             place.lastPending = id
             place.nextPending = id.next
             return true

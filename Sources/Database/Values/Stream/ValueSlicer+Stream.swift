@@ -3,19 +3,45 @@ import Structures
 
 extension ValueSlicer {
     mutating func send(_ stream: StreamValue) {
-        if cursor.stage == .elements && !sendNodes(stream.entries) { return }
+        if cursor.stage != .producers {
+            if !sendNodesAndGroups(stream) { return }
+            cursor = ValueCursor(stage: .producers, isAttached: true)
+        }
+        if let producers = stream.producers, !send(producers) { return }
+        cursor = ValueCursor(stage: .done, isAttached: true)
+    }
+
+    private mutating func send(_ producers: StreamProducers) -> Bool {
+        var (isComplete, last): (Bool, UInt64?) = (true, nil)
+        producers.forEach(fromPosition: cursor.position) { record in
+            // The cursor can't point between two records with the same hash.
+            if record.position != last && chunk.isFull {
+                cursor.position = record.position
+                isComplete = false
+                return false
+            }
+            last = record.position
+            ValueEdit(record).append(to: chunk.edits)
+            chunk.noteVisit()
+            return true
+        }
+        return isComplete
+    }
+
+    private mutating func sendNodesAndGroups(_ stream: StreamValue) -> Bool {
+        if cursor.stage == .elements && !sendNodes(stream.entries) { return false }
         let first: Int = cursor.stage == .elements ? 0 : cursor.group.withView(stream.groups.countBelow)
         for rank in first..<stream.groups.count {
             let group: StreamGroup = stream.groups.group(at: rank)
-            if !chunk.admits(name: group.name, of: entry.key) { return }
+            if !chunk.admits(name: group.name, of: entry.key) { return false }
             ValueEdit(group).append(to: chunk.edits)
             if cursor.stage == .elements || !cursor.group.withView(group.name.equals) {
                 cursor = ValueCursor(stage: .consumers, isAttached: true, group: group.name.array)
                 chunk.noteVisit()
             }
-            if chunk.isFull || !sendConsumers(group) || !sendPending(group) { return }
+            if chunk.isFull || !sendConsumers(group) || !sendPending(group) { return false }
         }
-        cursor = ValueCursor(stage: .done, isAttached: true)
+        return true
     }
 
     private mutating func sendNodes(_ entries: StreamTree) -> Bool {

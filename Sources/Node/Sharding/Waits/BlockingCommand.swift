@@ -9,8 +9,8 @@ struct BlockingCommand {
     private let form: BlockingForm
     /// The indexes of the keys that it waits for.
     private var range: Range<Int> = 1..<2
-    /// The consumer group of XREADGROUP.
-    private(set) var group: [UInt8]?
+    /// Nil unless it is XREADGROUP.
+    private(set) var group: GroupRead?
     /// 0 for no timeout.
     private(set) var milliseconds: Int64 = 0
 
@@ -50,10 +50,12 @@ struct BlockingCommand {
     }
 
     private mutating func parseStreams(inGroup: Bool) -> Bool {
-        var index: Int = 1
+        var (index, name, idleMin): (Int, [UInt8]?, Int64?) = (1, nil, nil)
         while index + 2 < words.count && !matches(index, "streams") {
             if inGroup && matches(index, "group") {
-                (group, index) = (words[index + 1], index + 3)
+                (name, index) = (words[index + 1], index + 3)
+            } else if inGroup && matches(index, "claim"), let number = integer(index + 1), number >= 0 {
+                (idleMin, index) = (number, index + 2)
             } else if inGroup && matches(index, "noack") {
                 index += 1
             } else if let number = integer(index + 1), matches(index, "count") || matches(index, "block") && number >= 0 {
@@ -62,6 +64,7 @@ struct BlockingCommand {
                 return false
             }
         }
+        group = name.map { GroupRead(name: $0, idleMin: idleMin) }
         let rest: Int = words.count - index - 1
         guard rest >= 2, rest % 2 == 0, matches(index, "streams"), inGroup == (group != nil) else { return false }
         range = index + 1..<index + 1 + rest / 2

@@ -55,7 +55,8 @@ final class CrossShardWaits: NodeComponent {
         guard command.flags.contains(.blocking), attempt(of: connection) == nil,
             let parsed = BlockingCommand(command, request.words)
         else { return false }
-        // The transaction replies that the timeout is out of range.
+        // The transaction replies that the option is unknown, or that the timeout is out of range.
+        if parsed.group?.idleMin != nil && replica.clusterVersion < .streamsOfRedis88 { return false }
         if parsed.milliseconds > Int64.max - context.now.wall.milliseconds { return false }
         if let earlier = waits[connection.id.rawValue] { end(earlier) }
         let wait: CrossShardWait = CrossShardWait(parsed, item: request.item, of: connection, now: context.now.instant)
@@ -128,6 +129,7 @@ final class CrossShardWaits: NodeComponent {
         }
         guard let command = replica.table.find(ByteView("type")) else { unreachable("every command table has TYPE") }
         wait.findings = Array(repeating: .unanswered, count: keys.count)
+        wait.claimAt = .never
         var request: Request = Request(command: command, arguments: Arguments(), item: wait.item)
         request.item.version = .two
         let round: Int = wait.round
@@ -148,6 +150,9 @@ final class CrossShardWaits: NodeComponent {
         if case .reply(let bytes) = reply, let probe = KeyProbe(bytes) {
             let count: Int = wait.command.take(probe, at: position, isBlocked: wait.isBlocked)
             wait.findings[position] = count > 0 ? .data(clients: count) : .nothing
+            if let delay = probe.claimDelay {
+                wait.claimAt = min(wait.claimAt, context.now.instant + .milliseconds(min(delay, 1 << 40)))
+            }
         } else {
             let isSkipped: Bool = wait.attempted.contains(position) || wait.command.isUnresolved(position)
             wait.findings[position] = isSkipped ? .nothing : .unknown
@@ -229,7 +234,7 @@ final class CrossShardWaits: NodeComponent {
         if isUnresolved || wait.misses > 0 {
             wait.retryAt = now + .milliseconds(1 << min(max(wait.misses, CrossShardWaits.missesMax), 10))
         } else {
-            wait.retryAt = lines.isFirst(wait) ? now + CrossShardWaits.retryInterval : .never
+            wait.retryAt = lines.isFirst(wait) ? min(now + CrossShardWaits.retryInterval, wait.claimAt) : .never
         }
         timersDue = min(timersDue, wait.retryAt, wait.deadline)
         if wait.isOutdated { wake(wait) }

@@ -37,6 +37,8 @@ final class CrossShardWait {
     /// A key has changed since its probes were sent.
     var isOutdated: Bool = false
     var retryAt: Instant = .never
+    /// When XREADGROUP can claim an entry, by its last round of probes.
+    var claimAt: Instant = .never
     /// Counts the rounds of probes, so that a late reply is ignored.
     var round: Int = 0
     var findings: [Finding] = []
@@ -62,7 +64,7 @@ struct WaitLines {
         let key: [UInt8]
         let database: Int
         let type: ValueType
-        let group: [UInt8]?
+        let group: GroupRead?
         let consumes: Bool
 
         init(_ key: [UInt8], _ wait: CrossShardWait) {

@@ -127,11 +127,13 @@ import Testing
         "xgroup create x g# 0", "xgroup destroy x g%", "xgroup setid x g# @", "xgroup createconsumer x g# c#",
         "xgroup delconsumer x g# c#", "xreadgroup group g# c# count 1# streams x >", "xreadgroup group g# c# streams x 0",
         "xack x g# @ @ @", "xclaim x g# c# 0 @ @ force", "xautoclaim x g# c# 0 @ count 3", "xackdel x g# delref ids 1 @",
+        "xnack x g# fail ids 3 @ @ @ force", "xreadgroup group g# c# claim #0 count 2 streams x >", "xadd x idmp p# % * a #",
+        "xadd x idmp p# # * a #", "xidmprecord x p% % @", "xcfgset x idmp-maxsize 1# idmp-duration 1",
         "eval redis.call('hset',KEYS[1],%,#)redis.call('lpop',KEYS[2]) 2 h l",
     ]
     private static let filling: [String] = [
         "append s $", "hset h % $", "sadd t m% $", "zadd z % m% 99% $", "rpush l % $", "xadd x * a $", "xgroup create x g# 0",
-        "xreadgroup group g# c# count 3 streams x >",
+        "xreadgroup group g# c# count 3 streams x >", "xadd x idmp p% # * a #", "xnack x g# silent ids 1 @",
     ]
 
     private func command(_ template: String, _ random: inout RandomGenerator) -> [UInt8] {

@@ -135,6 +135,25 @@ import Testing
             """)
     }
 
+    /// The keys are in the client's shard, in the other one, or in both.
+    @Test(arguments: ["b >", "a >", "b a > >", "a b > >"]) func claimWakesForAnIdleOrReleasedEntry(streams: String) {
+        let key: Substring = streams.prefix(1)
+        for key in ["a", "b"] { writer.expect("XGROUP CREATE \(key) g 0 MKSTREAM => +OK") }
+        waiter.expect(
+            """
+            XADD \(key) 1 f v => 1-0
+            XREADGROUP GROUP g crashed STREAMS \(key) > => [[\(key) [[1-0 [f v]]]]]
+            XREADGROUP GROUP g c BLOCK 0 CLAIM 300 STREAMS \(streams) =>
+            wait 200
+            =>
+            wait 200
+            => [[\(key) [[1-0 [f v] :3… :1]]]]
+            XREADGROUP GROUP g c BLOCK 0 CLAIM 60000 STREAMS \(streams) =>
+            2> XNACK \(key) g FAIL IDS 1 1-0 => :1
+            => [[\(key) [[1-0 [f v] :… :2]]]]
+            """)
+    }
+
     @Test func waitNoticesAPushDuringItsFirstLookASwapAndANewLink() {
         cluster.paused = [1]
         waiter.expect("BLPOP a b 0 =>\n2> RPUSH b 1 => :1")

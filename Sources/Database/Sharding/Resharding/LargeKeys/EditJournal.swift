@@ -168,11 +168,17 @@ final class EditJournal: ValueJournal {
     func removed(consumer name: ByteView) { record(ValueEdit(.dropConsumer, name)) }
     func removed(pending id: StreamID) { record(ValueEdit(.dropPending, id: id)) }
 
+    // These ignore the cursor: the target may get an idempotent id early, or twice.
+
+    func changed(_ id: StreamProducers.Record) { record(ValueEdit(id)) }
+    func removed(_ id: StreamProducers.Record) { record(ValueEdit(.dropIdempotentID, id.producer, id.name)) }
+    func reset(producers summary: StreamProducers.Summary) { record(ValueEdit(summary, forgetsIDs: true)) }
+
     /// Call before and after changing a group. Returns false if the target does not have it yet.
     @inline(never) @discardableResult
     func select(_ group: StreamGroup) -> Bool {
         if cursor.stage == .start || cursor.stage == .elements { return false }
-        let order: Int = isDone ? -1 : cursor.group.withView { group.name.compare($0) }
+        let order: Int = isDone || cursor.stage == .producers ? -1 : cursor.group.withView { group.name.compare($0) }
         if order > 0 { return false }
         isInCursorGroup = order == 0
         record(ValueEdit(group))

@@ -15,12 +15,14 @@ struct ValueCursor: Equatable {
         case consumers = 2
         case pending = 3
         case done = 4
+        /// A stream's idempotent ids, which follow its groups. Since cluster version 7.
+        case producers = 5
     }
 
     var stage: Stage = .start
     /// Whether the key's collection holds the `EditJournal`. Otherwise the key's version shows whether it has changed.
     var isAttached: Bool = false
-    /// What comes next: an offset in a string, a member's hash, a consumer's number, or else an index.
+    /// What comes next: an offset in a string, a member's hash, a consumer's number, an idempotent id's hash, or else an index.
     var position: UInt64 = 0
     /// How many members with the hash `position` are sent.
     var rank: Int = 0

@@ -55,16 +55,24 @@ struct ValueEdit {
         /// The number is the value's size.
         case checkSize = 22
 
+        // A stream's idempotent ids. Since cluster version 7.
+
+        /// Numbers: those of `StreamProducers.Summary`, and 1 if all ids are forgotten.
+        case producers = 23
+        /// The numbers are the entry's id. `first` is the producer, and `second` the idempotent id.
+        case idempotentID = 24
+        case dropIdempotentID = 25
+
         var isCheck: Bool { self == .checkPart || self == .checkFields || self == .checkSize }
 
         fileprivate var numberCount: Int {
             switch self {
-            case .end, .clear, .drop, .push, .dropGroup, .dropConsumer: 0
+            case .end, .clear, .drop, .push, .dropGroup, .dropConsumer, .dropIdempotentID: 0
             case .put, .insert, .replace, .checkSize: 1
-            case .slice, .bytes, .cut, .dropEntry, .dropPending: 2
+            case .slice, .bytes, .cut, .dropEntry, .dropPending, .idempotentID: 2
             case .entry, .consumer, .checkPart: 3
             case .group: 4
-            case .node, .position, .pending, .checkFields: 5
+            case .node, .position, .pending, .checkFields, .producers: 5
             }
         }
     }
@@ -133,6 +141,15 @@ extension ValueEdit {
         self.init(.position, id: position.lastID, deleted.milliseconds, deleted.sequence, position.entriesAdded)
     }
 
+    init(_ summary: StreamProducers.Summary, forgetsIDs: Bool = false) {
+        let numbers: [UInt64] = summary.numbers
+        self.init(.producers, numbers: [numbers[0], numbers[1], numbers[2], numbers[3], forgetsIDs ? 1 : 0])
+    }
+
+    init(_ record: StreamProducers.Record) {
+        self.init(.idempotentID, numbers: [record.id.milliseconds, record.id.sequence, 0, 0, 0], record.producer, record.name)
+    }
+
     init(_ group: StreamGroup) {
         self.init(.group, id: group.lastID, StateFormat.zigzag(group.entriesRead), group.nextConsumer, bytes: group.name)
     }
@@ -187,7 +204,11 @@ struct EditedKey {
         output.append(byte: form)
         output.append(variable: expiryTime.map { UInt64(max($0, 0)) + 1 } ?? 0)
         body()
-        if type == .stream { ValueEdit(unsafeDowncast(entry.collection, to: StreamValue.self).position).append(to: output) }
+        if type == .stream {
+            let stream: StreamValue = unsafeDowncast(entry.collection, to: StreamValue.self)
+            ValueEdit(stream.position).append(to: output)
+            if let producers = stream.producers { ValueEdit(producers.summary).append(to: output) }
+        }
         ValueEdit(.end).append(to: output)
     }
 }

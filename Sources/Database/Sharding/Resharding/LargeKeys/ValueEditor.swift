@@ -90,6 +90,7 @@ final class ValueEditor {
         } else if let entry = value.entry {
             if head.type == .hash { keyspace.fieldExpiriesChanged(entry) }
             keyspace.changed(entry, value, stamp: stamp)
+            if let stream = value as? StreamValue { keyspace.newerStreams.count(stream) }
         } else {
             keyspace.setCollection(head.key, value, expiryTime: expiryTime.map { .at($0) } ?? .none, stamp: stamp)
         }
