@@ -34,6 +34,10 @@ enum StreamTimes {
         let (text, number) = (UInt8(ascii: "$"), UInt8(ascii: ":"))
         if types == [text, text, number, number] { result.elements[2].text = [] }
         if types == [text, number, number] { result.elements[1].text = [] }
+        // XREADGROUP CLAIM gives id, fields, idle time and count.
+        if types == [text, UInt8(ascii: "*"), number, number] && result.elements[2].text != "0".word {
+            result.elements[2].text = []
+        }
         return result
     }
 }

@@ -19,7 +19,7 @@ extension KnownDifference {
         },
         KnownDifference("xinfo-newer-fields", ["xinfo|stream"], peers: [.redis]) {
             let theirs = StreamTimes.without($0.theirs, newerStreamFields)
-            return theirs != $0.theirs && StreamTimes.differOnlyInProgress($0.ours, theirs)
+            return theirs != $0.theirs && hasOnlyDefaults($0.theirs) && StreamTimes.differOnlyInProgress($0.ours, theirs)
         },
         KnownDifference("xread-plus-text", ["xread"], peers: [.redis]) {
             $0.ours.text.starts(with: "ERR Unbalanced 'xread'".word) && $0.theirs.text.starts(with: "ERR Unbalanced 'xread'".word)
@@ -50,6 +50,13 @@ extension KnownDifference {
     private static let newerStreamFields = Set(
         ["idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"].map(
             \.word))
+
+    /// Whether all `newerStreamFields` show a stream that has not used their features.
+    private static func hasOnlyDefaults(_ node: ReplyNode) -> Bool {
+        zip(node.elements, node.elements.dropFirst()).allSatisfy { name, value in
+            !newerStreamFields.contains(name.text) || value.integer == (name.text.starts(with: "idmp".word) ? 100 : 0)
+        } && node.elements.allSatisfy(hasOnlyDefaults)
+    }
 
     /// Redis 7.2's BITCOUNT answers 0 for such a range before it looks at the unit.
     private static func isReversedNegativeRange(_ step: Step) -> Bool {

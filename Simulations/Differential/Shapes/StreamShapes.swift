@@ -31,7 +31,7 @@ enum StreamShapes {
         CommandShape("xgroup destroy", weight: 2) { g in [g.key(.stream), group(g)] },
         CommandShape("xgroup createconsumer", weight: 4) { g in [g.key(.stream), group(g), consumer(g)] },
         CommandShape("xgroup delconsumer", weight: 3) { g in [g.key(.stream), group(g), consumer(g)] },
-        CommandShape("xreadgroup", weight: 25) { g in
+        CommandShape("xreadgroup", .streamTimes, weight: 25) { g in
             [g.word("GROUP"), group(g), consumer(g)] + g.maybe(50, [g.word("COUNT"), g.count()]) + g.maybe(10, [g.word("NOACK")])
                 + [g.word("STREAMS")] + streams(g) { g.chance(70) ? ">".word : readID(g) }
         },
@@ -75,7 +75,52 @@ enum StreamShapes {
             CommandShape("xread", weight: 4) { g in
                 g.maybe(30, [g.word("COUNT"), g.count()]) + [g.word("STREAMS")] + streams(g) { g.chance(80) ? "+".word : id(g) }
             },
-        ])
+        ] + claims + producers)
+
+    /// Only these use the group `q`, and they give its entries distinct old delivery times. CLAIM orders equal times differently.
+    private static let claims: [CommandShape] = [
+        CommandShape("xgroup create") { g in [g.key(.stream), "q".word, "0".word, g.word("MKSTREAM")] },
+        CommandShape("xreadgroup", .streamTimes, weight: 30, isSpoilt: false) { g in
+            let idle: Word = g.chance(92) ? "4000000000".word : g.pick(["-1", "abc", "9223372036854775807"]).word
+            let id: Word = g.chance(90) ? ">".word : "0".word
+            let options: [Word] = g.maybe(60, [g.word("COUNT"), g.count()]) + g.maybe(10, [g.word("NOACK")])
+            return [g.word("GROUP"), "q".word, consumer(g), g.word("CLAIM"), idle] + options + [g.word("STREAMS")]
+                + streams(g) { id }
+        },
+        CommandShape("xclaim", isSpoilt: false) { g in
+            [g.key(.stream), "q".word, consumer(g), idle(g), id(g), g.word("TIME"), "\(g.number(1...1_000_000_000))".word]
+                + g.maybe(50, [g.word("FORCE")])
+        },
+        CommandShape("xnack", weight: 30) { g in
+            let options: [Word] = g.maybe(30, [g.word("FORCE")]) + g.maybe(15, [g.word("RETRYCOUNT"), g.count()])
+            return [g.key(.stream), g.chance(60) ? "q".word : group(g), g.word(of: "SILENT", "FAIL", "FATAL")]
+                + (g.chance(80) ? ids(g) + options : options + ids(g))
+        },
+        CommandShape("xpending", .streamTimes) { g in
+            [g.key(.stream), "q".word] + g.maybe(80, g.maybe(30, [g.word("IDLE"), idle(g)]) + ["-".word, "+".word, g.count()])
+        },
+    ]
+
+    /// After an entry in the far future, `*` gives the same ID on both servers, and idempotent ids don't expire.
+    private static let producers: [CommandShape] = [
+        CommandShape("eval", weight: 14, isSpoilt: false) { g in
+            let script: String =
+                "redis.pcall('xadd',KEYS[1],'\(future)-0','f','v') return redis.pcall('xadd',KEYS[1],unpack(ARGV))"
+            let option: [Word] = g.chance(60) ? [g.word("IDMP"), name(g), name(g)] : [g.word("IDMPAUTO"), name(g)]
+            return [script.word, "1".word, g.key(.stream)] + option + g.maybe(15, [g.word("MAXLEN"), g.count()])
+                + [g.chance(97) ? "*".word : "5-1".word] + g.several(2) { [name(g), name(g)] }
+        },
+        CommandShape("xidmprecord", weight: 4, isSpoilt: false) { g in
+            [g.key(.stream), name(g), name(g), "\(future)-\(g.number(0...3))".word]
+        },
+        CommandShape("xcfgset", weight: 4) { g in
+            [g.key(.stream)] + g.maybe(50, [g.word("IDMP-DURATION"), g.pick(["100", "100", "86400", "86401", "0", "abc"]).word])
+                + g.maybe(70, [g.word("IDMP-MAXSIZE"), g.pick(["1", "2", "100", "10001"]).word])
+        },
+    ]
+
+    private static let future: Int = 99_999_999_999_999
+    private static func name(_ g: Generator) -> Word { g.chance(98) ? g.pick(["a", "b", "7"]).word : "".word }
 
     private static func policy(_ g: Generator) -> [Word] { g.maybe(85, [g.word(of: "KEEPREF", "DELREF", "ACKED", "ACKED")]) }
 

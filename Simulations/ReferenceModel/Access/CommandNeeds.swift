@@ -34,7 +34,8 @@ package struct CommandNeeds: Sendable {
         ("write sortedset", "w", "zadd zrem"), ("write sortedset", "b", "zincrby zpopmin zpopmax zmpop"),
         ("write sortedset blocking", "b", "bzpopmin bzpopmax bzmpop"), ("write sortedset", "wr", "zrangestore"),
         ("read stream", "r", "xrange xrevrange xpending"), ("read stream", "n", "xlen"), ("read stream blocking", "r", "xread"),
-        ("write stream", "w", "xadd xdel xtrim xack xgroup|create xgroup|destroy"), ("write stream blocking", "r", "xreadgroup"),
+        ("write stream", "w", "xadd xdel xtrim xack xnack xgroup|create xgroup|destroy"),
+        ("write stream blocking", "r", "xreadgroup"),
         ("write list set sortedset", "rw", "sort"), ("write", "rw", "georadius georadiusbymember"),
         // MIGRATE only returns an error here, so it is not a write.
         ("keyspace", "b", "migrate"),

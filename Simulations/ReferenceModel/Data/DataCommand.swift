@@ -20,7 +20,7 @@ package struct DataCommand: Sendable {
         family(reads: "ZRANGE ZSCORE ZCARD", writes: "ZADD ZREM ZPOPMIN ZPOPMAX ZMPOP ZRANGESTORE") {
             try $0.sortedSet($1, writes: $2)
         },
-        family(reads: "XRANGE XLEN XREAD XPENDING", writes: "XADD XDEL XTRIM XREADGROUP XGROUP XACK") {
+        family(reads: "XRANGE XLEN XREAD XPENDING", writes: "XADD XDEL XTRIM XREADGROUP XGROUP XACK XNACK") {
             try $0.stream($1, writes: $2)
         },
         family(

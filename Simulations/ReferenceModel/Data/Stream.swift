@@ -14,10 +14,15 @@ package struct Stream: Equatable, Sendable {
         var fields: [String]
 
         var answer: Answer { .array([.text(id.text), .texts(fields)]) }
+
+        func answer(idle: Int, deliveries: Int) -> Answer {
+            .array([.text(id.text), .texts(fields), .integer(idle), .integer(deliveries)])
+        }
     }
 
     struct Pending: Equatable, Sendable {
         var id: ID
+        /// Empty after XNACK. The delivery time is then 0.
         var consumer: String
         var deliveryTime: Int
         var deliveryCount: Int = 1
@@ -28,11 +33,15 @@ package struct Stream: Equatable, Sendable {
         var consumers: Set<String> = []
         /// In ascending order.
         var pending: [Pending] = []
+        /// The order of the releases. It may have IDs that are no longer released.
+        var releases: [ID] = []
     }
 
     var entries: [Entry] = []
     var lastID: ID = ID()
     var groups: [String: Group] = [:]
+    /// By producer and idempotent id. The simulator uses too few to reach IDMP-MAXSIZE.
+    var idempotentIDs: [Words: ID] = [:]
 
     /// The IDs that a group has not acknowledged.
     package func pendingIDs(of group: String) -> [String] { groups[group]?.pending.map(\.id.text) ?? [] }
@@ -50,10 +59,13 @@ package struct Stream: Equatable, Sendable {
         let (consumer, count): (String, Int) = (words[3], words.number(after: "COUNT") ?? .max)
         group.consumers.insert(consumer)
         if start == ">" {
-            let new: ArraySlice<Entry> = entries.filter { $0.id > group.lastID }.prefix(count)
+            let claimed: [Answer] = words.number(after: "CLAIM").map { claim(&group, $0, count, for: consumer, at: now) } ?? []
+            let new: ArraySlice<Entry> = entries.filter { $0.id > group.lastID }.prefix(count - claimed.count)
             group.lastID = new.last?.id ?? group.lastID
             if !words.contains("NOACK") { group.pending += new.map { Pending(id: $0.id, consumer: consumer, deliveryTime: now) } }
-            return new.isEmpty ? nil : new.map(\.answer)
+            let delivered: [Answer] =
+                claimed + new.map { words.contains("CLAIM") ? $0.answer(idle: 0, deliveries: 0) : $0.answer }
+            return delivered.isEmpty ? nil : delivered
         }
         let owned: [Int] = group.pending.indices.filter {
             group.pending[$0].consumer == consumer && group.pending[$0].id > id(start)
@@ -65,6 +77,39 @@ package struct Stream: Equatable, Sendable {
             group.pending[place].deliveryCount += 1
             return entry.answer
         }
+    }
+
+    /// The entries that XREADGROUP takes over with CLAIM.
+    private func claim(_ group: inout Group, _ idleMin: Int, _ count: Int, for consumer: String, at now: Int) -> [Answer] {
+        let (pending, releases): ([Pending], [ID]) = (group.pending, group.releases)
+        func order(_ place: Int) -> (Int, Int, Int) {
+            let old: Pending = pending[place]
+            return (old.deliveryTime, old.consumer.isEmpty ? releases.lastIndex(of: old.id) ?? 0 : 0, place)
+        }
+        var claimed: [Answer] = []
+        for place in pending.indices.sorted(by: { order($0) < order($1) }) where claimed.count < count {
+            let old: Pending = pending[place]
+            guard now - old.deliveryTime >= idleMin, let entry = entries.first(where: { $0.id == old.id }) else { continue }
+            claimed.append(entry.answer(idle: now - old.deliveryTime, deliveries: old.deliveryCount))
+            group.pending[place] = Pending(
+                id: old.id, consumer: consumer, deliveryTime: now, deliveryCount: old.deliveryCount + 1)
+        }
+        return claimed
+    }
+
+    /// Serves `XNACK key group SILENT|FAIL IDS count id...` from an existing group.
+    fileprivate mutating func release(_ words: Words) -> Int {
+        guard var group = groups[words[2]] else { return 0 }
+        var count: Int = 0
+        for id in words[6...].map(id) {
+            guard let place = group.pending.firstIndex(where: { $0.id == id }) else { continue }
+            let deliveries: Int = max(0, group.pending[place].deliveryCount - (words[3] == "SILENT" ? 1 : 0))
+            group.pending[place] = Pending(id: id, consumer: "", deliveryTime: 0, deliveryCount: deliveries)
+            group.releases = group.releases.filter { $0 != id } + [id]
+            count += 1
+        }
+        groups[words[2]] = group
+        return count
     }
 }
 
@@ -87,9 +132,15 @@ extension Databases {
                 stream.entries.filter { first <= $0.id && $0.id <= last }.prefix(words.number(after: "COUNT") ?? .max).map(
                     \.answer))
         case "XADD":
+            let name: Words = Array(words.rest(after: "IDMP").prefix(2))
+            if let earlier = stream.idempotentIDs[name], earlier.time > now - 100_000 {
+                update(key, to: .stream(stream), "", kind: .groups)
+                return .text(earlier.text)
+            }
             stream.lastID = max(Stream.ID(time: now), Stream.ID(time: stream.lastID.time, sequence: stream.lastID.sequence + 1))
             stream.entries.append(Stream.Entry(id: stream.lastID, fields: words.rest(after: "*")))
             stream.entries = stream.entries.suffix(words.number(after: "MAXLEN") ?? .max)
+            if !name.isEmpty { stream.idempotentIDs[name] = stream.lastID }
             update(key, to: .stream(stream), "xadd")
             if stream.entries.count <= before.entries.count { note(.event, key, "xtrim", "t") }
             return .text(stream.lastID.text)
@@ -104,13 +155,21 @@ extension Databases {
             stream.groups[words[2]]?.pending.removeAll { ids.contains($0.id) }
             if count > 0 { update(key, to: .stream(stream), "", kind: .groups) }
             return .integer(count)
+        case "XNACK":
+            if stream.groups[words[2]] == nil { return .error("NOGROUP No such key '\(key)' or consumer group") }
+            let count: Int = stream.release(words)
+            if count > 0 { update(key, to: .stream(stream), "", kind: .groups) }
+            return .integer(count)
         // XPENDING key group - + count
         case "XPENDING":
             guard let group = stream.groups[words[2]] else { return .error("NOGROUP No such key '\(key)' or consumer group") }
             return .array(
                 group.pending.prefix(words.number(5)).map {
                     let idle: Answer = .between(now - $0.deliveryTime...(bypassesLog ? .max : now - $0.deliveryTime))
-                    return .array([.text($0.id.text), .text($0.consumer), idle, .integer($0.deliveryCount)])
+                    return .array([
+                        .text($0.id.text), .text($0.consumer), $0.consumer.isEmpty ? .integer(-1) : idle,
+                        .integer($0.deliveryCount),
+                    ])
                 })
         default:
             let (exists, creates): (Bool, Bool) = (open(key) != nil, words[1] == "CREATE")

@@ -62,7 +62,13 @@ extension CommandGenerator {
         // Streams: small ids, so that they recur, and ids generated from the log's time.
         "xadd": [
             "$k 5-* $m,$v+", "$k 5-* $m $v", "$k $id $m $v", "$k NOMKSTREAM MAXLEN ~|= $n 5-* $m $v", "$k MINID $id 5-* $m $v",
-            "$k * $m $v", "$k * $b $b", "$k DELREF|ACKED MAXLEN ~|= $n 5-* $m $v",
+            "$k * $m $v", "$k * $b $b", "$k DELREF|ACKED MAXLEN ~|= $n 5-* $m $v", "$k IDMP p|q $m * $m $v",
+            "$k IDMPAUTO p|q MAXLEN $n * $m a|b",
+        ],
+        "xcfgset": ["$k IDMP-DURATION 1|100|86400", "$k IDMP-MAXSIZE 1|3|100"],
+        "xidmprecord": ["$k p|q $m $id"],
+        "xnack": [
+            "$k g|g|h SILENT|FAIL|FATAL IDS 3 $id,$id,$id FORCE|", "$k g|g|h FAIL RETRYCOUNT $n IDS 1 $id FORCE|",
         ],
         "xdel": ["$k $id+"],
         "xdelex": ["$k KEEPREF|DELREF|ACKED| IDS 3 $id,$id,$id"],
@@ -75,7 +81,10 @@ extension CommandGenerator {
         "xgroup|destroy": ["$k g|g|h"],
         "xgroup|setid": ["$k g|g|h 0|$|5-2"],
         "xread": ["COUNT $n STREAMS $k 0", "STREAMS $k,$k 0 5-3|+"],
-        "xreadgroup": ["GROUP g|g|h c1|c2|c3 COUNT $n STREAMS $k >", "GROUP g|g|h c1|c2|c3 NOACK| STREAMS $k >|0"],
+        "xreadgroup": [
+            "GROUP g|g|h c1|c2|c3 COUNT $n STREAMS $k >", "GROUP g|g|h c1|c2|c3 NOACK| STREAMS $k >|0",
+            "GROUP g|g|h c1|c2|c3 COUNT $n CLAIM 0|30|100000 STREAMS $k >", "GROUP g c1|c2|c3 CLAIM 0|30 STREAMS $k,$k > >",
+        ],
         "xack": ["$k g|g|h $id+"],
         "xclaim": ["$k g|g|h c1|c2|c3 0 $id+ JUSTID|FORCE|"],
         "xautoclaim": ["$k g|g|h c1|c2|c3 0 0 COUNT $n JUSTID|"],

@@ -162,12 +162,26 @@ struct DataDraw {
         }
     }
 
+    /// The stream commands and options of cluster version 7.
+    private func newerStreamCommand(group: String, pending: Words) -> Words {
+        switch draw.number(0...2) {
+        case 0: return ["XADD", key, "IDMP", "producer" + number(0...1), "id" + number(0...5), "*", "field0", text]
+        case 1:
+            let ids: Words = several { [draw.choice(pending)] }
+            return ["XNACK", key, group, draw.choice(["SILENT", "FAIL"]), "IDS", "\(ids.count)"] + ids
+        default:
+            let options: Words = count + ["CLAIM", draw.choice(["0", "20", "500", "100000"])]
+            return ["XREADGROUP", "GROUP", group, "consumer" + number(0...1)] + options + ["STREAMS", key, ">"]
+        }
+    }
+
     func streamCommand() -> Words {
         let group: String = "group" + number(0...1)
         var (ids, pending): (Words, Words) = (["0-1"], ["0-1"])
         if case .stream(let stream)? = stored?.value {
             (ids, pending) = (ids + (stored?.value.names ?? []), pending + stream.pendingIDs(of: group))
         }
+        if draw.model.clusterVersion >= 7 && draw.oneIn(4) { return newerStreamCommand(group: group, pending: pending) }
         switch draw.number(0...19) {
         case 0...4:
             return ["XADD", key] + (draw.oneIn(6) ? ["MAXLEN", number(0...9)] : []) + ["*"]

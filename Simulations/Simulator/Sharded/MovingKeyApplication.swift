@@ -116,6 +116,9 @@ final class MovingKeyApplication: Application {
             ["SET", "moving:string" + $0, text]
         }
         for words in strings + [["DEL", key], creation] { client.send(words, .any, to: buffer) }
-        if creation[0] == "XADD" { client.send("XGROUP CREATE \(key) g 0", .any, to: buffer) }
+        if creation[0] != "XADD" { return }
+        for command in ["XGROUP CREATE \(key) g 0", "XNACK \(key) g FAIL IDS 1 5-1 FORCE", "XADD \(key) IDMP p a * a b"] {
+            client.send(command, .any, to: buffer)
+        }
     }
 }

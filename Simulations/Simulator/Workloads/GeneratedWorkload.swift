@@ -39,6 +39,10 @@ final class GeneratedWorkload: Component {
             // These lock every shard until the missing one returns, as `FlushApplication` would.
             let name: String = String(decoding: words[0], as: UTF8.self).lowercased()
             if options.availabilityCheck == .outages && ["flushdb", "swapdb"].contains(name) { words = [Array("DBSIZE".utf8)] }
+            // Only a simulated client can wait. Its entries may become idle enough meanwhile.
+            if words.contains(Array("CLAIM".utf8)) && name == "xreadgroup" && client.random.chance(1, in: 2) {
+                words.insert(contentsOf: [Array("BLOCK".utf8), Array("60".utf8)], at: 4)
+            }
             if options.wrapsGenerated, client.random.chance(1, in: 8) {
                 words = ["EVAL", "return redis.call(unpack(ARGV))", "0"].map { Array($0.utf8) } + words
             }
