@@ -139,6 +139,8 @@ extension ClusterVersion {
     @inlinable package static var currentTimeInShares: Self { seventh }
     /// `struct.pack` stores the same NaN on every processor.
     @inlinable package static var portableNaN: Self { seventh }
+    /// XREADGROUP CLAIM, XNACK and idempotent XADD, with their state. Delivery counts stop at the largest integer.
+    @inlinable package static var streamsOfRedis88: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }
