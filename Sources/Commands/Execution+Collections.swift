@@ -69,7 +69,7 @@ extension Execution {
         var cursor: UInt64
         var count = 10
         var pattern: ByteView?
-        /// Whether HSCAN's NOVALUES option was given.
+        /// Whether HSCAN's NOVALUES or ZSCAN's NOSCORES was given.
         var omitsValues: Bool = false
     }
 
@@ -81,7 +81,7 @@ extension Execution {
     }
 
     /// The options of a scan from argument 3 on. Returns nil after replying with an error.
-    func scanOptions(cursor: UInt64, allowsNoValues: Bool = false) -> CollectionScan? {
+    func scanOptions(cursor: UInt64, allowsNoValues: Bool = false, allowsNoScores: Bool = false) -> CollectionScan? {
         var scan = CollectionScan(cursor: cursor)
         var index = 3
         while index < arguments.count {
@@ -97,7 +97,7 @@ extension Execution {
                 // A lone `*` also matches the empty element, which a glob pattern does not.
                 let pattern = arguments[index + 1]
                 scan.pattern = pattern.count == 1 && pattern[0] == UInt8(ascii: "*") ? nil : pattern
-            } else if allowsNoValues && isNoValuesOption(word) {
+            } else if allowsNoValues && isNoValuesOption(word) || allowsNoScores && isNoScoresOption(word) {
                 scan.omitsValues = true
                 index += 1
                 continue
@@ -114,8 +114,13 @@ extension Execution {
         clusterVersion >= .optionsOfRedis8 && word.equalsIgnoringCase("novalues")
     }
 
+    private func isNoScoresOption(_ word: ByteView) -> Bool {
+        clusterVersion >= .optionsOfValkey9 && word.equalsIgnoringCase("noscores")
+    }
+
     /// Replies to an option that is incomplete, or that this scan command doesn't have.
     func rejectScanOption(_ word: ByteView) {
+        if isNoScoresOption(word) { return reply.error("ERR NOSCORES option can only be used in ZSCAN") }
         if isNoValuesOption(word) { reply.error("ERR NOVALUES option can only be used in HSCAN") } else { syntaxError() }
     }
 

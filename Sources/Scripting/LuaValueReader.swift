@@ -54,7 +54,10 @@ struct LuaValueReader {
             return try next()
         case UInt8(ascii: "_"): return .nil
         case UInt8(ascii: "#"): return line.equals(ByteView("t")) ? .true : .false
-        case UInt8(ascii: ","): return try table(names.double, Value(parseDouble(line) ?? .nan))
+        case UInt8(ascii: ","):
+            // INCREX's numbers can exceed the range of a double, with more than 300 digits.
+            let fallback: Double = line.count < 300 ? .nan : line[0] == UInt8(ascii: "-") ? -.infinity : .infinity
+            return try table(names.double, Value(parseDouble(line) ?? fallback))
         case UInt8(ascii: "("): return try table(names.bigNumber, Value(heap.makeString(line)))
         case UInt8(ascii: "="):
             let text = bytes.slice(offset, count(line))

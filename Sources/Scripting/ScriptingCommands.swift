@@ -70,6 +70,11 @@ package enum ScriptingCommands {
                     summary: "Adds a script to the script cache on all nodes, for EVALSHA.",
                     tips: ["request_policy:all_nodes", "response_policy:all_succeeded"], kind: .scriptLoad,
                     body: .write(scriptLoad, reply: .short, work: .argumentsAndReply)),
+                CommandDefinition(
+                    "show", "sha1",
+                    arity: 3, [.noScript, .stale], [.scripting], sharding: .placed(.anyShard), group: .scripting, since: "8.0.0",
+                    complexity: "O(N) for N bytes of the script", summary: "Returns the source of a cached script, as in Valkey.",
+                    version: .seventh, body: .read(scriptShow, reply: .replicated, work: .argumentsAndReply)),
             ]),
     ]
 
@@ -175,6 +180,13 @@ package enum ScriptingCommands {
         }
     }
 
+    private static func scriptShow(_ execution: Execution) {
+        guard let hash = SHA1.hash(digits: execution.arguments[2]), let source = execution.script(hash) else {
+            return execution.reply.error("NOSCRIPT No matching script.")
+        }
+        execution.reply.bulk(source)
+    }
+
     private static func scriptFlush(_ execution: Execution) {
         let arguments = execution.arguments
         if arguments.count > 3 || arguments.count == 3 && !Execution.isFlushMode(arguments[2]) {
@@ -197,12 +209,14 @@ package enum ScriptingCommands {
     }
 
     private static func scriptHelp(_ execution: Execution) {
+        let show: [String] =
+            execution.clusterVersion >= .optionsOfValkey9 ? ["SHOW <sha1>", "    Return a script's source."] : []
         CommandHelp.reply(
             "SCRIPT",
             [
                 "DEBUG NO", "    There is no debugger.", "EXISTS <sha1> [<sha1> ...]", "    Tell which scripts are known.",
                 "FLUSH [ASYNC|SYNC]", "    Forget all scripts, on every node.", "KILL", "    End the script at work.",
                 "LOAD <script>", "    Keep a script for EVALSHA, on every node.",
-            ], execution.reply)
+            ] + show, execution.reply)
     }
 }

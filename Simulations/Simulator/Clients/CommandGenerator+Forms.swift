@@ -10,6 +10,10 @@ extension CommandGenerator {
         "delex": ["$k", "$k IFEQ|IFNE a|b", "$k IFDEQ|IFDNE e6c632b61e964e1f"],
         "delifeq": ["$k a|b"],
         "msetex": ["2 $k,$v,$k,$v NX|XX| PX $ms", "1 $k a|b KEEPTTL|"],
+        "increx": [
+            "$k UBOUND $n SATURATE| PX $ms ENX|", "$k BYINT $i LBOUND -3 UBOUND $n SATURATE| PERSIST|", "$k UBOUND 0",
+            "$k BYFLOAT $f UBOUND $f SATURATE|", "$k BYINT $i SATURATE| EX|EXAT $s",
+        ],
         "append": ["$k $v", "$k $b"],
         "setrange": ["$k $n $v"],
         "lcs": ["$k $k LEN|IDX|", "$k $k IDX MINMATCHLEN $n WITHMATCHLEN|"],
@@ -55,10 +59,10 @@ extension CommandGenerator {
         "hset": ["$k $m,$v+", "$k $m,$i+", "$k $m,$v*", "$k $b,$b", "$k $e"],
         "hrandfield": ["$k", "$k $i", "$k $n WITHVALUES"],
         "hscan": ["$k 0 COUNT $n NOVALUES|"],
-        "hsetex": ["$k FNX|FXX|| PX $ms FIELDS 2 $m,$v,$m,$v", "$k KEEPTTL| FIELDS 1 $m $v", "$k EX $n FIELDS 1 $b $b"],
+        "hsetex": ["$k NX|XX||| FNX|FXX|| PX $ms FIELDS 2 $m,$v,$m,$v", "$k KEEPTTL| FIELDS 1 $m $v", "$k EX $n FIELDS 1 $b $b"],
         "hgetex": ["$k PX $ms $fields", "$k PERSIST| $fields", "$k EX $n $efields"],
         "hgetdel": ["$k $fields", "$k $efields"],
-        "hpexpire": ["$k $ms NX|XX|GT|LT| $fields", "$k $ms $efields"],
+        "hpexpire": ["$k $ms NX|XX|GT|LT| $fields", "$k $ms $efields", "$k $ms XX| $fields GT|LT"],
         // Streams: small ids, so that they recur, and ids generated from the log's time.
         "xadd": [
             "$k 5-* $m,$v+", "$k 5-* $m $v", "$k $id $m $v", "$k NOMKSTREAM MAXLEN ~|= $n 5-* $m $v", "$k MINID $id 5-* $m $v",
@@ -91,8 +95,12 @@ extension CommandGenerator {
         "geosearch": [
             "$k FROMLONLAT $lon $lat BYRADIUS 500 km ASC|DESC COUNT $n ANY|",
             "$k FROMMEMBER $m BYBOX 4000 4000 km WITHCOORD|WITHDIST|WITHHASH|",
+            "$k BYPOLYGON 4 $lon,$lat,$lon,$lat,$lon,$lat,$lon,$lat ASC| WITHDIST|",
         ],
-        "geosearchstore": ["$k $k FROMLONLAT $lon,$lat BYRADIUS 3000 km STOREDIST|", "$k $k FROMMEMBER $m BYBOX 900 900 km"],
+        "geosearchstore": [
+            "$k $k FROMLONLAT $lon,$lat BYRADIUS 3000 km STOREDIST|", "$k $k FROMMEMBER $m BYBOX 900 900 km",
+            "$k $k BYPOLYGON 3 $lon,$lat,$lon,$lat,$lon,$lat STOREDIST|",
+        ],
         "georadius": ["$k $lon,$lat 900 km WITHDIST|", "$k $lon,$lat 900 km STORE|STOREDIST $k"],
         "georadius_ro": ["$k $lon,$lat 900 km WITHCOORD|"],
         "georadiusbymember": ["$k $m 900 km", "$k $m 900 km STORE|STOREDIST $k"],
@@ -113,9 +121,9 @@ extension CommandGenerator {
         "zremrangebyscore": ["$k $sb $sb"],
         "zremrangebyrank": ["$k $i $i"],
         "zcount": ["$k $sb $sb"],
-        "zunionstore": ["$k 2 $k,$k WEIGHTS $f,$f AGGREGATE SUM|MIN|MAX", "$k $keys"],
-        "zinterstore": ["$k 2 $k,$k WEIGHTS $f,$f AGGREGATE SUM|MIN|MAX", "$k $keys"],
+        "zunionstore": ["$k 2 $k,$k WEIGHTS $f,$f AGGREGATE SUM|MIN|MAX|COUNT", "$k $keys"],
+        "zinterstore": ["$k 2 $k,$k WEIGHTS $f,$f AGGREGATE SUM|MIN|MAX|COUNT", "$k $keys"],
         "zrandmember": ["$k", "$k $i", "$k $n WITHSCORES"],
-        "zscan": ["$k 0 COUNT $n"],
+        "zscan": ["$k 0 COUNT $n NOSCORES|"],
     ]
 }

@@ -108,6 +108,8 @@ extension Visit {
             ("LADDR kill:2 TYPE pubsub", "0", []), ("LADDR kill:2 MAXAGE 1", "0", []), ("LADDR kill:2 MAXAGE 0", "-ERR", []),
             ("LADDR kill:2 USER nobody", "-ERR No such user", []), ("LADDR kill:2 ID \(first.id.rawValue)", "0", []),
             ("LADDR kill:2 SKIPME", "-ERR syntax", []), ("ID 0", "-ERR", []),
+            ("ID \(first.id.rawValue) \(second.id.rawValue) NOT-LADDR kill:1", "1", [second]),
+            ("LADDR kill:1 NOT-ID \(first.id.rawValue) SKIPME no", "1", [killer]), ("LADDR kill:2 FLAGS P", "0", []),
         ]
         let row = random.choice(of: table)
         converse(killer, ["CLIENT KILL \(row.filter)": row.reply])

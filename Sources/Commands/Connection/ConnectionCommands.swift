@@ -4,6 +4,15 @@ import RESP
 
 // Connection commands. The node that has the connection answers all of them except CLIENT UNBLOCK.
 enum ConnectionCommands {
+    /// The filters of CLIENT LIST and CLIENT KILL.
+    private static let filters: [String] = {
+        let negatable: [String] = [
+            "ID client-id:i...", "TYPE (NORMAL | PUBSUB | MASTER | PRIMARY | REPLICA | SLAVE)", "USER username", "ADDR addr",
+            "LADDR laddr", "IP ip", "NAME name", "LIB-NAME lib-name", "LIB-VER lib-ver", "DB db:i", "FLAGS flags", "CAPA capa",
+        ]
+        return negatable + ["MAXAGE maxage:i", "IDLE idle:i", "SKIPME (YES | NO)"] + negatable.map { "NOT-" + $0 }
+    }()
+
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
             "client", arity: -2, [], group: .connection, since: "2.4.0", complexity: "Depends on the subcommand.",
@@ -16,7 +25,8 @@ enum ConnectionCommands {
                 CommandDefinition(
                     "capa", "capability...",
                     arity: -3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "8.0.0",
-                    complexity: "O(1)", summary: "Declares capabilities of the client, as in Valkey. They have no effect.",
+                    complexity: "O(1)",
+                    summary: "Declares capabilities of the client, as in Valkey. They affect only the filter CAPA.",
                     version: .fifth),
                 CommandDefinition(
                     "getname", arity: 2, [.noScript, .loading, .stale], [.connection], group: .connection, since: "2.6.9",
@@ -36,11 +46,11 @@ enum ConnectionCommands {
                     complexity: "O(1)", summary: "Returns the connection's state and statistics.",
                     tips: ["nondeterministic_output"]),
                 CommandDefinition(
-                    "kill", "(ip:port | (filter value)...)",
+                    "kill", "(ip:port | (\(filters.joined(separator: " | ")))...)",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "2.4.0",
                     complexity: "O(N) for N connections of the node", summary: "Closes matching connections on this node."),
                 CommandDefinition(
-                    "list", "[TYPE type] [ID client-id:i...]",
+                    "list", "[\(filters.joined(separator: "] ["))]",
                     arity: -2, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "2.4.0",
                     complexity: "O(N) for N connections of the node", summary: "Lists this node's client connections.",
                     tips: ["nondeterministic_output"]),

@@ -7,8 +7,9 @@ import Structures
 // Searches around a position. All these commands share one search and differ only in their arguments.
 extension GeoCommands {
     private static let unit = "(M | KM | FT | MI)"
-    private static let shape = "(BYRADIUS (radius:d \(unit)) | BYBOX (width:d height:d \(unit)))"
-    private static let center = "(FROMMEMBER member | FROMLONLAT (longitude:d latitude:d))"
+    private static let polygon = "BYPOLYGON (num-vertices:i (longitude:d latitude:d)...)"
+    private static let shape = "(BYRADIUS (radius:d \(unit)) | BYBOX (width:d height:d \(unit)) | \(polygon))"
+    private static let center = "[FROMMEMBER member | FROMLONLAT (longitude:d latitude:d)]"
     private static let with = "[WITHCOORD] [WITHDIST] [WITHHASH]"
 
     private static let searchComplexity = """
@@ -66,7 +67,7 @@ extension GeoCommands {
         CommandDefinition(
             "geosearch", "key:k \(center) \(shape) [ASC | DESC] [COUNT (count:i [ANY])] \(with)",
             arity: -7, [.readonly], [.geo], keys: [.key(1, [.readOnly, .access])], group: .geo, since: "6.2.0",
-            complexity: searchComplexity, summary: "Finds members inside a circle or a box.",
+            complexity: searchComplexity, summary: "Finds members inside a circle, a box or a polygon.",
             body: .read(geosearch, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
             "geosearchstore",
@@ -74,7 +75,7 @@ extension GeoCommands {
             arity: -8, [.write, .denyOOM], [.geo],
             keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], sharding: .gathered, group: .geo,
             since: "6.2.0",
-            complexity: searchComplexity, summary: "Finds members inside a circle or a box and stores them in a key.",
+            complexity: searchComplexity, summary: "Finds members inside a circle, a box or a polygon, and stores them in a key.",
             body: .write(geosearchstore, reply: .short, work: .argumentsAndReply)),
     ]
 
@@ -126,6 +127,15 @@ extension GeoCommands {
             return
         }
         let points: [Point] = points(of: source, in: shape, search, &execution.scriptMeter)
+        if case .polygon(let polygon) = shape.kind {
+            execution.scriptMeter.passed(elements: polygon.comparisons)
+            if polygon.isExhausted {
+                return execution.reply.error(
+                    text:
+                        "ERR the search exceeds the limit of \(GeoPolygon.comparisonsMax) comparisons of a member with an edge; "
+                        + "use a smaller or simpler polygon")
+            }
+        }
         if let target = search.target {
             store(points, at: target, unit: shape.unit, search, execution)
         } else {

@@ -33,6 +33,8 @@ struct GeoSearch {
     private var kind: GeoShape.Kind?
     private var unit = 1.0
     private var isFromMember = false
+    /// Those of BYPOLYGON, which replaces both the centre and the size.
+    private var vertices: [GeoHash.Position] = []
 
     init(_ form: Form, sourceAt: Int, optionsAt: Int, mayStore: Bool = true) {
         self.form = form
@@ -53,6 +55,11 @@ struct GeoSearch {
             index += words
         }
         if !isConsistent(execution) { return false }
+        if source != nil && !vertices.isEmpty {
+            execution.scriptMeter.handled(elements: vertices.count)
+            let polygon: GeoPolygon = GeoPolygon(vertices)
+            shape = GeoShape(center: polygon.center, kind: .polygon(polygon), unit: 1)
+        }
         if source != nil, let center, let kind { shape = GeoShape(center: center, kind: kind, unit: unit) }
         check(source == nil || shape != nil, "a search of an existing key has a shape")
         return true
@@ -116,6 +123,28 @@ struct GeoSearch {
         return true
     }
 
+    /// Parses the number of vertices at `index`, and the vertices. Returns false after replying with an error.
+    private mutating func parseVertices(_ execution: Execution, at index: Int) -> Bool {
+        let range: ClosedRange<Int64> = Int64(Int32.min)...Int64(Int32.max)
+        guard let count = execution.integerArgument(index, in: range, error: "ERR invalid number of vertices") else {
+            return false
+        }
+        if count < 3 || index + 2 * count >= execution.arguments.count {
+            execution.reply.error("ERR GEOSEARCH BYPOLYGON must have at least 3 vertices")
+            return false
+        }
+        if count > GeoPolygon.verticesMax {
+            execution.reply.error(text: "ERR the polygon has \(count) vertices, and the limit is \(GeoPolygon.verticesMax)")
+            return false
+        }
+        vertices = []
+        for number in 0..<count {
+            guard let vertex = GeoCommands.position(execution, at: index + 1 + 2 * number) else { return false }
+            vertices.append(vertex)
+        }
+        return true
+    }
+
     /// Parses the option at `index` and returns its number of arguments, or nil after replying with an error.
     private mutating func parseOption(_ execution: Execution, at index: Int, _ source: SortedSetValue?) -> Int? {
         let word = execution.arguments[index]
@@ -173,16 +202,23 @@ struct GeoSearch {
         return true
     }
 
-    /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS or BYBOX and returns its number of arguments. Returns 0 after replying with an
-    /// error, and nil for another option or one that conflicts with an earlier one.
+    /// Parses FROMMEMBER, FROMLONLAT, BYRADIUS, BYBOX or BYPOLYGON and returns its number of arguments. Returns 0 after replying
+    /// with an error, and nil for another option or one that conflicts with an earlier one.
     private mutating func parsePlace(_ execution: Execution, at index: Int, left: Int, _ source: SortedSetValue?) -> Int? {
         let word = execution.arguments[index]
+        if word.equalsIgnoringCase("bypolygon") {
+            guard left >= 2, !isFromMember, center == nil, kind == nil, execution.clusterVersion >= .optionsOfValkey9 else {
+                return nil
+            }
+            return parseVertices(execution, at: index + 1) ? 2 + 2 * vertices.count : 0
+        }
+        if !vertices.isEmpty { return nil }
         var hasBox = false
         var hasCircle = false
         switch kind {
         case .box: hasBox = true
         case .circle: hasCircle = true
-        case nil: break
+        case .polygon, nil: break
         }
         if left >= 1, isFromMember || center == nil, word.equalsIgnoringCase("frommember") {
             isFromMember = true
@@ -203,9 +239,9 @@ struct GeoSearch {
         if target != nil, withDistance || withHash || withPosition {
             let option = form == .searchAndStore ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS"
             execution.reply.error(text: "ERR \(option) is not compatible with WITHDIST, WITHHASH and WITHCOORD options")
-        } else if isSearch, !isFromMember, center == nil {
+        } else if isSearch, vertices.isEmpty, !isFromMember, center == nil {
             replyMissing("FROMMEMBER or FROMLONLAT", execution)
-        } else if isSearch, kind == nil {
+        } else if isSearch, vertices.isEmpty, kind == nil {
             replyMissing("BYRADIUS and BYBOX", execution)
         } else if takesAny, count == 0 {
             execution.reply.error("ERR the ANY argument requires COUNT argument")

@@ -1,6 +1,6 @@
 import Base
 
-/// The circle or rectangle that a search covers.
+/// The circle, rectangle or polygon that a search covers.
 ///
 /// Every value is computed with `Trigonometry`, in the same order as in Redis (geohash_helper.c), because the distances that
 /// STOREDIST stores are replicated state.
@@ -9,6 +9,7 @@ struct GeoShape {
     enum Kind {
         case circle(radius: Double)
         case box(width: Double, height: Double)
+        case polygon(GeoPolygon)
     }
 
     let center: GeoHash.Position
@@ -25,7 +26,7 @@ struct GeoShape {
 
     /// The earth's quadratic mean radius in metres (WGS 84).
     static let earthRadius = 6372797.560856
-    private static let radiansPerDegree = Double.pi / 180
+    static let radiansPerDegree = Double.pi / 180
     /// Half of the world's width in metres, in the Mercator projection.
     private static let mercatorMax = 20037726.37
 
@@ -107,32 +108,52 @@ struct GeoShape {
             let beside = GeoHash.Position(longitude: center.longitude, latitude: position.latitude)
             if GeoShape.distance(position, beside) > width * unit / 2 { return nil }
             return GeoShape.distance(center, position, cosine: centerCosine)
+        case .polygon(let polygon):
+            return polygon.contains(position) ? GeoShape.distance(center, position, cosine: centerCosine) : nil
         }
     }
 
     // MARK: cells to search
 
-    /// Half of the shape's height and width in metres, and the distance of its farthest point.
-    private var reach: (height: Double, width: Double, radius: Double) {
+    /// The shape's bounds, and the distance of its farthest point in metres.
+    private var reach: (bounds: Bounds, radius: Double) {
         switch kind {
         case .circle(let radius):
-            return (unit * radius, unit * radius, radius * unit)
+            return (bounds(height: unit * radius, width: unit * radius), radius * unit)
         case .box(let width, let height):
             let diagonal = ((width / 2) * (width / 2) + (height / 2) * (height / 2)).squareRoot()
-            return (unit * height / 2, unit * width / 2, diagonal * unit)
+            return (bounds(height: unit * height / 2, width: unit * width / 2), diagonal * unit)
+        case .polygon(let polygon):
+            return (polygon.bounds, polygon.radius)
         }
     }
 
     /// The rectangle around the shape, in degrees; it may go beyond the grid.
-    private struct Bounds {
+    struct Bounds {
         var west: Double
         var east: Double
         var south: Double
         var north: Double
+
+        func isWithinOneCell(of cell: GeoHash.Area) -> Bool {
+            func reaches(_ range: ClosedRange<Double>, _ low: Double, _ high: Double) -> Bool {
+                let size: Double = range.upperBound - range.lowerBound
+                return range.lowerBound - size <= low && high <= range.upperBound + size
+            }
+            return reaches(cell.longitudes, west, east) && reaches(cell.latitudes, south, north)
+        }
     }
 
-    private var bounds: Bounds {
-        let (height, width, _) = reach
+    /// A position in the middle cell of the search. A polygon's centre may lie on the grid's edge, or beyond it.
+    private var middle: GeoHash.Position {
+        guard case .polygon = kind else { return center }
+        return GeoHash.Position(
+            longitude: GeoHash.clamped(center.longitude, -180...179.999_999),
+            latitude: GeoHash.clamped(center.latitude, -85.051_128...85.051_128))
+    }
+
+    /// The bounds of a shape that reaches so many metres from its centre.
+    private func bounds(height: Double, width: Double) -> Bounds {
         let degrees = GeoShape.radiansPerDegree
         let latitude = height / GeoShape.earthRadius / degrees
         // Use the edge nearer to the pole, where the shape's width spans the most degrees of longitude.
@@ -183,12 +204,18 @@ struct GeoShape {
 
     /// The cells that together cover the shape, in the order in which they are searched; no cell twice.
     var cells: Cells {
-        let bounds = self.bounds
-        var step = self.step(reach.radius)
-        var hash = GeoHash(center, step: step)
+        let (bounds, radius): (Bounds, Double) = reach
+        let middle: GeoHash.Position = self.middle
+        var step = self.step(radius)
+        var hash = GeoHash(middle, step: step)
         if step > 1, !isCovered(bounds, around: hash) {
             step -= 1
-            hash = GeoHash(center, step: step)
+            hash = GeoHash(middle, step: step)
+        }
+        // Valkey stops here, and misses members of some wide polygons.
+        while step > 1, case .polygon = kind, !bounds.isWithinOneCell(of: hash.area) {
+            step -= 1
+            hash = GeoHash(middle, step: step)
         }
         let area = hash.area
         // Sides on which the middle cell already covers the shape.

@@ -1,7 +1,7 @@
 import Base
 
-/// Sine, cosine and arcsine in integer arithmetic. The results are bit-identical on every platform, which the C library does not
-/// guarantee.
+/// Sine, cosine, arcsine and arctangent in integer arithmetic. The results are bit-identical on every platform, which the C
+/// library does not guarantee.
 ///
 /// Angles and results are doubles; intermediate values are 64-bit fractions. Their relative error stays below 2^-61, so nearly
 /// every result is correctly rounded, and none is off by more than 0.51 units in the last place.
@@ -203,5 +203,41 @@ enum Trigonometry {
         let missing = Int128(truncatingIfNeeded: wanted &- mantissa * mantissa)
         let size = double(missing.magnitude, exponent: exponent)
         return missing < 0 ? -size : size
+    }
+
+    // MARK: arctangent
+
+    /// The angle of a finite point, from -pi to pi, as C's `atan2` defines it.
+    static func arctangent(y: Double, x: Double) -> Double {
+        let isSteep: Bool = y.magnitude > x.magnitude
+        let (small, large): (Double, Double) = isSteep ? (x.magnitude, y.magnitude) : (y.magnitude, x.magnitude)
+        var (angle, rest): (Double, Double) = (0, 0)
+        if small > 0 {
+            let ratio: Double = small / large
+            // IEEE 754 defines the result of a fused multiply-add exactly. Here it is the remainder of the division.
+            (angle, rest) = arctangentParts(ratio, rest: small.addingProduct(-ratio, large) / large)
+        }
+        // The angle counts from the nearest axis.
+        let quarters: Double = isSteep ? 1 : x.sign == .minus ? 2 : 0
+        if isSteep != (x.sign == .minus) { (angle, rest) = (-angle, -rest) }
+        let high: Double = quarters * halfPi + angle
+        let low: Double = (quarters * halfPi - high) + angle
+        return Double(signOf: y, magnitudeOf: high + (low + (quarters * halfPiLow + rest)))
+    }
+
+    /// The arctangent of a number from 0 to 1 plus a small `rest`, as a sum of two doubles.
+    private static func arctangentParts(_ value: Double, rest: Double) -> (Double, Double) {
+        if value < tiny { return (value, rest) }
+        let square: Double = 1 + value * value
+        let angle: Double = arcsine(value / square.squareRoot())
+        // One step of Newton's method for `value * cos - sin`. The terms may overflow, but their difference is small.
+        let fraction: Fraction = Fraction(angle)
+        let scale: Int = 128 + fraction.shift
+        let mantissa: UInt128 = UInt128(value.significandBitPattern | 1 << 52)
+        let shift: Int = scale + Int(value.exponent) - 52
+        let less: UInt128 = (mantissa * UInt128(fraction.versine)) << UInt128(shift - 64)
+        let missing: Int128 = Int128(truncatingIfNeeded: (mantissa << UInt128(shift)) &- less &- fraction.sine)
+        let size: Double = double(missing.magnitude, exponent: -scale)
+        return (angle, (missing < 0 ? -size : size) / square.squareRoot() + rest / square)
     }
 }

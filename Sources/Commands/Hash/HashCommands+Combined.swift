@@ -18,10 +18,10 @@ extension HashCommands {
             summary: "Returns the values of fields, and optionally sets or removes their TTLs.", version: .fifth,
             body: .write(hgetex, reply: .storedData, work: .argumentsAndReply)),
         CommandDefinition(
-            "hsetex", "key:k [FNX | FXX] [\(ArgumentSyntax.lifetime) | KEEPTTL] FIELDS (numfields:i (field value)...)",
+            "hsetex", "key:k [NX | XX] [FNX | FXX] [\(ArgumentSyntax.lifetime) | KEEPTTL] FIELDS (numfields:i (field value)...)",
             arity: -6, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash, since: "8.0.0",
             complexity: "O(log N) for each field, of N with a TTL",
-            summary: "Sets fields and their TTLs, optionally only if none or all of the fields exist.", version: .fifth,
+            summary: "Sets fields and their TTLs, optionally depending on whether the key or the fields exist.", version: .fifth,
             body: .write(hsetex, reply: .short, work: .argumentsAndReply)),
     ]
 
@@ -96,6 +96,7 @@ extension HashCommands {
         case .absent: break
         case .value(let found): existing = found
         }
+        if options.requiresKey == (existing == nil) { return execution.reply.integer(0) }
         let (seed, limits) = (execution.seed, execution.limits)
         let names: StrideTo<Int> = stride(from: options.fields.lowerBound, to: options.fields.upperBound, by: 2)
         if let required = options.requiresExisting {

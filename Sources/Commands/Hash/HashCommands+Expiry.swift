@@ -64,36 +64,6 @@ extension HashCommands {
     private static func hexpireat(_ execution: Execution) { setExpiries(execution, isRelative: false, isSeconds: true) }
     private static func hpexpireat(_ execution: Execution) { setExpiries(execution, isRelative: false, isSeconds: false) }
 
-    /// The options NX, XX, GT and LT.
-    private enum Condition {
-        case always, ifNone, ifAny, ifLater, ifEarlier
-
-        init?(_ word: ByteView) {
-            if word.equalsIgnoringCase("nx") {
-                self = .ifNone
-            } else if word.equalsIgnoringCase("xx") {
-                self = .ifAny
-            } else if word.equalsIgnoringCase("gt") {
-                self = .ifLater
-            } else if word.equalsIgnoringCase("lt") {
-                self = .ifEarlier
-            } else {
-                return nil
-            }
-        }
-
-        func allows(_ current: Int64?, _ expiryTime: Int64) -> Bool {
-            switch self {
-            case .always: true
-            case .ifNone: current == nil
-            case .ifAny: current != nil
-            // A field without an expiry time counts as having an infinite one.
-            case .ifLater: current.map { expiryTime > $0 } ?? false
-            case .ifEarlier: current.map { expiryTime < $0 } ?? true
-            }
-        }
-    }
-
     /// The per-field reply codes of the field expiry commands.
     private enum FieldReply {
         static let noField = -2
@@ -108,9 +78,8 @@ extension HashCommands {
         let found = hash(execution)
         if case .wrongType = found { return }
         guard let expiryTime = expiryTime(execution, at: 2, isRelative: isRelative, isSeconds: isSeconds) else { return }
-        let condition = Condition(arguments[3])
-        let error: StaticString = "ERR Parameter `numFields` should be greater than 0"
-        guard let fields = fields(execution, at: condition == nil ? 3 : 4, error) else { return }
+        guard let options = FieldExpiryOptions(execution) else { return }
+        let fields: Range<Int> = options.fields
         guard case .value(let hash) = found else { return replyAbsent(fields.count, execution) }
         let (seed, now) = (execution.seed, execution.expiryCutoff)
         execution.reply.array(fields.count)
@@ -120,7 +89,7 @@ extension HashCommands {
             var reply = FieldReply.done
             if hash.value(of: field, seed: seed) == nil {
                 reply = FieldReply.noField
-            } else if !(condition ?? .always).allows(hash.expiryTime(ofField: field), expiryTime) {
+            } else if !options.allows(expiryTime, replacing: hash.expiryTime(ofField: field)) {
                 reply = FieldReply.notAllowed
             } else if expiryTime <= now {
                 _ = hash.remove(field, seed: seed)

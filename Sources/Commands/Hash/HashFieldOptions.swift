@@ -15,6 +15,8 @@ struct HashFieldOptions {
     private(set) var expiry: Expiry?
     /// True for FXX, false for FNX, nil if neither was given.
     private(set) var requiresExisting: Bool?
+    /// True for XX, false for NX, nil if neither was given.
+    private(set) var requiresKey: Bool?
     /// The argument indexes of the fields, including the values of HSETEX.
     private(set) var fields: Range<Int> = 0..<0
     private let isSet: Bool
@@ -27,7 +29,18 @@ struct HashFieldOptions {
             guard let next = parseOption(at: index, execution) else { return nil }
             index = next
         }
-        check(!fields.isEmpty, "the arity requires more arguments than the options without FIELDS can have")
+        if fields.isEmpty {
+            execution.reply.error("ERR missing FIELDS argument")
+            return nil
+        }
+    }
+
+    /// Replies to a word that is no option.
+    static func reject(_ word: ByteView, _ execution: Execution) {
+        let text: ByteBuffer = ByteBuffer()
+        text.append("ERR unknown argument: ")
+        CommandTable.append(word, max: .max, to: text)
+        execution.reply.error(text.view)
     }
 
     /// Parses one option. Returns the index after it, or nil after replying with an error.
@@ -39,12 +52,16 @@ struct HashFieldOptions {
             requiresExisting = word.equalsIgnoringCase("fxx")
             return index + 1
         }
+        if isSet && (word.equalsIgnoringCase("xx") || word.equalsIgnoringCase("nx"))
+            && execution.clusterVersion >= .optionsOfValkey9
+        {
+            if requiresKey == word.equalsIgnoringCase("nx") { return fail("ERR syntax error", execution) }
+            requiresKey = word.equalsIgnoringCase("xx")
+            return index + 1
+        }
         let unit: ExpiryUnit? = ExpiryUnit(word)
         guard unit != nil || word.equalsIgnoringCase(isSet ? "keepttl" : "persist") else {
-            let text: ByteBuffer = ByteBuffer()
-            text.append("ERR unknown argument: ")
-            CommandTable.append(word, max: .max, to: text)
-            execution.reply.error(text.view)
+            HashFieldOptions.reject(word, execution)
             return nil
         }
         if expiry != nil {

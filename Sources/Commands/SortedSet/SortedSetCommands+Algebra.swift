@@ -5,7 +5,7 @@ import Structures
 
 // Unions, intersections and differences of sorted sets and sets.
 extension SortedSetCommands {
-    private static let weighted = "numkeys:i key:k... [WEIGHTS weight:d...] [AGGREGATE (SUM | MIN | MAX)]"
+    private static let weighted = "numkeys:i key:k... [WEIGHTS weight:d...] [AGGREGATE (SUM | MIN | MAX | COUNT)]"
 
     static let algebraDefinitions: [CommandDefinition] = [
         CommandDefinition(
@@ -60,7 +60,14 @@ extension SortedSetCommands {
 
     private enum Operation { case union, intersection, difference }
 
-    private enum Aggregate { case sum, min, max }
+    private enum Aggregate {
+        case sum, min, max
+        /// The sum of the weights of the sets that have the member.
+        case count
+
+        /// What a member's score contributes, before its weight is applied.
+        func term(_ score: Double) -> Double { self == .count ? 1 : score }
+    }
 
     /// One input key: a sorted set, or a set whose members have the score 1. `Request.owners` retains the values, so that lookups
     /// need no reference counting.
@@ -222,7 +229,7 @@ extension SortedSetCommands {
                 }
                 index += keys + 1
             } else if allowsWeights && left > 1 && word.equalsIgnoringCase("aggregate") {
-                guard let aggregate = aggregate(arguments[index + 1]) else {
+                guard let aggregate = aggregate(arguments[index + 1], execution.clusterVersion) else {
                     execution.syntaxError()
                     return nil
                 }
@@ -244,7 +251,8 @@ extension SortedSetCommands {
         return request
     }
 
-    private static func aggregate(_ word: ByteView) -> Aggregate? {
+    private static func aggregate(_ word: ByteView, _ version: ClusterVersion) -> Aggregate? {
+        if version >= .countAggregate && word.equalsIgnoringCase("count") { return .count }
         if word.equalsIgnoringCase("sum") { return .sum }
         if word.equalsIgnoringCase("min") { return .min }
         return word.equalsIgnoringCase("max") ? .max : nil
@@ -276,7 +284,7 @@ extension SortedSetCommands {
 
     private static func combined(_ a: Double, _ b: Double, _ aggregate: Aggregate) -> Double {
         switch aggregate {
-        case .sum:
+        case .sum, .count:
             // The sum of opposite infinities is 0, not NaN.
             let sum = a + b
             return sum.isNaN ? 0 : sum
@@ -313,7 +321,7 @@ extension SortedSetCommands {
         withSourcesBySize(request) { sources in
             for source in sources {
                 source.forEach { member, score in
-                    result.merge(member, score: weighted(score, source.weight)) { combined($0, $1, aggregate) }
+                    result.merge(member, score: weighted(aggregate.term(score), source.weight)) { combined($0, $1, aggregate) }
                     return true
                 }
             }
@@ -326,13 +334,13 @@ extension SortedSetCommands {
         withSourcesBySize(request) { sources in
             guard let first = sources.first, first.count > 0 else { return }
             first.forEach { member, score in
-                var sum = weighted(score, first.weight)
+                var sum = weighted(aggregate.term(score), first.weight)
                 for index in 1..<sources.count {
                     let other = sources[index]
                     let found = other.isSame(first) ? score : other.score(of: member, seed: seed)
                     guard let found else { return true }
                     // Here infinity times zero is NaN, which resets the sum to 0, as in Redis.
-                    sum = combined(sum, found * other.weight, aggregate)
+                    sum = combined(sum, aggregate.term(found) * other.weight, aggregate)
                 }
                 return body(member, sum)
             }

@@ -79,7 +79,7 @@ enum SortedSetCommands {
             summary: "Returns a member's rank, counted from the highest score.",
             body: .read(zrevrank, reply: .replicated, work: .argumentsAndReply)),
         CommandDefinition(
-            "zscan", "key:k \(ArgumentSyntax.scan)",
+            "zscan", "key:k \(ArgumentSyntax.scan) [NOSCORES]",
             arity: -3, [.readonly], [.sortedSet], keys: [.key(1, [.readOnly, .access])], group: .sortedSet,
             since: "2.8.0",
             complexity: "O(1) per call, O(N) for a full scan of N members",
@@ -385,7 +385,7 @@ enum SortedSetCommands {
         case .absent: return execution.replyEmptyScan()
         case .value(let found): value = found
         }
-        guard let scan = execution.scanOptions(cursor: cursor) else { return }
+        guard let scan = execution.scanOptions(cursor: cursor, allowsNoScores: true) else { return }
         execution.replyScan { writer in
             var written = 0
             let next = value.scan(
@@ -393,8 +393,8 @@ enum SortedSetCommands {
             ) { member, score in
                 if let pattern = scan.pattern, !member.withBytes({ globMatch(pattern, $0) }) { return }
                 writer.bulk(member)
-                withText(of: score) { writer.bulk($0) }
-                written += 2
+                if !scan.omitsValues { withText(of: score) { writer.bulk($0) } }
+                written += scan.omitsValues ? 1 : 2
             }
             return (written, next)
         }

@@ -253,7 +253,7 @@ extension StringCommands {
     }
 
     /// The expiry time, in milliseconds since 1970, that an argument specifies. Returns nil after replying with an error.
-    private static func absoluteExpiryTime(
+    static func absoluteExpiryTime(
         _ execution: Execution, _ argument: ByteView, _ unit: ExpiryUnit
     ) -> Int64? {
         guard var value = parseInteger(argument) else {

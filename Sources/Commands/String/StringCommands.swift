@@ -5,7 +5,7 @@ import RESP
 // Reading and setting whole strings. SET with its options is in StringCommands+Set.
 enum StringCommands {
     static let definitions: [CommandDefinition] = .sorted(
-        basicDefinitions, changeDefinitions, compareDefinitions, lcsDefinitions, setDefinitions)
+        basicDefinitions, changeDefinitions, compareDefinitions, incrementDefinitions, lcsDefinitions, setDefinitions)
 
     private static let basicDefinitions: [CommandDefinition] = [
         CommandDefinition(

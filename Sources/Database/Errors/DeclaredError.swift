@@ -205,7 +205,7 @@ package enum DeclaredError: CaseIterable, Sendable {
                     + "fix the queued command that failed.")
         case .noScript:
             Facts(
-                .noScript, executed: .no, cause: "EVALSHA names a script that is not cached.",
+                .noScript, executed: .no, cause: "EVALSHA or SCRIPT SHOW names a script that is not cached.",
                 advice: "Load the script and retry.")
         case .notBusy:
             Facts(

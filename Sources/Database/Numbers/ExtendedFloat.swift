@@ -27,6 +27,18 @@ package struct ExtendedFloat: Equatable, Sendable {
     /// Zero.
     package static let zero = ExtendedFloat(significand: 0, exponent: 0, isNegative: false)
 
+    package static let greatestFinite = ExtendedFloat(significand: .max, exponent: exponentMax, isNegative: false)
+
+    package var negated: ExtendedFloat {
+        ExtendedFloat(significand: significand, exponent: exponent, isNegative: !isNegative, isFinite: isFinite)
+    }
+
+    /// An integer that has the order of the numbers. Both zeros have the same.
+    package var rank: Int128 {
+        let magnitude: Int128 = significand == 0 ? 0 : Int128(exponent - ExtendedFloat.exponentMin) << 64 | Int128(significand)
+        return isNegative ? -magnitude : magnitude
+    }
+
     static func infinity(isNegative: Bool) -> ExtendedFloat {
         ExtendedFloat(significand: 1 << 63, exponent: exponentMax + 1, isNegative: isNegative, isFinite: false)
     }

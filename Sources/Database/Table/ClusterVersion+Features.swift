@@ -135,6 +135,12 @@ extension ClusterVersion {
     @inlinable package static var movingRuleChanges: Self { seventh }
     /// In a transaction across shards, TIME is the time of the execution and not of the lock.
     @inlinable package static var currentTimeInShares: Self { seventh }
+    /// HEXPIRE and its siblings take their arguments in any order, and have the errors of Redis 8.8.
+    @inlinable package static var freeFieldExpiryOrder: Self { seventh }
+    /// AGGREGATE COUNT in ZUNION and ZINTER.
+    @inlinable package static var countAggregate: Self { seventh }
+    /// NX and XX in HSETEX, NOSCORES, BYPOLYGON and SCRIPT SHOW.
+    @inlinable package static var optionsOfValkey9: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }

@@ -34,6 +34,8 @@ final class ClientConnection {
     var readMode: ReadMode = ReadMode()
     var isNoEvict: Bool = false
     var isNoTouch: Bool = false
+    /// Whether it has sent CLIENT CAPA redirect. As in Valkey, RESET keeps that.
+    var acceptsRedirects: Bool = false
     var isMonitor: Bool = false
 
     // MARK: each feature's state, which is declared beside the component that owns it

@@ -36,11 +36,7 @@ final class ClientDescriber {
         return describe(connection) + " tot-net-in=\(counts.bytesIn) tot-net-out=\(counts.bytesOut) tot-cmds=\(counts.commands)"
     }
 
-    func describe(_ connection: ClientConnection) -> String {
-        let age = (context.now.instant - connection.openedAt).rawValue / 1_000_000_000
-        let idle = (context.now.instant - connection.activity.lastCommandAt).rawValue / 1_000_000_000
-        let name = String(decoding: connection.name, as: UTF8.self)
-        let user = String(decoding: userName(of: connection), as: UTF8.self)
+    func flags(of connection: ClientConnection) -> String {
         let listening = subscribers.counts(of: connection)
         let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
         let marks: String =
@@ -48,7 +44,17 @@ final class ClientDescriber {
             + (connection.requests.wait?.isBlocking == true ? "b" : "") + (connection.tracking?.marks ?? "")
             + (watched == nil ? "d" : "")
             + (connection.listener == .unix ? "U" : "") + (connection.isNoEvict ? "e" : "") + (connection.isNoTouch ? "T" : "")
-        let flags = marks.isEmpty ? "N" : marks
+        return marks.isEmpty ? "N" : marks
+    }
+
+    func describe(_ connection: ClientConnection) -> String {
+        let age = (context.now.instant - connection.openedAt).rawValue / 1_000_000_000
+        let idle = (context.now.instant - connection.activity.lastCommandAt).rawValue / 1_000_000_000
+        let name = String(decoding: connection.name, as: UTF8.self)
+        let user = String(decoding: userName(of: connection), as: UTF8.self)
+        let listening = subscribers.counts(of: connection)
+        let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
+        let flags: String = flags(of: connection)
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
             + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"
             + " psub=\(listening.patterns) ssub=\(listening.shards)"

@@ -27,8 +27,12 @@ struct ClientCommands: LocalCommandFamily {
         case .clientUnpause:
             pause.end()
             connection.writer.ok()
-        // The only capability, `redirect`, concerns replicas that refuse writes. Here every node accepts writes.
-        case .clientCapabilities: connection.writer.ok()
+        case .clientCapabilities:
+            // The only capability concerns replicas that refuse writes. Here every node accepts writes.
+            if (2..<arguments.count).contains(where: { arguments[$0].equalsIgnoringCase("redirect") }) {
+                connection.acceptsRedirects = true
+            }
+            connection.writer.ok()
         case .clientHelp: CommandHelp.reply("CLIENT", Self.clientHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
@@ -108,15 +112,16 @@ struct ClientCommands: LocalCommandFamily {
 
     private static let clientHelp = [
         "CACHING (YES|NO)", "    In OPTIN or OPTOUT mode, set whether the next command's keys are tracked.",
-        "CAPA <capability> [<capability> ...]", "    Declare capabilities of the client. They have no effect.",
+        "CAPA <capability> [<capability> ...]", "    Declare capabilities of the client. They affect only the filter CAPA.",
         "GETREDIR", "    Return the ID of the client that receives this connection's invalidations.",
         "GETNAME", "    Return this connection's name.",
         "ID", "    Return this connection's client ID.",
         "INFO", "    Return this connection's state and statistics.",
         "KILL <ip:port>", "    Close the connection with this client address.",
         "KILL <option> <value> [<option> <value> [...]]",
-        "    Close the connections that match all filters: ADDR, LADDR, TYPE, USER, SKIPME, ID, MAXAGE.",
-        "LIST [TYPE type | ID id [id ...]]", "    Return information about the connections of this node.",
+        "    Close the connections that match all filters: MAXAGE, IDLE, SKIPME, and the following, which the",
+        "    prefix NOT- negates: ID, TYPE, USER, ADDR, LADDR, IP, NAME, LIB-NAME, LIB-VER, DB, FLAGS, CAPA.",
+        "LIST [<option> <value> [...]]", "    Describe the connections of this node that match the filters of KILL.",
         "PAUSE <timeout> [WRITE|ALL]", "    Suspend the clients of this node for <timeout> milliseconds.",
         "REPLY (ON|OFF|SKIP)", "    Turn this connection's replies on or off, or skip the next one.",
         "SETNAME <name>", "    Set this connection's name.",
@@ -132,32 +137,22 @@ struct ClientCommands: LocalCommandFamily {
 
     // MARK: lists
 
-    private func clientList() {
-        var wanted = clients.ordered
-        if arguments.count >= 4 && arguments[2].equalsIgnoringCase("id") {
-            var ids: [UInt64] = []
-            for index in 3..<arguments.count {
-                guard let id = parseInteger(arguments[index]), id > 0 else {
-                    return replyError("ERR Invalid client ID")
-                }
-                ids.append(UInt64(id))
-            }
-            wanted = wanted.filter { ids.contains($0.id.rawValue) }
-        } else if arguments.count == 4 && arguments[2].equalsIgnoringCase("type") {
-            guard let type = ClientType(arguments[3]) else {
-                return replyError("ERR Unknown client type '\(arguments[3].text)'")
-            }
-            wanted = wanted.filter { self.type(of: $0) == type }
-        } else if arguments.count != 2 {
-            return replyError("ERR syntax error")
+    /// The filters of the current command. Returns nil after replying with an error.
+    private func filter(isKill: Bool) -> ClientFilter? {
+        do throws(ClientFilter.Invalid) {
+            return try ClientFilter(call, subscribers, node.describer, machine.users, isKill: isKill)
+        } catch {
+            replyError(error.text)
+            return nil
         }
+    }
+
+    private func clientList() {
+        guard let wanted = filter(isKill: false)?.select(from: clients.ordered) else { return }
         let text = wanted.map { node.describer.describeWithCounts($0) + "\n" }.joined()
         var copy = text
         copy.withUTF8 { connection.writer.verbatim(ByteView(UnsafeRawBufferPointer($0))) }
     }
-
-    /// The client type of a connection.
-    private func type(of connection: ClientConnection) -> ClientType { subscribers.isSubscribed(connection) ? .pubsub : .normal }
 
     private func clientInfo() {
         var text = node.describer.describe(connection) + "\n"
@@ -175,104 +170,14 @@ struct ClientCommands: LocalCommandFamily {
             kill(victim)
             return connection.writer.ok()
         }
-        var filter = KillFilter()
-        if let reason = filter.read(arguments) { return replyError(reason) }
-        if let name = filter.user, machine.users[name: name] == nil {
-            return replyError("ERR No such user '\(String(decoding: name, as: UTF8.self))'")
-        }
-        if let error = filter.id.flatMap(node.describer.errorForRemoteClient) { return replyError(error) }
-        var killed = 0
-        for victim in clients.ordered where !victim.isClosing {
-            if filter.skipsCaller && victim === connection { continue }
-            if let name = filter.user, name != node.describer.userName(of: victim) { continue }
-            if !filter.matches(victim, at: context.now.instant) || filter.type.map({ $0 != type(of: victim) }) ?? false {
-                continue
-            }
-            kill(victim)
-            killed += 1
-        }
-        connection.writer.integer(killed)
+        guard let filter = filter(isKill: true) else { return }
+        for id in filter.ids { if let error = node.describer.errorForRemoteClient(id) { return replyError(error) } }
+        let victims: [ClientConnection] = filter.select(from: clients.ordered).filter { !$0.isClosing }
+        for victim in victims { kill(victim) }
+        connection.writer.integer(victims.count)
     }
 
     private func kill(_ victim: ClientConnection) {
         clients.close(victim, victim === connection ? .afterOutput : .atOnce)
-    }
-}
-
-/// The client types of CLIENT LIST and CLIENT KILL.
-private enum ClientType {
-    case normal, pubsub
-    /// These match no connection, because nodes are not clients of each other.
-    case master, replica
-
-    init?(_ word: ByteView) {
-        if word.equalsIgnoringCase("normal") {
-            self = .normal
-        } else if word.equalsIgnoringCase("pubsub") {
-            self = .pubsub
-        } else if word.equalsIgnoringCase("master") {
-            self = .master
-        } else if word.equalsIgnoringCase("replica") || word.equalsIgnoringCase("slave") {
-            self = .replica
-        } else {
-            return nil
-        }
-    }
-}
-
-/// The filters of CLIENT KILL. A connection must match all that are given.
-private struct KillFilter {
-    var id: UInt64?
-    var address: String?
-    var localAddress: String?
-    var type: ClientType?
-    var user: [UInt8]?
-    /// MAXAGE: only connections that are at least this many seconds old.
-    var ageMin: UInt64 = 0
-    var skipsCaller = true
-
-    /// Reads the options from argument 2 on; returns the error to reply, or nil.
-    mutating func read(_ arguments: Arguments) -> String? {
-        if arguments.count % 2 != 0 { return "ERR syntax error" }
-        for index in stride(from: 2, to: arguments.count, by: 2) {
-            let option = arguments[index]
-            let value = arguments[index + 1]
-            if option.equalsIgnoringCase("id") {
-                guard let number = parseInteger(value), number > 0 else { return "ERR client-id should be greater than 0" }
-                id = UInt64(number)
-            } else if option.equalsIgnoringCase("maxage") {
-                guard let seconds = parseInteger(value) else { return "ERR maxage is not an integer or out of range" }
-                if seconds <= 0 { return "ERR maxage should be greater than 0" }
-                ageMin = UInt64(seconds)
-            } else if option.equalsIgnoringCase("addr") {
-                address = value.text
-            } else if option.equalsIgnoringCase("laddr") {
-                localAddress = value.text
-            } else if option.equalsIgnoringCase("type") {
-                guard let type = ClientType(value) else { return "ERR Unknown client type '\(value.text)'" }
-                self.type = type
-            } else if option.equalsIgnoringCase("user") {
-                user = value.array
-            } else if option.equalsIgnoringCase("skipme") {
-                if value.equalsIgnoringCase("yes") {
-                    skipsCaller = true
-                } else if value.equalsIgnoringCase("no") {
-                    skipsCaller = false
-                } else {
-                    return "ERR syntax error"
-                }
-            } else {
-                return "ERR syntax error"
-            }
-        }
-        return nil
-    }
-
-    func matches(_ connection: ClientConnection, at now: Instant) -> Bool {
-        if (now - connection.openedAt).rawValue / 1_000_000_000 < ageMin { return false }
-        if let id, connection.id.rawValue != id { return false }
-        if let address, connection.address != address { return false }
-        if let localAddress, connection.localAddress != localAddress { return false }
-        return true
     }
 }

@@ -118,9 +118,16 @@ struct Polls {
         "$-1\r\n", "*-1\r\n", "_\r\n", ":0\r\n", "*0\r\n", "~0\r\n", "*5\r\n:1\r\n", "*3\r\n$3\r\n0-0\r\n*0\r\n*0\r\n",
     ]
 
+    /// How a refusal by INCREX ends.
+    private static let zeroIncrements: [StaticString] = ["\n:0\r\n", "\n0\r\n", "\n,0\r\n"]
+
     private static func showsNoChange(_ reply: ByteView, of command: Command) -> Bool {
         // XREAD, which has not blocked.
         if command.flags.contains(.readonly) { return true }
+        // Of the polls for strings, only INCREX replies with an array.
+        if command.definition.group == .string && !reply.isEmpty && reply[0] == UInt8(ascii: "*") {
+            return zeroIncrements.contains { reply.dropFirst(max(0, reply.count - $0.utf8CodeUnitCount)).equals(ByteView($0)) }
+        }
         return emptyReplies.contains { reply.slice(0, min(reply.count, $0.utf8CodeUnitCount)).equals(ByteView($0)) }
     }
 }

@@ -491,6 +491,7 @@ def rows(includes_newer):
         return made
     row("string", "SET IFNE", strings, lambda n, r, i: ["SET", at(r, n, "key"), f"value{i}", "IFNE", "other"])
     row("string", "DELEX and SET", strings, lambda n, r, i: ["DELEX", "key0", "IFEQ", "v"] if i & 1 else ["SET", "key0", "v"])
+    row("string", "INCREX", strings, lambda n, r, i: ["INCREX", at(r, n, "window"), "UBOUND", 1 << 40, "EX", 1000, "ENX"])
     row("string", "DIGEST", text, lambda n, r, i: ["DIGEST", "s"], calls=200)
     row(
         "string",

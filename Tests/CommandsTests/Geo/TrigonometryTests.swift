@@ -55,6 +55,20 @@ import Testing
         #expect(Double(same) / Double(values.count) > 0.995, "nearly all results are bit-identical: \(same)")
     }
 
+    @Test func arctangentAgreesWithTheLibrary() {
+        var random = RandomGenerator(seed: 3)
+        func draw() -> Double { (Double(random.next() >> 11) * 0x1p-52 - 1) * pow(2, -Double(random.index(below: 40) / 8 * 8)) }
+        let edges: [Double] = [0, -0.0, 1, -1, 0.5, 1e-300, 0x1p-27]
+        let points: [(Double, Double)] = (0..<20_000).map { _ in (draw(), draw()) } + edges.flatMap { y in edges.map { (y, $0) } }
+        var same = 0
+        for (y, x) in points {
+            let (own, theirs) = (Trigonometry.arctangent(y: y, x: x), atan2(y, x))
+            #expect(units(own, theirs) <= 1 && own.sign == theirs.sign, "\(y), \(x): \(own) and \(theirs)")
+            same += own == theirs ? 1 : 0
+        }
+        #expect(Double(same) / Double(points.count) > 0.995, "nearly all results are bit-identical: \(same)")
+    }
+
     /// These bits are part of the replicated state and must never change. They are correctly rounded from 60-digit values.
     @Test func resultsAreBitForBitStable() {
         expectEqual(Trigonometry.sine(0.1), 0x1.98EAECB8BCB2CP-4)

@@ -47,7 +47,8 @@ import Testing
     @Test func invalidArgumentsAreRejected() {
         let missing = "-ERR Mandatory argument FIELDS is missing or not at the right position"
         let mismatch = "-ERR The `numfields` parameter must match the number of arguments"
-        LogDriver().expect(
+        // `NewerOptionTests` has the errors of version 7.
+        LogDriver(version: .sixth).expect(
             """
             hset h a 1 => :1
             hexpire h 1 fields 1 => -ERR wrong number of arguments for 'hexpire' command

@@ -43,7 +43,8 @@ import Testing
         expectEqual(text("lmpop"), "numkeys key [key ...] <LEFT | RIGHT> [COUNT count]")
         expectEqual(text("zrangebylex"), "key min max [LIMIT offset count]")
         expectEqual(
-            text("zunion"), "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX>] [WITHSCORES]")
+            text("zunion"),
+            "numkeys key [key ...] [WEIGHTS weight [weight ...]] [AGGREGATE <SUM | MIN | MAX | COUNT>] [WITHSCORES]")
         #expect(text("sort_ro").contains("[GET get-pattern [GET get-pattern ...]]"))
     }
 

@@ -109,6 +109,16 @@ import Testing
         expectEqual(listener.taken(), ["event@0__:hexpired h", "event@0__:del h"])
     }
 
+    @Test func increxPublishesItsEvents() {
+        let listener = Listener("EAnm")
+        for (command, events) in [
+            ("INCREX k UBOUND 0", ""), ("INCREX k EX 9 ENX", "new incrby expire"), ("INCREX k EX 9 ENX", "incrby"),
+            ("INCREX k PERSIST", "incrby persist"), ("INCREX k BYFLOAT 1 PERSIST", "incrbyfloat"), ("INCREX k EXAT 1", "del"),
+        ] {
+            expectEqual(listener.events(command), events.split(separator: " ").map { "event@0__:\($0) k" }, "\(command)")
+        }
+    }
+
     @Test func commandsOfClusterVersion5PublishTheirEvents() {
         let listener = Listener("EAnm")
         for (command, events) in [

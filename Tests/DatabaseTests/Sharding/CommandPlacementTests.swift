@@ -25,7 +25,10 @@ import Testing
         (.firstShard, "kv.import|end"),
         // These read settings, which all shards share, or concern the node's own shard.
         (.anyShard, "acl|dryrun acl|getuser acl|list acl|users function|dump function|list script|exists"),
-        (.anyShard, "function|kill function|stats script|kill script|debug kv.import|status debug|protocol pfselftest time"),
+        (
+            .anyShard,
+            "function|kill function|stats script|kill script|show script|debug kv.import|status debug|protocol pfselftest time"
+        ),
     ]
 
     private static let all: [Command] = CommandTable.standard.indexed

@@ -77,6 +77,7 @@ import Testing
             "ZPOPMIN due", "ZPOPMAX due 2", "ZMPOP 1 due MIN", "SPOP none", "SPOP other 2", "ZREMRANGEBYSCORE zset 0 4",
             "ZREM zset b", "SREM set b", "HDEL hash b", "HSETNX hash a 2", "DEL none other", "UNLINK none", "EXPIRE none 10",
             "SET lock me NX PX 30000", "SET none me XX", "SETNX lock me", "CL.THROTTLE idle 5 1 60 0",
+            "INCREX used UBOUND 10 EX 60 ENX", "INCREX none BYFLOAT -0.5 LBOUND 0",
             "XREAD BLOCK 100 STREAMS events 0", "EVALSHA \(hash) 1 used", "EVAL \"return redis.call('GET', KEYS[1])\" 1 lock",
             "EVAL \"return redis.call('RPOP', KEYS[1])\" 1 jobs", "FCALL peek 1 lock",
             "MULTI\r\nRPOP queue\r\nGET lock\r\nSREM set b\r\nEXEC",
@@ -200,6 +201,15 @@ import Testing
         expectEqual(client(), "")
         writer("XADD events 2-1 a 2")
         expectEqual(client(), "*1 *2 events *1 *2 2-1 *2 a 2 +PONG")
+    }
+
+    @Test(arguments: [("UBOUND 0", "*2 :0 :0"), ("BYFLOAT 1 UBOUND 0", "*2 0 0")])
+    func aRefusedIncrementIsPolledInItsShard(options: String, reply: String) throws {
+        let shards: MiniCluster = try MiniCluster.serving(shards: 2)
+        let client: ShardedClient = ShardedClient(shards)
+        for _ in 0..<2 { client("INCREX a \(options)") }
+        shards.isDiskRunning = false
+        expectEqual(client("INCREX a \(options)"), reply)
     }
 
     /// `a` is in shard 1.

@@ -165,7 +165,55 @@ import Testing
             CLIENT LIST TYPE => -ERR syntax error
             CLIENT LIST TYPE normal pubsub => -ERR syntax error
             CLIENT LIST TYPE other => -ERR Unknown client type 'other'
-            CLIENT LIST NAME a => -ERR syntax error
+            CLIENT LIST COLOUR a => -ERR syntax error
+            """)
+    }
+
+    @Test func clientListAndKillHaveTheFiltersOfValkey() throws {
+        let console = try Console()
+        console.expect(
+            """
+            ACL SETUSER alice on nopass +@all => +OK
+            2> CLIENT SETNAME bob => +OK
+            2> CLIENT SETINFO LIB-NAME lib => +OK
+            2> CLIENT SETINFO LIB-VER 1.2 => +OK
+            2> CLIENT CAPA other redirect => +OK
+            2> SELECT 3 => +OK
+            wait 1000
+            3> AUTH alice a => +OK
+            3> CLIENT NO-EVICT on => +OK
+            3> CLIENT NO-TOUCH on => +OK
+            """)
+        func ids(_ filter: String) -> [Int?] {
+            let reply: String = console.ask("CLIENT LIST \(filter)")
+            return reply == "''" ? [] : reply.split(separator: "\n").map { Int($0.dropFirst(3).prefix(1)) }
+        }
+        let negatable: [(String, [Int])] = [
+            ("ID 1 3", [1, 3]), ("TYPE primary", []), ("USER alice", [3]), ("ADDR 10.9.9.9:2", [2]), ("LADDR x:1", []),
+            ("IP 10.9.9.9", [1, 2, 3]), ("IP 10.9.9", []), ("NAME bob", [2]), ("NAME ''", []), ("LIB-NAME lib", [2]),
+            ("LIB-VER 1.2", [2]), ("DB 3", [2]), ("FLAGS Te", [3]), ("FLAGS N", [1, 2]), ("FLAGS eP", []), ("CAPA r", [2]),
+        ]
+        for (filter, expected) in negatable {
+            expectEqual(ids(filter), expected, "\(filter)")
+            expectEqual(ids("not-" + filter), [1, 2, 3].filter { !expected.contains($0) }, "not-\(filter)")
+        }
+        expectEqual(ids("IDLE 1"), [2])
+        expectEqual(ids("SKIPME yes NOT-DB 3"), [3])
+        expectEqual(ids("ID 1 NAME x ID 2 NAME bob"), [2])
+        console.expect(
+            """
+            CLIENT LIST IDLE 0 => -ERR idle should be greater than 0
+            CLIENT LIST NOT-DB 16 => -ERR NOT-DB number should be between 0 and 15
+            CLIENT LIST DB x => -ERR DB is not an integer or out of range
+            CLIENT LIST FLAGS NZ => -ERR Unknown flags found in the provided filter: NZ
+            CLIENT LIST NOT-CAPA x => -ERR Unknown capa found in the NOT-CAPA filter: x
+            CLIENT KILL NOT-USER bob => -ERR No such user 'bob'
+            CLIENT KILL NOT-IDLE 1 => -ERR syntax error
+            CLIENT KILL ID NAME bob => -ERR client-id should be greater than 0
+            CLIENT KILL ID 2 ID 1 => :0
+            CLIENT KILL ID 1 2 3 NOT-NAME bob => :1
+            3> => (closed)
+            2> PING => +PONG
             """)
     }
 
@@ -180,7 +228,7 @@ import Testing
             8> PING => +PONG
             CLIENT KILL 10.9.9.9:99 => -ERR No such client
             CLIENT KILL ID 2 SKIPME => -ERR syntax error
-            CLIENT KILL NAME a => -ERR syntax error
+            CLIENT KILL COLOUR a => -ERR syntax error
             CLIENT KILL SKIPME maybe => -ERR syntax error
             CLIENT KILL ID 0 => -ERR client-id should be greater than 0
             CLIENT KILL ID x => -ERR client-id should be greater than 0
