@@ -115,7 +115,7 @@ func compareMultiClient(_ request: Request) -> Int32 {
     defer { servers.end() }
     do throws(SubjectError) {
         let peer: Address
-        if let given = request.peer { peer = given } else { peer = try servers.startRedis() }
+        if let given = request.peer { peer = given } else { peer = try servers.startRedis(request.options.newerPeer) }
         let shards: Int = request.mode.shards
         let all: [Address] = try servers.startCluster(max(request.mode.nodes, 1), shards: shards)
         // The sequences expect at most three nodes, so take one of each shard.

@@ -53,13 +53,19 @@ final class Servers {
 
     // MARK: starting
 
-    /// Starts a redis-server without persistence.
-    func startRedis() throws(SubjectError) -> Address {
+    /// Starts the reference server without persistence: the redis-server on PATH, or a newer one.
+    func startRedis(_ newer: NewerPeer?) throws(SubjectError) -> Address {
+        let program: String = newer.map { "\(Servers.directory)/../../\($0.program)" } ?? "redis-server"
+        if newer != nil && access(program, X_OK) != 0 {
+            throw SubjectError("\(program) is missing: run Tests/Integration/install, or use --peer")
+        }
         let port = try freePort()
-        try start([
-            "redis-server", "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--maxmemory-policy",
-            "noeviction", "--dir", ".", "--sanitize-dump-payload", "yes",
-        ])
+        // With a higher `hz`, expired hash fields are removed during a pause.
+        try start(
+            [
+                program, "--port", "\(port)", "--bind", "127.0.0.1", "--save", "", "--appendonly", "no", "--maxmemory-policy",
+                "noeviction", "--dir", ".", "--sanitize-dump-payload", "yes",
+            ] + (newer == nil ? [] : ["--hz", "500"]))
         let address = Address(port: port)
         try waitFor([address], isPeer: true, "redis-server")
         return address

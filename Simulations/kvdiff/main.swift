@@ -87,7 +87,7 @@ func run(_ request: Request, _ part: Range<Int>, jobs: Int, _ outcome: inout Wor
     do throws(SubjectError) {
         for job in 0..<jobs {
             let peer: Address
-            if let given = request.peer { peer = given } else { peer = try servers.startRedis() }
+            if let given = request.peer { peer = given } else { peer = try servers.startRedis(request.options.newerPeer) }
             let nodes = request.mode.nodes == 0 ? [] : try servers.startCluster(request.mode.nodes, shards: request.mode.shards)
             assignments.append(
                 Assignment(next: part.lowerBound + job, step: jobs, end: part.upperBound, peer: peer, nodes: nodes))
@@ -139,10 +139,10 @@ func main() -> Int32 {
         Address($0) == nil ? "HOST:PORT with a numeric host" : nil
     }
     let fieldTTLs = Flag(
-        "field-ttls", help: "Also test HEXPIRE and related commands. Needs Redis 7.4 or newer.")
+        "field-ttls", help: "Also test HEXPIRE and related commands. Needs Redis 8.8.")
     let newerPeer = Option<String>(
         "newer-commands", placeholder: "redis|valkey",
-        help: "Also test the commands and options of Redis 8.8 or Valkey 9.1. The peer must be that server."
+        help: "Compare with Redis 8.8 or Valkey 9.1, and also test that server's newer commands and options."
     ) {
         NewerPeer(rawValue: $0) == nil ? "redis or valkey" : nil
     }

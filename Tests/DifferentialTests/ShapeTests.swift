@@ -28,7 +28,7 @@ import Testing
         var options = SequenceOptions()
         #expect(names(options).isDisjoint(with: newer))
         options.newerPeer = peer
-        expectEqual(names(options).intersection(newer), peer == .valkey ? ["delifeq"] : newer.subtracting(["delifeq"]))
+        expectEqual(names(options).intersection(newer), peer == .valkey ? ["delifeq", "hsetex"] : newer.subtracting(["delifeq"]))
     }
 
     /// Shows that the coverage check detects a missing shape.

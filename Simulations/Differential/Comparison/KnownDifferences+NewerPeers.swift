@@ -42,6 +42,13 @@ extension KnownDifference {
         ) {
             $0.ours.text == "ERR could not decode requested zset member".word && $0.theirs.text.starts(with: "ERR member ".word)
         },
+        KnownDifference("geo-shape-text", ["geosearch", "geosearchstore"], peers: [.valkey]) {
+            $0.ours.text.starts(with: "ERR exactly one of BYRADIUS".word)
+                && $0.theirs.text.starts(with: "ERR exactly one of BYRADIUS".word)
+        },
+        KnownDifference("hsetex-count-text", ["hsetex"], peers: [.valkey]) {
+            $0.ours.text == "ERR wrong number of arguments".word && $0.theirs.text.starts(with: "ERR numfields should".word)
+        },
         KnownDifference("strict-floats", [], peers: [.valkey], endsSequence: true) {
             $0.theirs.isError && isAboutFloat($0.theirs.text) && $0.step.words.contains(where: isLenientFloat)
         },

@@ -133,9 +133,20 @@ package struct CommandSequence: Sendable, Equatable {
         }
     }
 
+    /// Whether a junk argument could complete an option that Coracle has, and that the peer may lack.
+    private static func isNewerOption(_ word: String, of command: String) -> Bool {
+        switch command {
+        case "zunion", "zunionstore", "zinter", "zinterstore": word == "count"
+        case "hsetex": word == "nx" || word == "xx"
+        case "hexpire", "hpexpire", "hexpireat", "hpexpireat": word == "xx" || word == "gt" || word == "lt"
+        default: false
+        }
+    }
+
     /// A junk argument that cannot be read as a TTL short enough to expire during the sequence.
     private static func strange(_ shape: CommandShape, _ generator: Generator) -> Word {
         var word = generator.strange()
+        while isNewerOption(word.lowercasedText, of: shape.name) { word = generator.strange() }
         guard shape.name.contains("ex") || shape.name == "set" else { return word }
         while let number = word.withView({ parseInteger($0) }), number > 0, number < 10_000_000 { word = generator.strange() }
         return word

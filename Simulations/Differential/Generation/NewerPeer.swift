@@ -8,8 +8,15 @@ package enum NewerPeer: String, CaseIterable, Sendable {
     /// The additional shapes. Each family extends the family of the same name in `ShapeTable`.
     package var families: [ShapeFamily] {
         switch self {
-        case .redis: [StringShapes.newerRedis, HashShapes.newerRedis, BitmapShapes.newerRedis, StreamShapes.newerRedis]
-        case .valkey: [StringShapes.newerValkey]
+        case .redis:
+            [
+                StringShapes.newerRedis, HashShapes.newerRedis, BitmapShapes.newerRedis, StreamShapes.newerRedis,
+                SortedSetShapes.newerRedis,
+            ]
+        case .valkey: [StringShapes.newerValkey, HashShapes.newerValkey, SortedSetShapes.newerValkey, GeoShapes.newerValkey]
         }
     }
+
+    /// Where Tests/Integration/install puts the server, relative to `.build`.
+    package var program: String { "\(rawValue)/bin/\(rawValue)-server" }
 }

@@ -54,6 +54,7 @@ package enum ShapeTable {
             ("memory|usage", "returns implementation-specific sizes"),
             ("kv.once", "Redis does not have it"), ("kv.subscribe", "Redis does not have it"),
             ("object|help", "Coracle has its own help text"),
+            ("script|show", "only Valkey has it, and the sequences for newer peers have no scripts"),
             ("pfselftest", "takes seconds in Redis"),
             ("time", "the reply depends on the clock"),
         ]

@@ -51,6 +51,8 @@ package struct CommandFamily: Sendable {
                 "IFDEQ and IFDNE compare the DIGEST of the stored value, so a client doesn't have to send a large value again. An absent",
                 "key meets IFNE and IFDNE in SET. As in Redis, a comparison needs only write permission for the key, although its result",
                 "tells the client something about the value. XXH3 is not a cryptographic hash.",
+                "",
+                "[Rate limiting](../throttle.md#fixed-windows-with-increx) explains the options of INCREX.",
             ]),
         CommandFamily(
             group: .hash, title: "Hash", file: "hash.md",
@@ -164,7 +166,15 @@ package struct CommandFamily: Sendable {
                 "255.3593"
                 > GEOSEARCH towns FROMMEMBER Berlin BYRADIUS 100 km
                 1) "Berlin"
-                """),
+                > GEOSEARCH towns BYPOLYGON 3 9 53 11 53 10 54
+                1) "Hamburg"
+                """,
+            notes: [
+                "BYRADIUS and BYBOX need FROMMEMBER or FROMLONLAT, and BYPOLYGON takes neither. A polygon's edges are straight lines in longitude",
+                "and latitude, so split a polygon that crosses the 180th meridian. Distances are in metres from the mean of its vertices.",
+                "A polygon has at most 10,000 vertices. A search that needs more than 100 million comparisons of a member with an edge",
+                "gets an error and stores nothing.",
+            ]),
         CommandFamily(
             group: .pubsub, title: "Pub/Sub", file: "pubsub.md",
             example: """

@@ -38,11 +38,15 @@ package struct CommandPages {
         }
         lines += [
             "", "## Unsupported commands", "",
-            "These Redis 7.2 commands return `ERR unknown command` or `ERR unknown subcommand`. A few others, such as MIGRATE and REPLICAOF,",
-            "appear above but are marked as not supported on their pages.", "", "| Topic | Commands | Reason |", "|---|---|---|",
+            "These commands of Redis 8.8 and Valkey 9.1 return `ERR unknown command` or `ERR unknown subcommand`, and the options a syntax error.",
+            "A few others, such as MIGRATE and REPLICAOF, appear above but are marked as not supported on their pages. The commands of",
+            "the modules for search, time series, Bloom filters and other sketches are missing too.", "",
+            "| Topic | Commands | Reason |", "|---|---|---|",
         ]
         for absent in AbsentCommands.all {
-            let names = absent.names.map { "`" + words(of: $0) + "`" }
+            let names =
+                absent.names.map { "`" + words(of: $0) + "`" }
+                + absent.options.map { "`\(words(of: $0.command)) ... \($0.keyword)`" }
             lines.append("| \(absent.topic) | \(names.joined(separator: ", ")) | \(absent.reason) |")
         }
         return lines.joined(separator: "\n") + "\n"

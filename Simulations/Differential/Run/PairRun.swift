@@ -281,7 +281,7 @@ package final class PairRun {
                 return scan
             }
             let found = reply.elements[1].elements
-            if elements.isPaired && !step.words.contains(where: { $0.lowercasedText == "novalues" }) {
+            if elements.isPaired && !step.words.contains(where: { ["novalues", "noscores"].contains($0.lowercasedText) }) {
                 for pair in ReplyRule.pairs(found) { scan.found[pair[0]] = pair[1] }
             } else {
                 for element in found { scan.found[element.text] = [] }

@@ -23,6 +23,27 @@ enum GeoShapes {
         CommandShape("zrange", .scores, weight: 4) { g in [g.key(.geo), "0".word, "-1".word, g.word("WITHSCORES")] },
     ]
 
+    /// Polygons don't store their distances, because later commands would show the last digits.
+    static let newerValkey = ShapeFamily(
+        "geo", kinds: [.geo],
+        [
+            CommandShape("geosearch", .places) { g in [g.key(.geo)] + polygon(g) + order(g) + with(g) },
+            CommandShape("geosearchstore", weight: 2) { g in [g.key(.geo), g.key(.geo)] + polygon(g) + order(g, stores: true) },
+            CommandShape("geoadd") { g in [g.key(.geo)] + g.several(8) { vertex(g, isNear: g.chance(70)) + [member(g)] } },
+        ])
+
+    /// It may intersect itself.
+    private static func polygon(_ g: Generator) -> [Word] {
+        let (count, isNear) = (g.chance(95) ? g.number(3...9) : g.number(0...2), g.chance(70))
+        return [g.word("BYPOLYGON"), "\(count)".word] + (0..<count).flatMap { _ in vertex(g, isNear: isNear) }
+    }
+
+    /// Not all over the world, where Valkey misses members of some polygons.
+    private static func vertex(_ g: Generator, isNear: Bool) -> [Word] {
+        let (longitudes, latitudes) = isNear ? (12_000...18_000, 36_000...42_000) : (-60_000...60_000, -50_000...50_000)
+        return [g.number(longitudes), g.number(latitudes)].map { "\(Double($0) / 1000)".word }
+    }
+
     private static func member(_ g: Generator) -> Word { g.chance(95) ? "m\(g.number(1...15))".word : g.member() }
 
     private static func place(_ g: Generator) -> [Word] {

@@ -47,6 +47,18 @@ enum HashShapes {
             },
         ])
 
+    /// No TTLs, because Valkey has its own DUMP format for them.
+    static let newerValkey = ShapeFamily(
+        "hash", kinds: [.hash],
+        [
+            CommandShape("hsetex", isSpoilt: false) { g in
+                let pairs = g.several(3) { [g.member(), g.value()] }
+                let options =
+                    [g.word(of: "NX", "XX")] + g.maybe(40, [g.word(of: "FNX", "FXX")]) + g.maybe(30, [g.word("KEEPTTL")])
+                return [g.key(.hash)] + options + [g.word("FIELDS"), "\(pairs.count / 2)".word] + pairs
+            }
+        ])
+
     private static func expiry(_ g: Generator, or other: String) -> [Word] {
         StringShapes.lifetime(g, g.chance(25) ? [g.word(other)] : nil)
     }

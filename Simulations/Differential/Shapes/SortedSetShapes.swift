@@ -93,6 +93,27 @@ enum SortedSetShapes {
         CommandShape("zscan", .scan(.scores), weight: 5, isSpoilt: false) { g in [g.key(.sortedSet)] + Scans.options(g) },
     ]
 
+    static let newerRedis = ShapeFamily(
+        family.name, kinds: [.sortedSet],
+        [
+            CommandShape("zunion", .scores) { g in counting(g) + [g.word("WITHSCORES")] },
+            CommandShape("zinter", .scores) { g in counting(g) + [g.word("WITHSCORES")] },
+            CommandShape("zunionstore") { g in [g.key(.sortedSet)] + counting(g) },
+            CommandShape("zinterstore") { g in [g.key(.sortedSet)] + counting(g) },
+            CommandShape("zadd", .scores, weight: 30) { g in [g.key(.sortedSet)] + g.several(4) { [g.float(), g.member()] } },
+        ])
+
+    static let newerValkey = ShapeFamily(
+        family.name, kinds: [.sortedSet],
+        [
+            CommandShape("zscan", .scan(.scores), isSpoilt: false) { g in
+                [g.key(.sortedSet), "0".word, g.word("NOSCORES")] + g.maybe(30, [g.word("MATCH"), g.pattern()])
+            },
+            CommandShape("zadd", .scores) { g in [g.key(.sortedSet)] + g.several(4, many: 150) { ["1".word, g.member()] } },
+        ])
+
+    private static func counting(_ g: Generator) -> [Word] { sources(g) + [g.word("AGGREGATE"), g.word("COUNT")] }
+
     /// Keys of sorted sets, some of sets, with weights and an aggregate.
     private static func sources(_ g: Generator) -> [Word] {
         let keys = anyCounted(g)

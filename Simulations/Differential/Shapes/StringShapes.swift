@@ -50,10 +50,12 @@ enum StringShapes {
     ]
 
     static let newerRedis = ShapeFamily(
-        "string", kinds: [.string],
+        "string", kinds: [.string, .number],
         [
             CommandShape("set", weight: 20) { g in conditionalSet(g, condition(g)) },
             CommandShape("delex") { g in [g.key(.string)] + g.maybe(85, condition(g)) },
+            // A junk PX before a small number would expire the key during the sequence.
+            CommandShape("increx", weight: 30, isSpoilt: false) { g in [g.key(.number)] + boundedIncrement(g) },
             CommandShape("digest") { g in [g.key(.string)] },
             CommandShape("msetex") { g in
                 let pairs = g.several(3) { [g.key(.string), comparedValue(g)] }
@@ -69,6 +71,21 @@ enum StringShapes {
             CommandShape("set") { g in conditionalSet(g, [g.word("IFEQ"), comparedValue(g)]) },
             CommandShape("delifeq") { g in [g.key(.string), comparedValue(g)] },
         ])
+
+    /// Options of INCREX, in any order.
+    private static func boundedIncrement(_ g: Generator) -> [Word] {
+        let isFloat = g.chance(30)
+        func number() -> Word { g.chance(60) ? "\(g.number(-5...9))".word : isFloat ? g.float() : g.integer() }
+        var parts: [[Word]] = [
+            isFloat ? [g.word("BYFLOAT"), number()] : g.maybe(70, [g.word("BYINT"), number()]),
+            g.maybe(30, [g.word("LBOUND"), number()]), g.maybe(50, [g.word("UBOUND"), number()]),
+            g.maybe(40, [g.word("SATURATE")]),
+            g.maybe(50, lifetime(g, g.chance(20) ? [g.word("PERSIST")] : nil) + g.maybe(40, [g.word("ENX")])),
+            g.maybe(5, [g.word(of: "ENX", "PERSIST", "SATURATE", "KEEPTTL", "BYINT", "UBOUND")]),
+        ]
+        parts.swapAt(g.number(0...5), g.number(0...5))
+        return parts.flatMap { $0 }
+    }
 
     /// One of a few values, so that comparisons often succeed.
     private static func comparedValue(_ g: Generator) -> Word { g.chance(80) ? g.pick(["a", "10", ""]).word : g.value() }

@@ -32,7 +32,7 @@ from .object_store import ObjectStore
 from .ports import Ports
 from .processes import Owner, Process, tail
 from .programs import BIN, ROOT, Result, built, kvctl, require, run
-from .redis_server import RedisServer
+from .redis_server import RedisServer, newer_server
 from .waiting import until
 
 __all__ = [
@@ -60,6 +60,7 @@ __all__ = [
     "built",
     "ip",
     "kvctl",
+    "newer_server",
     "packed",
     "private_namespaces",
     "require",

@@ -5,7 +5,12 @@ from pathlib import Path
 from .connection import Endpoint
 from .ports import Ports
 from .processes import Process
-from .programs import require
+from .programs import ROOT, require
+
+
+def newer_server(name):
+    """The path of Redis 8.8 ("redis") or Valkey 9.1 ("valkey")."""
+    return require(str(ROOT / ".build" / name / "bin" / f"{name}-server"))
 
 
 class RedisServer(Endpoint):
