@@ -32,6 +32,10 @@ package struct RedisAssessment {
     private static let replicationCommands: Set<String> = [
         "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "restore-asking", "config|rewrite",
     ]
+    /// The newest servers that the tests compare Coracle with. Valkey reports a Redis version too, so it comes first.
+    private static let comparedServers: [(field: String, name: String, version: [Int])] = [
+        ("valkey_version", "Valkey 9.1", [9, 1]), ("redis_version", "Redis 8.8", [8, 8]),
+    ]
     private static let knownTypes: Set<String> = ["none", "string", "list", "set", "zset", "hash", "stream"]
 
     package private(set) var findings: [Finding] = []
@@ -52,7 +56,8 @@ package struct RedisAssessment {
         let info: ServerInfo = survey.info
         server = info["valkey_version"].map { "Valkey \($0)" } ?? "Redis \(info["redis_version"] ?? "?")"
         (keys, uptimeSeconds, usedBytes) = (info.keyCount, info.number("uptime_in_seconds"), info.number("used_memory"))
-        checkCommands(info)
+        checkCommands(survey)
+        checkVersion(survey)
         checkData(survey)
         checkSettings(survey)
         if let methods = survey.methods {
@@ -70,23 +75,43 @@ package struct RedisAssessment {
         findings.append(Finding(isProblem: isProblem, topic: topic, name: name, text: text))
     }
 
-    private static func isSupported(_ name: String) -> Bool {
+    private static func supportedCommand(_ name: String) -> Command? {
         let table: CommandTable = CommandTable.standard
         let words: [[UInt8]] = name.split(separator: "|", maxSplits: 1).map { Array($0.utf8) }
-        guard var command = words.first?.withView({ table.find($0) }) else { return false }
+        guard var command = words.first?.withView({ table.find($0) }) else { return nil }
         if words.count > 1 && command.isContainer {
-            guard let subcommand = words[1].withView({ table.find($0, in: command) }) else { return false }
+            guard let subcommand = words[1].withView({ table.find($0, in: command) }) else { return nil }
             command = subcommand
         }
-        return !command.definition.summary.hasPrefix("Not supported")
+        return command.definition.summary.hasPrefix("Not supported") ? nil : command
     }
 
-    private mutating func checkCommands(_ info: ServerInfo) {
+    private static func keywords(_ arguments: [ArgumentSyntax]) -> [String] {
+        arguments.flatMap { keywords($0.arguments) + ($0.token.map { [$0] } ?? []) }
+    }
+
+    private mutating func checkVersion(_ survey: RedisSurvey) {
+        if survey.isBeforeRedis7 { add("not checked", "subcommands", "the statistics of Redis 6 and older don't show them") }
+        guard let compared = RedisAssessment.comparedServers.first(where: { survey.info[$0.field] != nil }) else { return }
+        let version: [Int] = (survey.info[compared.field] ?? "").split(separator: ".").prefix(2).map { Int($0) ?? 0 }
+        if !compared.version.lexicographicallyPrecedes(version) { return }
+        add(
+            "not checked", "version",
+            "Coracle was compared with \(compared.name); this newer server may have other replies, options or data formats")
+    }
+
+    private mutating func checkCommands(_ survey: RedisSurvey) {
+        let info: ServerInfo = survey.info
         for field in info.fields.keys.sorted() where field.hasPrefix("cmdstat_") {
             let (name, calls): (String, Int) = (field.dropFirst("cmdstat_".count).lowercased(), info.number("calls", in: field))
             if calls == 0 { continue }
-            if RedisAssessment.isSupported(name) {
+            if let command = RedisAssessment.supportedCommand(name) {
                 supportedCommands += 1
+                let missing: [String] = (survey.options[name] ?? []).subtracting(RedisAssessment.keywords(command.syntax))
+                    .sorted()
+                if missing.isEmpty { continue }
+                let list: String = missing.joined(separator: ", ")
+                add("not checked", name, "Coracle lacks \(list), and the statistics don't show which options are in use")
             } else if RedisAssessment.replicationCommands.contains(name) || name.hasPrefix("cluster|") {
                 add("command", name, "not supported, but usually only manages Redis's replication (\(counted(calls, "call")))")
             } else {
@@ -98,7 +123,8 @@ package struct RedisAssessment {
     private mutating func checkData(_ survey: RedisSurvey) {
         let sampled: String = counted(survey.types.values.reduce(0, +), "sampled key")
         for (type, count) in survey.types.sorted(by: { $0.key < $1.key }) where !RedisAssessment.knownTypes.contains(type) {
-            add(isProblem: true, "type", type, "can't be imported (\(grouped(Double(count))) of \(sampled))")
+            let share: String = "\(grouped(Double(count))) of \(sampled)"
+            add(isProblem: true, "type", type, "can't be imported (\(share)); --skip-unsupported leaves such keys out")
         }
         for (number, keys) in survey.info.databases where number >= Execution.databases {
             add(isProblem: true, "database", "\(number)", "has \(counted(keys, "key")), but Coracle has only databases 0 to 15")

@@ -16,6 +16,8 @@ package struct RedisSurvey {
     package var users: [[UInt8]] = []
     /// How many of the sampled keys have each type.
     package var types: [String: Int] = [:]
+    /// The keywords of each command's options, from COMMAND DOCS. The names are in lower case.
+    package var options: [String: Set<String>] = [:]
     /// The commands that the server refused, with its errors.
     package var refusals: [(command: String, error: String)] = []
     /// Nil if they were not probed.
@@ -34,7 +36,24 @@ package struct RedisSurvey {
         parameters = stride(from: 1, to: words.count, by: 2).map { (words[$0 - 1], words[$0]) }.sorted { $0.name < $1.name }
         modules = try ask(connection, "MODULE", "LIST")?.compactMap { $0.elements?.dropFirst().first?.text }.sorted() ?? []
         for case .bulk(let line) in try ask(connection, "ACL", "LIST") ?? [] { users.append(line) }
+        if !isBeforeRedis7 { addOptions(of: try ask(connection, "COMMAND", "DOCS") ?? []) }
         for database in info.databases { try sample(database.number, connection) }
+    }
+
+    /// Such a server has no COMMAND DOCS, and no statistics of subcommands.
+    var isBeforeRedis7: Bool { info["redis_version"].flatMap { Int($0.prefix { $0 != "." }) }.map { $0 < 7 } ?? false }
+
+    /// Takes names and descriptions of commands, in turns.
+    private mutating func addOptions(of commands: [Reply]) {
+        func keywords(_ description: Reply) -> [String] {
+            (description.value(named: "arguments")?.elements ?? []).flatMap { (argument: Reply) -> [String] in
+                keywords(argument) + (argument.value(named: "token")?.text.map { [$0.uppercased()] } ?? [])
+            }
+        }
+        for index in stride(from: 1, to: commands.count, by: 2) {
+            options[(commands[index - 1].text ?? "").lowercased()] = Set(keywords(commands[index]))
+            addOptions(of: commands[index].value(named: "subcommands")?.elements ?? [])
+        }
     }
 
     /// The elements of the reply; nil after noting a refusal.

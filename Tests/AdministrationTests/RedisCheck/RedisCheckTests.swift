@@ -94,6 +94,21 @@ import Transfer
         expectEqual(assess(), ["file", "live import!", "export --follow"])
     }
 
+    @Test func theReportSaysWhatItCannotSeeForAVersion() {
+        func unseen(_ version: String) -> [String] {
+            var survey = RedisSurvey(info: "\(version)\ncmdstat_set:calls=1\ncmdstat_zadd:calls=1")
+            survey.options = ["set": ["NX", "SOON"], "zadd": ["GT"], "get": ["UNUSED"]]
+            let findings = RedisAssessment(survey).findings
+            #expect(findings.allSatisfy { !$0.isProblem } && findings[0].text.hasPrefix("Coracle lacks SOON,"))
+            return findings.dropFirst().map(\.name)
+        }
+        expectEqual(unseen("redis_version:6.2.14"), ["subcommands"])
+        expectEqual(unseen("redis_version:8.8.9"), [])
+        expectEqual(unseen("redis_version:8.10.0"), ["version"])
+        expectEqual(unseen("redis_version:7.2.4\nvalkey_version:9.1.0"), [])
+        expectEqual(unseen("redis_version:7.2.4\nvalkey_version:9.2.0"), ["version"])
+    }
+
     @Test func everyKindOfLineEndIsReadOrReported() {
         let lines = ["# comment", "port 7000", "maxmemory 1gb", "appendonly yes", ""]
         let expected = convert(lines.joined(separator: "\n"))
