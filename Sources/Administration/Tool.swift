@@ -207,7 +207,8 @@ package enum Tool {
     static let replace = Flag("replace", help: "Overwrite existing keys. With --scan: also delete the keys that Redis lacks.")
     static let replaceDiagram: Flag = Flag("replace", help: "Overwrite an existing output file.")
     static let skipUnsupported = Flag(
-        "skip-unsupported", help: "Exit with 0 even if unsupported data, such as module values, was skipped.")
+        "skip-unsupported",
+        help: "Leave out and report unsupported data, such as vector sets and time series, instead of failing.")
     static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))
 
     // Options for benchmarks.

@@ -91,7 +91,9 @@ package enum ImportCommand {
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
                 if let name = unsupported(key) {
                     report.skip(name)
-                    report.hasUnsupportedKeys = true
+                    if key.database >= databases || UnsupportedTypes.name(of: key.type, value: key.value) == nil {
+                        report.unskippableKeys = name
+                    }
                     report.selection.leaveOut(as: .unsupported)
                 }
                 if key.attributes.hadMemberExpiries { report.skip("deadlines of members of sets", label: "TTLs of set members") }

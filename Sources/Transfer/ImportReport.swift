@@ -79,8 +79,8 @@ struct ImportReport {
     var firstRefusal: (key: [UInt8], error: String)?
     /// Unsupported items in order of appearance. `name` is a key in the JSON output and must not change; the text shows `label`.
     var unsupported: [(name: String, label: String, count: Int)] = []
-    /// Whether one of those items is a whole key.
-    var hasUnsupportedKeys: Bool = false
+    /// The label of keys among those items that a live import can't skip, because it would not recognize their commands.
+    var unskippableKeys: String?
     var libraries = ImportedLibraries()
     var seconds = 0.0
 

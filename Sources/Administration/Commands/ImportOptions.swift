@@ -34,7 +34,8 @@ enum ImportOptions {
 
             With --follow, kvctl acts as a replica of Redis 7.0 or newer, or of every master of a Redis Cluster. The Coracle \
             cluster may be sharded. It must be empty at first, and its keys don't expire until the cut-over. If kvctl stops, \
-            run it again to resume. A second kvctl takes over from the first.
+            run it again to resume. A second kvctl takes over from the first. Keys of unsupported types stop the import, unless \
+            every kvctl has --skip-unsupported.
 
                 kvctl import --follow 10.0.0.9:6379
                 kvctl import --follow 10.0.0.9:6379 --cut-over

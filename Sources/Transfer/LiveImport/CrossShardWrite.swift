@@ -23,6 +23,8 @@ struct CrossShardWrite {
     let sources: [Int]
     /// What the first source shard executes afterwards, if the command changes its key.
     let removal: [[UInt8]]?
+    /// Whether it renames a key that `--skip-unsupported` may have left out.
+    var mayLackSource: Bool = false
     private let form: Form
     private let words: [[UInt8]]
     /// The indexes of the written key, and of the keys in other shards.
@@ -92,6 +94,7 @@ struct CrossShardWrite {
             let time: [UInt8] = Array("\(expiry < 0 ? 0 : max(1, expiry))".utf8)
             restores.append([Array("RESTORE".utf8), name, time, payload, Array("ABSTTL".utf8)])
         }
+        if mayLackSource && restores.isEmpty { return [] }
         let cleanup: [[UInt8]] = [Array("UNLINK".utf8)] + foreign.map { command[$0] }
         return restores + [command, cleanup]
     }

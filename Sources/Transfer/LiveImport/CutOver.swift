@@ -24,6 +24,7 @@ struct CutOver {
         repeat {
             while try !live.checkMasters() { try live.catchUp() }
             fence = try SourceFence(live, allowsUnfencedReplicas: allowsUnfencedReplicas)
+            try SkippedKeyCheck(live).run()
             try reduceLag()
         } while fence.masters != live.links.map(\.address)
         fence.announce()
@@ -39,6 +40,7 @@ struct CutOver {
             throw Failure(([message] + fence.reopen()).joined(separator: "\n"))
         }
         let milliseconds: Double = Double((monotonicNow() - started).rawValue) / 1e6
+        SkippedKeyCheck(live).report()
         live.progress.note(
             "cut over with \(counted(keys, "key")) in \(fixed(milliseconds, 1)) ms; point the applications at Coracle now",
             event: "cutOver", [("keys", "\(keys)"), ("pauseMilliseconds", fixed(milliseconds, 1))])
@@ -61,7 +63,9 @@ struct CutOver {
         let resets: [Int] = live.links.map(\.resets)
         try fence.close(masters: true, deadline: deadline)
         // From here on, the streams get only PING, PUBLISH and the deletion of expired keys.
-        guard let marks = live.marks(), try live.advance(to: marks), resets == live.links.map(\.resets) else {
+        guard try SkippedKeyCheck(live).attempt(), let marks = live.marks(), try live.advance(to: marks),
+            resets == live.links.map(\.resets)
+        else {
             throw Failure("the rest of the stream did not arrive within 5 s, or a connection to the source broke")
         }
         for link in live.links where link.shard.slots != nil { try requireNoOpenSlot(link) }

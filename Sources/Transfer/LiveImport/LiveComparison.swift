@@ -15,6 +15,8 @@ struct LiveComparison {
     private static let pageBytes: Int = 4 << 20
     private static let pageKeysMax: Int = 1000
     private static let info: [[UInt8]] = words("INFO", "replication")
+    /// The errors of a master that are worth another attempt.
+    static let temporaryErrors: [String] = ["MOVED ", "CLUSTERDOWN ", "LOADING ", "BUSY "]
 
     private let live: LiveImport
     private var differences: [String] = []
@@ -38,22 +40,31 @@ struct LiveComparison {
 
     /// Compares the number of keys in each database, in constant time. The cluster must be at `marks`.
     ///
-    /// - Returns: the number of keys.
+    /// - Returns: the number of keys in the cluster.
     static func compareKeyCounts(_ live: LiveImport, at marks: [(SourceLink, SourceInfo)]) throws(Failure) -> Int {
-        let databases: Range<Int> = 0..<ImportCommand.databases
         let replies: [Reply] = try live.target.keyCounts()
-        let counts: [Int] = databases.map { database in marks.reduce(0) { $0 + $1.1.keys(in: database) } }
-        try require(
-            noneOf: databases.filter { replies[$0] != .integer(Int64(counts[$0])) }.map {
-                "database \($0): \(counted(counts[$0], "key")) in the source, \(JSON.value(replies[$0])) here"
-            })
-        return counts.reduce(0, +)
+        var (total, differences): (Int, [String]) = (0, [])
+        for database in 0..<ImportCommand.databases {
+            let count: Int = marks.reduce(0) { $0 + $1.1.keys(in: database) }
+            let skipped: [ClosedRange<Int>] = marks.compactMap { $0.0.skipped?.count(in: database) }
+            let (least, most): (Int, Int) = (skipped.reduce(0) { $0 + $1.lowerBound }, skipped.reduce(0) { $0 + $1.upperBound })
+            if case .integer(let here) = replies[database], here >= Int64(count - most), here <= Int64(count - least) {
+                total += Int(here)
+                continue
+            }
+            let note: String = most == 0 ? "" : " (\(least == most ? "" : "at least ")\(least) skipped)"
+            differences.append(
+                "database \(database): \(counted(count, "key")) in the source\(note), \(JSON.value(replies[database])) here")
+        }
+        let advice: String = marks[0].0.skipped == nil ? "If an earlier kvctl had --skip-unsupported, pass it again. " : ""
+        try require(noneOf: differences, advice: advice)
+        return total
     }
 
-    private static func require(noneOf differences: [String]) throws(Failure) {
+    private static func require(noneOf differences: [String], advice: String = "") throws(Failure) {
         if differences.isEmpty { return }
         throw Failure(
-            "the cluster differs from the source:\n" + differences.map { "  \($0)\n" }.joined()
+            "the cluster differs from the source:\n" + differences.map { "  \($0)\n" }.joined() + advice
                 + "Check that nothing else writes to the cluster, and that it doesn't evict keys. To start over, run KV.IMPORT END "
                 + "and FLUSHALL on the cluster.")
     }
@@ -62,7 +73,7 @@ struct LiveComparison {
 
     /// Returns false if a master changed or was loaded again, which invalidates the scan.
     private mutating func compareAll() throws(Failure) -> Bool {
-        guard let marks = live.marks(), try live.advance(to: marks) else { return false }
+        guard try SkippedKeyCheck(live).attempt(), let marks = live.marks(), try live.advance(to: marks) else { return false }
         total = try LiveComparison.compareKeyCounts(live, at: marks)
         let fullSyncs: Int = live.fullSyncs
         live.showsStatus = false
@@ -89,7 +100,12 @@ struct LiveComparison {
         guard let page = ask(link, scan.commands(count: count)) else { return false }
         // A pipeline is fastest within one shard.
         let layout: TargetLayout = live.target.layout
-        let keys: [[UInt8]] = try next.take(page).map { ($0.withView(layout.shard(of:)), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
+        var names: [[UInt8]] = try next.take(page)
+        if link.skipped != nil {
+            guard let types = try SkippedKeyCheck(live).types(of: names, in: scan.database, link) else { return false }
+            names = zip(names, types).filter { !UnsupportedTypes.includes($0.1) }.map(\.0)
+        }
+        let keys: [[UInt8]] = names.map { ($0.withView(layout.shard(of:)), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
         guard let (theirs, ours) = try read(keys.flatMap(reads), in: scan.database, link, isAtomic: false) else { return false }
         var found: [String] = []
         for (index, key) in keys.enumerated() where differences.count + found.count < LiveComparison.differencesMax {
@@ -145,7 +161,7 @@ struct LiveComparison {
         if isAtomic { sent = [LiveComparison.words("MULTI")] + sent + [LiveComparison.words("EXEC")] }
         guard let replies = ask(link, [select] + sent) else { return nil }
         if let error = replies.first(where: \.isError)?.text {
-            if ["MOVED ", "CLUSTERDOWN ", "LOADING ", "BUSY "].contains(where: error.hasPrefix) { return nil }
+            if LiveComparison.temporaryErrors.contains(where: error.hasPrefix) { return nil }
             throw Failure("can't compare with \(link.address): \(error)")
         }
         let theirs: [Reply] = isAtomic ? replies.last?.elements ?? [] : Array(replies.dropFirst())
@@ -176,7 +192,10 @@ struct LiveComparison {
     private static func difference(_ theirs: [Reply], _ ours: [Reply], at index: Int) -> String? {
         // The key was deleted or has expired since the scan. If it stays here, the key counts differ.
         guard case .bulk(let source) = theirs[index] else { return nil }
-        guard case .bulk(let copy) = ours[index] else { return "it is missing here" }
+        // If the key was replaced by a skipped one since its TYPE was read, it must be missing.
+        guard case .bulk(let copy) = ours[index] else {
+            return source.withView(UnsupportedTypes.includes(payload:)) ? nil : "it is missing here"
+        }
         if theirs[index + 1] != ours[index + 1] {
             return "its expiry time is \(JSON.value(theirs[index + 1])) in the source, \(JSON.value(ours[index + 1])) here"
         }

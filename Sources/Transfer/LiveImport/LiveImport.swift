@@ -17,7 +17,6 @@ final class LiveImport {
     /// Whether `step` shows the status. The comparison shows its own.
     var showsStatus: Bool = true
 
-    private let skipsUnsupported: Bool
     private let stop: StopSignals
     /// The positions that the links started from.
     private let inspected: ImportTarget.Positions?
@@ -42,7 +41,8 @@ final class LiveImport {
         inspected = stored
         batch = ImportBatch(shardCount: target.shardCount)
         self.target = target
-        (self.source, self.progress, self.stop, skipsUnsupported) = (source, progress, stop, request.skipsUnsupported)
+        (self.source, self.progress, self.stop) = (source, progress, stop)
+        for link in links where request.skipsUnsupported { link.skipped = SkippedKeys() }
         // The master's backlog may soon lose the stored position, so don't discover the masters again first.
         for link in links { connect(link, to: link.address) }
     }
@@ -61,7 +61,7 @@ final class LiveImport {
         var loads: [RDBLoad] = []
         for link in links {
             guard let received = link.received else { continue }
-            loads.append(try RDBLoad(self, link, received, skipsUnsupported: skipsUnsupported))
+            loads.append(try RDBLoad(self, link, received))
             try keepAlive()
         }
         if !target.hasBegun { try begin() }

@@ -1,3 +1,4 @@
+import Base
 import Client
 import Database
 
@@ -31,10 +32,17 @@ package struct LiveImportRequest {
         do throws(Failure) {
             let live: LiveImport = try LiveImport(self, target: target, progress: progress, stop: stop)
             try live.catchUp()
+            let check: SkippedKeyCheck = SkippedKeyCheck(live)
+            try check.run()
+            check.report()
             progress.note("caught up with the source", event: "caughtUp")
             if compares { try LiveComparison.run(live) }
             awaitsComparison = false
-            while !cutsOver { try live.step() }
+            while !cutsOver {
+                let due: Instant = monotonicNow() + SkippedKeyCheck.interval
+                while monotonicNow() < due { try live.step() }
+                _ = try check.attempt()
+            }
             try CutOver(live, allowsUnfencedReplicas: allowsUnfencedReplicas).run()
         } catch {
             let state: String = target.leave()

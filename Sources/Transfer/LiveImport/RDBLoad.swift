@@ -14,28 +14,32 @@ struct RDBLoad {
     private let started: Instant = monotonicNow()
 
     /// Validates the file, and changes nothing.
-    init(_ live: LiveImport, _ link: SourceLink, _ sync: SourceLink.FullSync, skipsUnsupported: Bool) throws(Failure) {
+    init(_ live: LiveImport, _ link: SourceLink, _ sync: SourceLink.FullSync) throws(Failure) {
         self.live = live
         self.link = link
         self.sync = sync
         file = try sync.file.mapped(as: "the RDB file of \(link.address)")
         report = try ImportCommand.scan(file, nil) { () throws(Failure) in try live.keepAlive() }
+        if let label = report.unskippableKeys {
+            throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them")
+        }
         for part in report.unsupported {
             let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
-            if !skipsUnsupported { throw Failure("\(text). Remove it, or pass --skip-unsupported if it is not a key") }
+            if link.skipped == nil { throw Failure("\(text). Remove it, or pass --skip-unsupported to leave it out") }
             live.progress.note(text)
         }
-        if report.hasUnsupportedKeys { throw Failure("a live import can't skip keys; remove them from \(link.address)") }
     }
 
     func run() throws(Failure) {
         link.forgetPosition()
+        link.skipped?.beginLoad()
         try removeOldData()
         link.mayHaveKeys = true
         // A single master's load begins with FLUSHALL.
         let before: Int = link.shard.slots == nil ? 0 : try clusterKeyCount()
         try load(keys: report.keys)
-        let account: KeyAccount = KeyAccount(read: report.selection.read, written: try clusterKeyCount() - before)
+        var account: KeyAccount = report.selection
+        account.written = try clusterKeyCount() - before
         if account.unaccounted != 0 {
             // This fails with a better reason if the import was taken over or ended.
             _ = try clusterKeyCount()
@@ -48,8 +52,9 @@ struct RDBLoad {
         try live.target.drain()
         let seconds: Double = Double((monotonicNow() - started).rawValue) / 1e9
         live.progress.note(
-            "\(link.address): loaded \(counted(report.keys, "key")) in \(fixed(seconds, 1)) s (\(account.text))", event: "loaded",
-            [("keys", "\(report.keys)"), ("seconds", fixed(seconds, 3)), account.field])
+            "\(link.address): loaded \(counted(account.written, "key")) in \(fixed(seconds, 1)) s (\(account.text))",
+            event: "loaded",
+            [("keys", "\(account.written)"), ("seconds", fixed(seconds, 3)), account.field])
     }
 
     /// Sends the batch first. No key expires during an import, and no stream is applied during a load.
@@ -126,6 +131,9 @@ struct RDBLoad {
     /// Keys whose expiry time has passed are loaded too. The source will delete them.
     private func write(_ key: RDBFileReader.Key) throws(Failure) {
         if !link.shard.owns(key.name) { throw failure(key, "it is outside the master's slots, so slots are being moved") }
+        if let type = UnsupportedTypes.name(of: key.type, value: key.value), let skipped = link.skipped {
+            return try skipped.add(key.name.array, type: type, in: key.database)
+        }
         if key.decompressedBytes <= ImportCommand.restoreBytesMax {
             return ImportCommand.writeRestore(key, replaces: false, to: writer(for: key.name, in: key.database))
         }

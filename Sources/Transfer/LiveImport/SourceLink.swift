@@ -36,6 +36,8 @@ final class SourceLink {
     /// The earliest time for the next connection attempt.
     private(set) var retryTime: Instant = Instant(nanoseconds: 0)
     private(set) var fullSync: FullSync?
+    /// Nil without `--skip-unsupported`.
+    var skipped: SkippedKeys?
 
     private let source: RedisSource
     private let progress: LiveImportProgress
@@ -241,7 +243,7 @@ final class SourceLink {
 
     /// Starts to apply commands, after a partial sync or after the RDB file was loaded.
     func follow(from start: SourcePosition) {
-        (position, translator, fullSync) = (start, StreamTranslator(at: start, leads: leads, of: shard), nil)
+        (position, translator, fullSync) = (start, StreamTranslator(at: start, leads: leads, of: shard, skipped: skipped), nil)
     }
 
     /// Moves received commands into `batch` until it is full.
@@ -271,6 +273,10 @@ final class SourceLink {
         }
         self.translator = translator
         followTranslator()
+        for name in skipped?.takeDroppedCommands() ?? [] {
+            progress.note(
+                "\(address): skipping \(name) of unsupported types", event: "skippedCommand", [("command", JSON.string(name))])
+        }
         return pending
     }
 

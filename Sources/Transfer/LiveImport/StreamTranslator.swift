@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import RESP
 
 /// Copies the commands of one master's replication stream into batches, and tracks the position. A transaction reaches the batch
@@ -29,8 +30,11 @@ struct StreamTranslator {
     private var current: SourcePosition
     private var transaction: ImportBatch?
     private let shard: SourceShard
+    /// Nil without `--skip-unsupported`.
+    private let skipped: SkippedKeys?
 
-    init(at position: SourcePosition, leads: ShardLeads = ShardLeads(), of shard: SourceShard) {
+    init(at position: SourcePosition, leads: ShardLeads = ShardLeads(), of shard: SourceShard, skipped: SkippedKeys? = nil) {
+        self.skipped = skipped
         (self.position, current, self.shard) = (position, position, shard)
         self.leads = leads
     }
@@ -54,13 +58,20 @@ struct StreamTranslator {
         } else if shard.slots != nil && (name.equalsIgnoringCase("flushall") || name.equalsIgnoringCase("flushdb")) {
             // Here it would remove the keys of the other shards too.
             return .needsFullSync
+        } else if UnsupportedTypes.areWritten(by: arguments, layout.table) {
+            try skip(arguments, transaction ?? batch, layout)
         } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) {
             let target: ImportBatch = transaction ?? batch
+            let mayLackSource: Bool = try prepareForSkippedKeys(arguments, target, layout)
             switch try layout.route(arguments) {
+            case .one(let number) where mayLackSource:
+                writer(for: number, of: target)?.command([Array("COPY".utf8), arguments[1].array, arguments[2].array])
+                writer(for: number, of: target)?.command([Array("UNLINK".utf8), arguments[1].array])
             case .one(let number): copy(arguments, to: number, of: target)
             case .all: for number in target.shards { copy(arguments, to: number, of: target) }
             case .parts(let parts): for part in parts { writer(for: part.shard, of: target)?.command(part.command) }
-            case .dependent(let write):
+            case .dependent(var write):
+                write.mayLackSource = mayLackSource
                 if !leads.has(commandAt: current.offset, in: write.destination) { return begin(write, byteCount, batch) }
                 if let removal = write.removal { writer(for: write.sources[0], of: target)?.command(removal) }
             }
@@ -72,6 +83,55 @@ struct StreamTranslator {
         current.offset += Int64(byteCount)
         settle()
         return .taken
+    }
+
+    /// Drops a command of an unsupported type.
+    private func skip(_ arguments: Arguments, _ batch: ImportBatch, _ layout: TargetLayout) throws(Failure) {
+        guard let skipped else {
+            let words: [String] = (0..<min(2, arguments.count)).map { ReplyText.quoted(Array(arguments[$0].array.prefix(100))) }
+            throw Failure(
+                "can't import \(words.joined(separator: " ")): Coracle does not have that data type. To leave out such keys, "
+                    + "run the command again with --skip-unsupported")
+        }
+        skipped.noteDropped(command: arguments[0])
+        guard arguments.count > 1, shard.owns(arguments[1]) else { return }
+        try skipped.suspect(arguments[1].array, in: current.database)
+        if arguments[0].equalsIgnoringCase("restore") {
+            writer(for: layout.shard(of: arguments[1]), of: batch)?.command([Array("UNLINK".utf8), arguments[1].array])
+        }
+    }
+
+    /// Writes what a command needs in order to have the source's effect, although the cluster may lack its key. A master replicates
+    /// a command only if it took effect, so none of this changes the result if the cluster has the key.
+    ///
+    /// - Returns: whether it is a RENAME or RENAMENX, which must not fail without its source.
+    private func prepareForSkippedKeys(_ arguments: Arguments, _ batch: ImportBatch, _ layout: TargetLayout) throws(Failure)
+        -> Bool
+    {
+        guard let skipped, case .command(let command) = layout.table.resolve(arguments) else { return false }
+        try skipped.note(command, arguments, in: current.database)
+        if command.name == "set" || command.name == "msetex" {
+            let keys: [Int] = command.routingKeys(in: arguments)
+            guard let last = keys.last,
+                (0..<arguments.count).dropFirst(last + 2).contains(where: { arguments[$0].equalsIgnoringCase("xx") })
+            else { return false }
+            for index in keys where skipped.mayInclude(arguments[index], in: current.database) {
+                writer(for: layout.shard(of: arguments[index]), of: batch)?.command([
+                    Array("SETNX".utf8), arguments[index].array, [],
+                ])
+            }
+        }
+        guard let transfer = KeyTransfer(command, arguments, in: current.database) else { return false }
+        guard skipped.mayInclude(arguments[1], in: current.database) else {
+            try skipped.suspectIfKnown(transfer.destination, in: transfer.database)
+            return false
+        }
+        try skipped.suspect(transfer.destination, in: transfer.database)
+        let number: Int = transfer.destination.withView(layout.shard(of:))
+        if !leads.has(commandAt: current.offset, in: number) {
+            batch.writer(in: transfer.database, of: number).command([Array("UNLINK".utf8), transfer.destination])
+        }
+        return transfer.isRename
     }
 
     private mutating func settle() {

@@ -22,9 +22,9 @@ private struct Importer {
         SourcePosition(id: id, offset: offset, database: 0, extraBytes: extra)
     }
 
-    init(stored: [SourcePosition] = [Importer.position(0)]) throws {
+    init(stored: [SourcePosition] = [Importer.position(0)], skipped: SkippedKeys? = nil) throws {
         let start: (position: SourcePosition, leads: ShardLeads) = try #require(ShardLeads.resuming(stored))
-        translator = StreamTranslator(at: start.position, leads: start.leads, of: SourceShard())
+        translator = StreamTranslator(at: start.position, leads: start.leads, of: SourceShard(), skipped: skipped)
     }
 
     /// Returns the last command's pending write.
@@ -139,5 +139,60 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         var importer: Importer = try Importer()
         #expect(throws: Failure.self) { try importer.take("SORT a BY weight:* STORE {a}s") }
         #expect(importer.batch.isEmpty && importer.translator.position.offset == 0)
+    }
+}
+
+/// `--skip-unsupported`. The source has the array `b`.
+@Suite struct SkippedKeyTests {
+    private let skipped: SkippedKeys = SkippedKeys()
+
+    init() throws {
+        skipped.beginLoad()
+        try skipped.add(Array("b".utf8), type: "array", in: 0)
+    }
+
+    @Test(arguments: ["BF.ADD b x", "ts.add b 1 1", "FT._CREATEIFNX b", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x"])
+    func onlyTheFlagLetsACommandOfAnUnsupportedTypePass(command: String) throws {
+        var strict: Importer = try Importer()
+        let error: Failure? = #expect(throws: Failure.self) { try strict.take(command) }
+        #expect(error?.message.contains("--skip-unsupported") == true && strict.translator.position.offset == 0)
+        var importer: Importer = try Importer(skipped: skipped)
+        try importer.take(command)
+        expectEqual(importer.sent(), [command.hasPrefix("RESTORE") ? "UNLINK b" : "", "", ""])
+        expectEqual(importer.translator.position.offset, 10)
+        expectEqual(skipped.count(in: 0), 0...1)
+    }
+
+    @Test(arguments: [
+        ("RENAME b f", "UNLINK f COPY b f UNLINK b", 0...2), ("RENAME f b", "RENAME f b", 0...1),
+        ("RENAME b b", "RENAME b b", 0...1),
+        ("COPY b f REPLACE", "UNLINK f COPY b f REPLACE", 0...2), ("SET b 1 XX", "SETNX b SET b 1 XX", 0...1),
+        ("SET b xx", "SET b xx", 0...1), ("SET f 1 XX", "SET f 1 XX", 1...1), ("OTHER.SET b 1", "OTHER.SET b 1", 1...1),
+    ])
+    func commandsForAnyTypeDoNotDependOnASkippedKey(command: String, sent: String, count: ClosedRange<Int>) throws {
+        var importer: Importer = try Importer(skipped: skipped)
+        try importer.take(command)
+        expectEqual(importer.sent(), [sent, "", ""])
+        expectEqual(skipped.count(in: 0), count)
+    }
+
+    @Test func aRenameAcrossShardsOnlyRemovesItsDestination() throws {
+        var importer: Importer = try Importer(skipped: skipped)
+        let pending: StreamTranslator.PendingWrite = try #require(try importer.take("RENAME b a"))
+        expectEqual(importer.sent(), ["", "", "UNLINK a"])
+        expectEqual(try pending.write.commands(after: [.null, .integer(-2)], importer.layout), [])
+    }
+
+    @Test func anAnswerIsOutdatedIfTheStreamNamesTheKeyAgain() throws {
+        var importer: Importer = try Importer(skipped: skipped)
+        try importer.take("ARDEL b 0", "ARSET f 0 x", "ARSET c 0 x")
+        expectEqual(skipped.beginCheck(of: 0).count, 3)
+        try importer.take("ARSET b 0 x")
+        for (name, type) in [("b", "none"), ("f", "array"), ("c", "string")] {
+            skipped.settle(Array(name.utf8), type: type, in: 0)
+        }
+        expectEqual(skipped.count(in: 0), 1...2)
+        try importer.take("SWAPDB 0 1")
+        expectEqual([skipped.count(in: 0), skipped.count(in: 1)], [0...2, 0...2])
     }
 }
