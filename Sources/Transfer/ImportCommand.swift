@@ -103,7 +103,9 @@ package enum ImportCommand {
                 if key.jsonVersion != nil { report.hasJSON = true }
                 if let name = unsupported(key, takesJSON: report.takesJSON) {
                     report.skip(name)
-                    report.hasUnsupportedKeys = true
+                    if key.database >= databases || UnsupportedTypes.name(of: key.type, value: key.value) == nil {
+                        report.unskippableKeys = name
+                    }
                     report.selection.leaveOut(as: .unsupported)
                 }
                 if key.attributes.hadMemberExpiries { report.skip("deadlines of members of sets", label: "TTLs of set members") }

@@ -141,6 +141,12 @@ extension ClusterVersion {
     @inlinable package static var portableNaN: Self { seventh }
     /// XREADGROUP CLAIM, XNACK and idempotent XADD, with their state. Delivery counts stop at the largest integer.
     @inlinable package static var streamsOfRedis88: Self { seventh }
+    /// HEXPIRE and its siblings take their arguments in any order, and have the errors of Redis 8.8.
+    @inlinable package static var freeFieldExpiryOrder: Self { seventh }
+    /// AGGREGATE COUNT in ZUNION and ZINTER.
+    @inlinable package static var countAggregate: Self { seventh }
+    /// NX and XX in HSETEX, NOSCORES, BYPOLYGON and SCRIPT SHOW.
+    @inlinable package static var optionsOfValkey9: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
     @inlinable package static var snapshotProgress: Self { seventh }
