@@ -89,7 +89,9 @@ import Testing
                 $0.access.protectsNewCluster = true
                 $0.slots = hasData ? SlotMap(shardCount: 2) : nil
             }
-            let upgrader = ClusterUpgrader(bench.context, bench.transport, bench.replica, bench.proposer)
+            let upgrader = ClusterUpgrader(
+                bench.context, bench.transport, bench.replica, bench.proposer,
+                otherShards: bench.components.replication.shardLinks)
             if hasData {
                 bench.follow()
                 try bench.execute("INCR n")
