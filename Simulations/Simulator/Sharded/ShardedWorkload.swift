@@ -112,6 +112,7 @@ final class ShardedWorkload: Component {
     func take(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
         if options.availabilityCheck == .failovers, world.isRefusal(reply),
             !reply.isError("EXECABORT Transaction discarded because of previous"),
+            !reply.description.contains("this command can be used when all nodes run"),
             case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
             !machines[index].isStopping
         {
