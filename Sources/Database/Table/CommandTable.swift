@@ -141,10 +141,10 @@ package final class CommandTable: Sendable {
     }
 
     /// `replyError` for a command in a log entry. Another shard or KV.ONCE can put a later version's command there, and the reply is
-    /// replicated. So it must be that of a replica whose release has only the commands of cluster version 6.
+    /// replicated. So it must be that of a replica that runs 0.5.0, which knows no command of JSON's version or later.
     @discardableResult @inline(never)
     func replyLoggedError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
-        guard case .unknownCommand = resolution, let later = whole?.find(arguments[0]), later.definition.version > .sixth else {
+        guard case .unknownCommand = resolution, let later = whole?.find(arguments[0]), later.definition.version >= .json else {
             return replyError(resolution, arguments, reply)
         }
         unknown(arguments, reply)

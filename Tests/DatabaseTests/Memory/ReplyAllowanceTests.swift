@@ -17,6 +17,12 @@ import Testing
         "spop set 99",
         "zpopmin sorted", "zpopmax sorted 1", "zmpop 1 sorted min", "bzpopmin sorted 0", "bzpopmax sorted 0",
         "bzmpop 0 1 sorted max", "hgetdel hash fields 1 f", "hgetex hash ex 9 fields 1 f", "kv.once id lpop list",
+        "json.arrpop document",
+    ]
+    /// Each returns a result for every match of its path.
+    private static let pathWrites = [
+        "json.arrappend k $[*] 1", "json.arrinsert k $[*] 0 1", "json.arrtrim k $[*] 0 0", "json.numincrby k $[*] 1",
+        "json.nummultby k $[*] 1", "json.numpowby k $[*] 1", "json.strappend k $[*] \"a\"", "json.toggle k $[*]",
     ]
 
     private func filled(version: ClusterVersion = .newest, workBytes: Int) -> LogDriver {
@@ -27,6 +33,7 @@ import Testing
             }
             driver.run("xgroup create stream g\(number) 0")
         }
+        if version >= .json { driver.run("json.set document $ [\"\(Self.long)\"]") }
         driver.execution.budget.workBytes = workBytes
         return driver
     }
@@ -55,9 +62,18 @@ import Testing
         expectEqual(outcomes([command], driver), ["data"])
     }
 
+    @Test(arguments: pathWrites) func theResultsOfManyMatchesMakeTheNextWriteWait(command: String) {
+        for (matches, answered) in [(10, 2), (700, 1)] {
+            let driver = LogDriver("json.set k $ [\(Array(repeating: "null", count: matches).joined(separator: ","))]")
+            driver.execution.budget.workBytes = 100_000
+            expectEqual(outcomes([command, command], driver), Array(repeating: "small", count: answered))
+        }
+    }
+
     /// The others return what stays in a stream, or the replies of other commands.
     @Test func everyWriteThatReturnsStoredDataIsCovered() {
-        let covered = Set(Self.writes.map { String($0.prefix { $0 != " " }) } + ["xreadgroup", "xclaim", "xautoclaim"])
+        let writes: [String] = Self.writes + Self.pathWrites
+        let covered = Set(writes.map { String($0.prefix { $0 != " " }) } + ["xreadgroup", "xclaim", "xautoclaim"])
         for command in CommandTable.standard.commands where command.flags.contains(.write) && command.replySize != .short {
             #expect(command.scope != .write || covered.contains(command.fullName), "\(command.fullName)")
         }
