@@ -44,7 +44,8 @@ import Testing
             }
         }
         pass(milliseconds: 100, free: 1 << 33)
-        // The log gets no new segment, and large writes use up those that it has.
+        // The log gets no new segment and no state file to compact it with, and large writes use up the segments that it has.
+        cluster.refusesGrowingFiles = true
         cluster.holds = { machine, action in if case .create = action { machine === leader } else { false } }
         let write: String = "*3\r\n$3\r\nSET\r\n$1\r\na\r\n$100000\r\n" + String(repeating: "x", count: 100_000)
         for _ in 0..<12 { _ = cluster.call(write, on: 1) }
@@ -53,6 +54,7 @@ import Testing
         pass(milliseconds: 5_500, free: 0)
         #expect(cluster.call("EXISTS a").hasPrefix("-CLUSTERDOWN shard 1 has no known leader"))
         cluster.holds = { _, _ in false }
+        cluster.refusesGrowingFiles = false
         pass(milliseconds: 2_000, free: 1 << 33)
         expectEqual(cluster.call("EXISTS a"), ":1")
     }
