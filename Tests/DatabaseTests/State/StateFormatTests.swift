@@ -141,7 +141,7 @@ import Testing
             "a value has an unknown encoding": [
                 value(.string, 3, w), value(.string, 4, w), value(.list, 2, w), value(.set, 3, w), value(.sortedSet, 2, w),
                 value(.hash, 4, w),
-                value(.stream, 1, w),
+                value(.stream, 4, w),
             ],
             "the total key count does not match the keys that were loaded": [one.item.raw(key()).byte(3, 2).u64(0, 0)],
             "a database's key count does not match the keys that were loaded": [one.state(), Header(keys: 1 << 48).state()],
@@ -290,33 +290,38 @@ import Testing
             let head: Wire = nodes.reduce(w.number(5, 0, 0, 0, 9, UInt64(nodes.count))) { $0.raw($1) }
             return value(.stream, 0, groups.reduce(head.number(UInt64(groups.count))) { $0.raw($1) })
         }
-        func group(_ name: String = "g", consumers: KeyValuePairs<String, UInt64> = ["c": 0], pending: [Wire] = []) -> Wire {
-            let head: Wire = w.text(name).number(0, 0, 0, 2, UInt64(consumers.count))
+        func group(_ name: String = "g", consumers: KeyValuePairs<String, UInt64> = ["c": 1], pending: [Wire] = []) -> Wire {
+            let head: Wire = w.text(name).number(0, 0, 0, 3, UInt64(consumers.count))
             return pending.reduce(
                 consumers.reduce(head) { $0.text($1.key).number($1.value).u64(0, 0) }.number(UInt64(pending.count))
             ) { $0.raw($1) }
         }
-        func pending(_ delta: UInt64, _ sequence: UInt64, consumer: UInt64 = 0) -> Wire {
+        func pending(_ delta: UInt64, _ sequence: UInt64, consumer: UInt64 = 1) -> Wire {
             w.number(delta, sequence, consumer, 0, 2)
         }
-        let full: Wire = group(consumers: ["a": 1, "b": 0], pending: [pending(3, 1), pending(0, 2), pending(1, 0, consumer: 1)])
+        let full: Wire = group(consumers: ["a": 2, "b": 1], pending: [pending(3, 1), pending(0, 2), pending(1, 0, consumer: 2)])
         expect([
             "": [
                 stream(),
                 stream(
                     node(1), node(5),
-                    groups: [full, group("h", consumers: ["a": 0], pending: [pending(1, 0)]), group("i", consumers: [:])]),
+                    groups: [full, group("h", consumers: ["a": 1], pending: [pending(1, 0)]), group("i", consumers: [:])]),
             ],
             "a stream has an entry after its last ID": [stream(node(6))],
             "a stream node is damaged": [stream(node(1, live: 2)), stream(node(1), node(1))],
             "a consumer group is duplicated": [stream(groups: [group(), group()])],
-            "a group's consumers are out of order": [group(consumers: ["b": 0, "a": 1]), group(consumers: ["a": 0, "a": 1])].map {
+            "a group's consumers are out of order": [group(consumers: ["b": 1, "a": 2]), group(consumers: ["a": 1, "a": 2])].map {
                 stream(groups: [$0])
             },
             "a consumer's number is duplicated or out of range": [
-                group(consumers: ["a": 2]), group(consumers: ["a": 1, "b": 1]),
+                group(consumers: ["a": 0]), group(consumers: ["a": 3]), group(consumers: ["a": 1, "b": 1]),
             ].map { stream(groups: [$0]) },
-            "a pending entry has an unknown consumer": [stream(groups: [group(pending: [pending(1, 0, consumer: 1)])])],
+            "a pending entry has an unknown consumer": [0, 2].map {
+                stream(groups: [group(pending: [pending(1, 0, consumer: $0)])])
+            },
+            "a stream's settings for idempotent ids are invalid": [
+                w.number(0, 5, 0, 0, 0), w.number(5, 10_001, 0, 0, 0), w.number(100, 100, 0, 0, 0),
+            ].map { value(.stream, 1, w.number(5, 0, 0, 0, 9, 0, 0).raw($0)) },
             "a group's pending entries are out of order": [0, 1].map {
                 stream(groups: [group(pending: [pending(1, 1), pending(0, $0)])])
             },

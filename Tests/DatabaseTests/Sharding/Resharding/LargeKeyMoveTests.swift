@@ -134,8 +134,9 @@ import Testing
     ]
     private static let filling: [String] = [
         "append s $", "hset h % $", "sadd t m% $", "zadd z % m% 99% $", "rpush l % $", "xadd x * a $", "xgroup create x g# 0",
-        "xreadgroup group g# c# count 3 streams x >", "xadd x idmp p% # * a #", "xnack x g# silent ids 1 @",
+        "xreadgroup group g# c# count 3 streams x >",
     ]
+    private static let newerFilling: [String] = filling + ["xadd x idmp p% # * a #", "xnack x g# silent ids 1 @"]
 
     private func command(_ template: String, _ random: inout RandomGenerator) -> [UInt8] {
         var text: String = ""
@@ -174,7 +175,7 @@ import Testing
                 database: database)
         }
         source.run("kv.set-parameter list-max-listpack-size 4 stream-node-max-entries 5", "append s -")
-        for _ in 0..<200 { source.apply(Self.filling.map { command($0, &random) } + (others ? [other()] : [])) }
+        for _ in 0..<200 { source.apply(Self.newerFilling.map { command($0, &random) } + (others ? [other()] : [])) }
         target.pass(milliseconds: random.pick([0, 700]))
         begin()
         var saving: (view: StateView, digest: Digest)?
@@ -254,6 +255,18 @@ import Testing
         #expect(target.keys.isEmpty)
         try cleanUp()
         #expect(target.keys.isEmpty && source.first.execution.jsonText("j") == Documents.records(20))
+    }
+
+    @Test(arguments: ["xadd x idmp p a * f v", "xnack x g fail ids 1 1 force"], [60, 1 << 20])
+    mutating func aShardOfVersion6TakesNoStreamWithNewerState(command: String, whole: Int) throws {
+        target = Replicas(0, version: 6)
+        source.run("xadd x 1 f " + String(repeating: "v", count: 200), "xgroup create x g 0", command)
+        begin()
+        source.apply([step(whole: whole)])
+        target.receive(from: source)
+        #expect(target.keys.isEmpty)
+        try cleanUp()
+        #expect(target.keys.isEmpty && !source.keys.isEmpty)
     }
 
     @Test(arguments: [(6, 6), (6, 7), (7, 6)] as [(UInt64, UInt64)])

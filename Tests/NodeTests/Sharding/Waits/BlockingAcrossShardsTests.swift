@@ -146,7 +146,7 @@ import Testing
             XREADGROUP GROUP g c BLOCK 0 CLAIM 300 STREAMS \(streams) =>
             wait 200
             =>
-            wait 200
+            wait 150
             => [[\(key) [[1-0 [f v] :3… :1]]]]
             XREADGROUP GROUP g c BLOCK 0 CLAIM 60000 STREAMS \(streams) =>
             2> XNACK \(key) g FAIL IDS 1 1-0 => :1
