@@ -42,6 +42,16 @@ def test_documents_are_exported_imported_and_copied(new_cluster, tmp_path):
     assert_copied()
 
 
+def test_version_6_imports_no_document(new_cluster, tmp_path):
+    source, target = new_cluster(nodes=1).start()[1], new_cluster(nodes=1, options=["--hold-version", 6]).start()[1]
+    store(source, "document", [1])
+    source.ask("SET", "text", "x")
+    kvctl("--server", source.endpoint, "export", tmp_path / "export.rdb")
+    report = kvctl("--server", target.endpoint, "import", tmp_path / "export.rdb", code=1).stdout
+    assert "skipped 1 as unsupported: values of module ReJSON-RL" in report
+    assert target.ask("KEYS", "*") == ["text"]
+
+
 def test_a_busy_document_moves_to_another_shard(new_cluster):
     cluster = new_cluster(nodes=1, shards=2).start()
     node, stop = cluster[1], threading.Event()
