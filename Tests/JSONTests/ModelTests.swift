@@ -159,7 +159,12 @@ private enum Model {
                 if let splice = isDone ? change : cursor.follow(change) { needed.append(encodedBytes(splice.append)) }
                 return true
             }
-            if isFollowed { try needed.forEach(apply) } else { (cursor, isDone) = (JSONCopyCursor(.empty), false) }
+            // A flat root has no splices, so each change sends it again.
+            if isFollowed || old.sharesContent(with: document) {
+                try needed.forEach(apply)
+            } else {
+                (cursor, isDone) = (JSONCopyCursor(.empty), false)
+            }
             if isDone { try #require(copy.encoding == document.encoding, "step \(step)") }
             if step % 10 != 0 { continue }
             // A replica's pages may differ, and share nothing.

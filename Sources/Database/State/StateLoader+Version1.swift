@@ -33,6 +33,7 @@ extension StateLoader {
     {
         let form = code >> 4 & 7
         guard let type = ValueType(rawValue: code & 7), form <= StateForm.last(of: type),
+            type.clusterVersion(ofForm: form) <= machine.clusterVersion,
             try reader.shortestNumber() < machine.execution.changes
         else { throw .bad("expected the start of an entry") }
         if code & StateFormat.expiryBit != 0, machine.time.milliseconds &+ (try reader.signed()) < 0 {

@@ -135,7 +135,7 @@ import Testing
             "there are items after the trailer": [Header().state().byte(2)],
             "an item has an unknown kind": [0, 5, 0x7F].map { Header().state(w.byte($0)) },
             "a database number is out of range": [w.byte(2, 0), Header().state(w.byte(2, 17))],
-            "a value has an unknown type": [one.state(w.byte(0x86))],
+            "a value has an unknown type": [one.state(w.byte(0x87))],
             "a key's change number is out of range": [one.state(key(age: 10))],
             "an expiry time is out of range": [expiring(-5001), expiring(.max)],
             "a value has an unknown encoding": [

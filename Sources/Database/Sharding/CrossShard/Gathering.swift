@@ -331,7 +331,7 @@ final class Gathering {
         for vote in votes {
             forEachSlot(of: vote.shard) { _, key, keyspace in
                 guard let entry = keyspace.find(key), !entry.isString, entry.hasChanged(since: before.changes) else { return }
-                if entry.type.clusterVersion(ofForm: entry.collection.coding.stateForm) > .sixth { isFound = true }
+                if entry.type.clusterVersion(ofForm: entry.collection.coding.stateForm) >= .fragmentedValues { isFound = true }
             }
         }
         return isFound

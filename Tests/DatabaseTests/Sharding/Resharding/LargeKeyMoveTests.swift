@@ -232,7 +232,8 @@ import Testing
                     switch choice {
                     case 0..<10 where !shrinks: _ = try document.insert(path, [value], at: index, context)
                     case 0..<20: _ = try document.pop(path, at: index, context)
-                    case 20..<30: _ = try document.merge(path, patch: value, context)
+                    case 20..<30:
+                        if try !document.select(path, context).isEmpty { _ = try document.merge(path, patch: value, context) }
                     default: document = value
                     }
                 }
