@@ -42,7 +42,7 @@ package enum JSONError: Error, Equatable, Sendable {
         case .invalid(let input, let problem, let offset): "invalid \(input.rawValue) at offset \(offset): \(problem)"
         case .unsupportedPattern(let feature): "regular expressions don't support \(feature)"
         case .exceeded(let limit, let value): "exceeded the limit of \(value) \(limit.rawValue)"
-        case .integerOverflow: "the result does not fit a signed 64-bit integer"
+        case .integerOverflow: "integer overflow: the result needs more than 64 bits"
         case .notFinite: "the result is not a finite number"
         case .outOfRange(let format): "value out of range for \(format.rawValue)"
         case .indexOutOfRange: "index out of bounds"

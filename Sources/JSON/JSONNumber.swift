@@ -3,7 +3,7 @@ import Base
 /// A number in a document. As in Redis, 1 and 1.0 are different values that compare as equal.
 package enum JSONNumber: Equatable, Sendable {
     case integer(Int64)
-    /// An integer above `Int64.max`. Calculations treat it as a float.
+    /// An integer above `Int64.max`.
     case unsigned(UInt64)
     /// A finite number.
     case float(Double)

@@ -31,6 +31,7 @@ import Testing
             {"a":{"a":1},"b":{"a":2}} set $..a 3 => true {"a":3,"b":{"a":3}}
             {"a":{}} set $.*.b 1 => wrong static path: a path that creates a value may contain only names and indexes same
             [1] set $[1] 2 => index out of bounds same
+            {} set $[0] 2 => index out of bounds same
             [1] set $[0] \(nested(127)) => true [[…]]
             [1,[1]] set $..[?(@==1)] \(nested(127)) => … 128 nesting levels … same
             {} set a \(nested(128)) => … 128 nesting levels … same
@@ -81,12 +82,14 @@ import Testing
             11.5 add . 3.5 => 15.0 15.0
             3.2 multiply . 2 => 6.4 6.4
             3 multiply . 2.0 => 6.0 6.0
-            18446744073709551615 add . 1 => 1.8446744073709552e19 1.8446744073709552e19
-            [1,9223372036854775807,1] add $[*] 1 => the result does not fit a signed 64-bit integer same
+            18446744073709551615 add . 1 => integer overflow: the result needs more than 64 bits same
+            [9223372036854775808] add $[0] -1 => 9223372036854775807 [9223372036854775807]
+            9223372036854775808 add . 1 => 9223372036854775809 9223372036854775809
+            [1,9223372036854775807,1] add $[*] 1 => integer overflow: the result needs more than 64 bits same
             [1,1e308,1] multiply $[*] 10 => the result is not a finite number same
             [-2,0,1] power $[*] 63 => -9223372036854775808,0,1 […]
             [0,7] power $[*] 0 => 1,1 [1,1]
-            2 power . 63 => the result does not fit a signed 64-bit integer same
+            2 power . 63 => integer overflow: the result needs more than 64 bits same
             -1 power . 9223372036854775807 => -1 -1
             4 power . -1 => 0.25 0.25
             -4 power . 0.5 => the result is not a finite number same

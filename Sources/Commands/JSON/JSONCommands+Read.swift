@@ -87,6 +87,8 @@ extension JSONCommands {
         var style: JSONTextStyle = JSONTextStyle()
         /// Without duplicates.
         var paths: [ByteView] = []
+        /// With duplicates.
+        var pathCount: Int = 0
 
         /// Options and paths may come in any order. Returns nil after replying with an error.
         init?(_ call: JSONCall) {
@@ -103,13 +105,16 @@ extension JSONCommands {
                     style.newline = value.array
                 } else if let value, word.equalsIgnoringCase("space") {
                     style.space = value.array
-                } else if let value, word.equalsIgnoringCase("format"), value.equalsIgnoringCase("expand") {
-                    call.reply.error("ERR FORMAT EXPAND is not supported; use JSON.RESP, or parse the JSON text")
+                } else if let value, word.equalsIgnoringCase("format") {
+                    if value.equalsIgnoringCase("string") { continue }
+                    call.reply.error("ERR only FORMAT STRING is supported; use JSON.RESP, or parse the JSON text")
                     return nil
                 } else {
                     index -= 1
                     // Older clients send NOESCAPE, which is now the only behaviour.
-                    if !word.equalsIgnoringCase("noescape") && seen.insert(word.array).inserted { paths.append(word) }
+                    if word.equalsIgnoringCase("noescape") { continue }
+                    pathCount += 1
+                    if seen.insert(word.array).inserted { paths.append(word) }
                 }
             }
             if paths.isEmpty { paths = [ByteView(".")] }
@@ -132,7 +137,7 @@ extension JSONCommands {
             }
             if call.reply.discards { return }
             let text: ByteBuffer = ByteBuffer()
-            _ = try call.append(items.count == 1 ? items[0].item : .object(items), style: request.style, to: text)
+            _ = try call.append(request.pathCount <= 1 ? items[0].item : .object(items), style: request.style, to: text)
             withExtendedLifetime(text) { call.reply.bulk(text.view) }
         }
     }

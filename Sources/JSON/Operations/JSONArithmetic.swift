@@ -5,14 +5,12 @@ package enum JSONArithmetic {
     /// Carries the power function for floats. It must give the same bits on every machine, as that of `Lua` does.
     case power((Double, Double) -> Double)
 
-    /// Two signed 64-bit integers give an integer, unless an exponent is negative. All other operands give a float.
+    /// Two integers give an integer, unless an exponent is negative. It may exceed `Int64.max` only if an operand does.
     func apply(_ left: JSONNumber, _ right: JSONNumber) throws(JSONError) -> JSONNumber {
-        if case .integer(let first) = left, case .integer(let second) = right {
-            switch self {
-            case .add: return .integer(try exact(first.addingReportingOverflow(second)))
-            case .multiply: return .integer(try exact(first.multipliedReportingOverflow(by: second)))
-            case .power: if second >= 0 { return .integer(try power(first, second)) }
-            }
+        if let first = integer(left), let second = integer(right), let result = try apply(first, second) {
+            if let signed = Int64(exactly: result) { return .integer(signed) }
+            guard max(first, second) > Int64.max, let unsigned = UInt64(exactly: result) else { throw .integerOverflow }
+            return .unsigned(unsigned)
         }
         let result: Double =
             switch self {
@@ -24,16 +22,33 @@ package enum JSONArithmetic {
         return .float(result)
     }
 
-    private func exact(_ result: (partialValue: Int64, overflow: Bool)) throws(JSONError) -> Int64 {
-        if result.overflow { throw .integerOverflow }
-        return result.partialValue
+    private func integer(_ number: JSONNumber) -> Int128? {
+        switch number {
+        case .integer(let value): Int128(value)
+        case .unsigned(let value): Int128(value)
+        case .float: nil
+        }
     }
 
-    private func power(_ base: Int64, _ exponent: Int64) throws(JSONError) -> Int64 {
-        var result: Int64 = 1
-        for bit in (0..<64 - exponent.leadingZeroBitCount).reversed() {
-            result = try exact(result.multipliedReportingOverflow(by: result))
-            if exponent >> bit & 1 == 1 { result = try exact(result.multipliedReportingOverflow(by: base)) }
+    private func apply(_ first: Int128, _ second: Int128) throws(JSONError) -> Int128? {
+        switch self {
+        case .add: first + second
+        case .multiply: try product(first, second)
+        case .power: second < 0 ? nil : try power(first, second)
+        }
+    }
+
+    private func product(_ first: Int128, _ second: Int128) throws(JSONError) -> Int128 {
+        let (result, overflows): (Int128, Bool) = first.multipliedReportingOverflow(by: second)
+        if overflows { throw .integerOverflow }
+        return result
+    }
+
+    private func power(_ base: Int128, _ exponent: Int128) throws(JSONError) -> Int128 {
+        var result: Int128 = 1
+        for bit in (0..<128 - exponent.leadingZeroBitCount).reversed() {
+            result = try product(result, result)
+            if exponent >> bit & 1 == 1 { result = try product(result, base) }
         }
         return result
     }

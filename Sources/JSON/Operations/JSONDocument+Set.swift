@@ -69,7 +69,7 @@ extension JSONDocument {
         guard path.query.isStatic, let last = path.query.segments.last?.selectors[0] else { throw .pathNotStatic }
         let parents: [Location] = try locate(path.query.segments.dropLast(), context)
         return try edit(parents, context) { parent, _ throws(JSONError) in
-            if case .index = last, parent.type == .array { throw .indexOutOfRange }
+            if case .index = last { throw .indexOutOfRange }
             guard case .name(let name) = last, parent.type == .object else { return nil }
             try context.admit(depth: path.query.segments.count + value.root.depth)
             return context.editor.adding(name.withView(context.editor.string), value.root, to: parent)

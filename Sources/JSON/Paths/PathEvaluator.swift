@@ -162,31 +162,40 @@ struct PathEvaluator {
             for inner in filters where try !holds(inner, for: current) { return false }
             return true
         case .exists(let query):
-            return try evaluate(query, at: current).first != nil
+            return try !evaluate(query, at: current).isEmpty
         case .comparison(let left, let comparison, let right):
-            guard let left = try value(left, at: current), let right = try value(right, at: current) else {
-                return comparison == .notEqual
+            let (lefts, rights): (Values, Values) = try values(left, right, at: current)
+            let isNegated: Bool = comparison == .notEqual
+            for left in lefts {
+                for right in rights {
+                    if lefts.count + rights.count > 2 { try context.charge(4) }
+                    if try holds(left, isNegated ? .equal : comparison, right) { return !isNegated }
+                }
             }
-            return try holds(left, comparison, right)
+            return isNegated
         case .matchesLiteral(let subject, let expression):
-            guard let text = try value(subject, at: current), text.type == .string, let expression else { return false }
-            return try matches(text, expression)
-        case .matches(let subject, let pattern):
-            guard let text = try value(subject, at: current), text.type == .string,
-                let pattern = try value(pattern, at: current), pattern.type == .string
-            else { return false }
-            try context.charge(bytes: pattern.count)
-            let expression: RegularExpression? = try pattern.withBytes { bytes throws(JSONError) in
-                try RegularExpression(bytes, context)
-            }
             guard let expression else { return false }
-            return try matches(text, expression)
+            return try matches(values(subject, at: current), expression)
+        case .matches(let subject, let pattern):
+            let (texts, patterns): (Values, Values) = try values(subject, pattern, at: current)
+            for pattern in patterns where pattern.type == .string && !texts.isEmpty {
+                try context.charge(bytes: pattern.count)
+                try context.charge(texts.count)
+                let expression: RegularExpression? = try pattern.withBytes { bytes throws(JSONError) in
+                    try RegularExpression(bytes, context)
+                }
+                if let expression, try matches(texts, expression) { return true }
+            }
+            return false
         }
     }
 
-    private func matches(_ text: JSONNode, _ expression: RegularExpression) throws(JSONError) -> Bool {
-        try context.charge(bytes: text.count)
-        return try text.withBytes { bytes throws(JSONError) in try expression.isFound(in: bytes, context) }
+    private func matches(_ texts: Values, _ expression: RegularExpression) throws(JSONError) -> Bool {
+        for text in texts where text.type == .string {
+            try context.charge(bytes: text.count)
+            if try text.withBytes({ bytes throws(JSONError) in try expression.isFound(in: bytes, context) }) { return true }
+        }
+        return false
     }
 
     /// Only two numbers or two strings have an order.
@@ -212,28 +221,43 @@ struct PathEvaluator {
         }
     }
 
-    /// The value of an operand; nil for a query that does not select exactly one.
-    private mutating func value(_ operand: Filter.Operand, at current: JSONNode) throws(JSONError) -> JSONNode? {
+    /// What an operand selects. A condition holds if it does for any of them. The usual single value needs no array.
+    private struct Values: RandomAccessCollection {
+        var only: JSONNode?
+        var matches: [Match] = []
+
+        var startIndex: Int { 0 }
+        var endIndex: Int { only == nil ? matches.count : 1 }
+        subscript(index: Int) -> JSONNode { only ?? matches[index].node }
+    }
+
+    private mutating func values(_ left: Filter.Operand, _ right: Filter.Operand, at current: JSONNode) throws(JSONError)
+        -> (Values, Values)
+    {
+        let first: Values = try values(left, at: current)
+        held += first.matches.count
+        defer { held -= first.matches.count }
+        return (first, first.isEmpty ? first : try values(right, at: current))
+    }
+
+    private mutating func values(_ operand: Filter.Operand, at current: JSONNode) throws(JSONError) -> Values {
         switch operand {
-        case .literal(let document): return document.root
-        case .query(let query):
-            let (first, count): (JSONNode?, Int) = try evaluate(query, at: current)
-            return count == 1 ? first : nil
+        case .literal(let document): Values(only: document.root)
+        case .query(let query): try evaluate(query, at: current)
         }
     }
 
-    private mutating func evaluate(_ query: Query, at current: JSONNode) throws(JSONError) -> (first: JSONNode?, count: Int) {
+    private mutating func evaluate(_ query: Query, at current: JSONNode) throws(JSONError) -> Values {
         var node: JSONNode = query.isAbsolute ? root : current
         if !query.isStatic {
             try context.charge(16)
-            let found: [Match] = try matches(query.segments, from: node, isLocated: false)
-            return (found.first?.node, found.count)
+            return Values(matches: try matches(query.segments, from: node, isLocated: false))
         }
         for segment in query.segments {
-            guard let child = try child(segment.selectors[0], of: node) else { return (nil, 0) }
+            guard let child = try child(segment.selectors[0], of: node) else { return Values() }
             node = child.value
         }
-        return (node, 1)
+        return Values(only: node)
     }
 }
 

@@ -35,7 +35,9 @@ import Testing
             json.get k a b a => $17|{"a":1,"b":[1.5]}
             json.get k z $.a => $18|{"z":[],"$.a":[1]}
             json.get k INDENT _ NEWLINE / SPACE ~ => $…|{/_"a":~1,/_"b":~[/__1.5/_]/}
-            json.get k FORMAT EXPAND $ => -ERR FORMAT EXPAND is not supported…
+            json.get k $.a $.a => $11|{"$.a":[1]}
+            json.get k FORMAT STRING $.a => $3|[1]
+            json.get k FORMAT EXPAND1 $ => -ERR only FORMAT STRING is supported…
             json.get none => $-1
             json.set k $ [1,2049] FPHA FP16 XX => +OK
             json.get k => $12|[1.0,2048.0]
