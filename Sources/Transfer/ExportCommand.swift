@@ -70,6 +70,7 @@ struct ExportRun {
     private var withoutFieldTTLs = 0
     /// Streams that lost their idempotent ids, or whose released entries got a consumer.
     private var downgradedStreams: Int = 0
+    private var jsonDocuments: Int = 0
     private var written = ExportDigest()
     private let commands = ByteBuffer(capacity: 64 << 10)
     /// The number of keys per pipelined batch, adapted to the size of their values.
@@ -301,6 +302,9 @@ struct ExportRun {
 
     private mutating func append(_ name: ByteView, _ value: ByteView, _ deadline: Int64?, _ database: Int) {
         writer.append(name, value: value, expiryTime: deadline, database: database)
+        if value[0] == RDBType.module2.byte && RDBFileReader.moduleName(of: value.dropFirst(1)) == "\(ValueType.json.name)" {
+            jsonDocuments += 1
+        }
         written.add(name, type: UInt16(value[0]), value.dropFirst(1), deadline: deadline, database: database)
     }
 
@@ -345,7 +349,12 @@ struct ExportRun {
                 ? ""
                 : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL. "
                     + "--rdb-version \(RDBFormat.versionWithFieldExpiries) keeps it\n")
-            + downgradeNote
+            + downgradeNote + jsonNote
+    }
+
+    private var jsonNote: String {
+        jsonDocuments == 0
+            ? "" : "the file has \(counted(jsonDocuments, "JSON document")), so Redis needs its JSON module to load it\n"
     }
 
     private var downgradeNote: String {
@@ -360,6 +369,7 @@ struct ExportRun {
             ("file", JSON.string(file.path)), ("version", "\(version)"), ("keys", "\(keys)"),
             ("libraries", "\(libraries)"),
             ("withoutFieldDeadlines", "\(withoutFieldTTLs)"), ("downgradedStreams", "\(downgradedStreams)"),
+            ("jsonDocuments", "\(jsonDocuments)"),
             ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(file.bytesWritten)"),
             ("seconds", fixed(seconds, 3)), account.field,
         ]) + "\n"

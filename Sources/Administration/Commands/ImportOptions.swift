@@ -27,7 +27,7 @@ enum ImportOptions {
         "import", on: .server, abstract: "Imports a Redis RDB file or a running Redis, to migrate from Redis or Valkey.",
         discussion: """
             Reads RDB files from Redis up to 8.12 and Valkey up to 9, including function libraries. The whole file is \
-            validated before the first key is sent. Module values are not supported: they are counted and skipped, and \
+            validated before the first key is sent. Module values other than JSON are counted and skipped, and \
             the exit code is 1 unless you pass --skip-unsupported. Existing keys are kept unless you pass --replace.
 
                 redis-cli --rdb - | kvctl import -
@@ -81,7 +81,8 @@ enum ImportOptions {
             throw .usage("--scan always compares all keys at the cut-over, so it takes no --compare or --skip-comparison")
         }
         if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil || values[Tool.skipUnsupported] {
-            throw .usage("--scan copies all keys, so it takes no file, --database or --skip-unsupported")
+            throw .usage(
+                "--scan copies all keys, so it takes no file, --database or --skip-unsupported; --exclude leaves out keys")
         }
         if values[allowUnfencedReplicas] { throw .usage("--scan fences no server, so it takes no --allow-unfenced-replicas") }
         return try ScanImportOptions.run(sources.addresses, cutsOver: values[cutOver], values)

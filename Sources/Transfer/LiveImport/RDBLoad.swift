@@ -27,7 +27,7 @@ struct RDBLoad {
         for part in report.unsupported {
             let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
             if link.skipped == nil { throw Failure("\(text). Remove it, or pass --skip-unsupported to leave it out") }
-            live.progress.note(text)
+            live.progress.note("\(text); it is left out")
         }
     }
 

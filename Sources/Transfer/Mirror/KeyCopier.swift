@@ -382,6 +382,12 @@ final class KeyCopier {
         for _ in 0..<replies {
             let reply: Reply = try link.reply()
             if let error = reply.isError ? reply : reply.elements?.first(where: \.isError) {
+                if error.text == "ERR Bad data format" {
+                    throw .fatal(
+                        "\(link.name) refused RESTORE of \(describe(name)): ERR Bad data format. It may lack the key's type: Redis "
+                            + "needs its JSON module for JSON documents, and Coracle has no other module's types. Add the module, or "
+                            + "leave such keys out with --exclude. Then run the command again with --replace")
+                }
                 throw link.refusal(of: "\(isDeletion ? "UNLINK" : "RESTORE") of \(describe(name))", error)
             }
             if reply == .integer(1) { progress.deleted += 1 }
