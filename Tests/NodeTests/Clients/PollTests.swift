@@ -90,6 +90,7 @@ import Testing
 
     @Test(arguments: [(true, 2), (false, 3)]) func aJSONWriteThatChangesNothingTakesNoEntry(isOnLeader: Bool, version: Int) {
         _ = cluster.call("JSON.SET doc $ [[]]", on: leader)
+        cluster.run(milliseconds: 100)
         let commands: [String] = ["JSON.SET doc $ 1 NX", "JSON.SET none $ 1 XX", "JSON.DEL doc $.a", "JSON.ARRPOP doc $[0]"]
         let index: Int = isOnLeader ? leader : follower
         expectNoEntries(commands, on: index, protocol: version)
