@@ -142,7 +142,7 @@ struct PrometheusName {
         "uptime_in_days", "used_memory_dataset", "mem_fragmentation_ratio", "mem_fragmentation_bytes", "aof_current_size",
         "instantaneous_ops_per_sec", "instantaneous_input_kbps", "instantaneous_output_kbps", "total_reads_processed",
         "total_writes_processed", "connected_slaves", "master_repl_offset", "sentinel_masters", "buffer_bytes", "bytes_per_key",
-        "nothing", "process_id", "tcp_port", "keys", "slave", "master",
+        "nothing", "process_id", "tcp_port", "keys", "slave", "master", "module",
     ]
 
     private static let names: [String: PrometheusName] = [
