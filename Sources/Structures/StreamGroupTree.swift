@@ -146,9 +146,11 @@ import Base
         releasedCount += edit.group.releasedCount - edit.releasedCount
     }
 
+    /// Drops the indexes that may lack a pending ID after `lastID`, which a new entry can get again.
     @inline(never)
-    mutating func dropClaimIndexes() {
-        for rank in 0..<count where group(at: rank).hasClaimIndex {
+    mutating func dropClaimIndexes(after lastID: StreamID) {
+        guard let next = lastID.next else { return }
+        for rank in 0..<count where group(at: rank).hasClaimIndex && group(at: rank).firstPending(from: next) != nil {
             guard let edit = group(at: rank).name.array.withView({ edit($0) }) else { continue }
             edit.group.dropClaimIndex()
             finish(edit)

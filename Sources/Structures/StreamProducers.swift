@@ -50,9 +50,6 @@ import Base
         }
 
         package var isValid: Bool { max(producer.count, name.count) <= StreamProducers.nameBytesMax }
-
-        /// Where `forEach(fromPosition:_:)` has it.
-        package var position: UInt64 { StreamProducers.position(producer, name) }
     }
 
     /// The longest producer, and the longest idempotent id.
@@ -62,6 +59,8 @@ import Base
     /// The number of producers with a record, expired or not.
     package private(set) var producerCount: Int = 0
     private var nameBytes: Int = 0
+    /// The cluster's seed for `byName`, so that a client can't choose ids that collide. The first record brings it.
+    private var seed: UInt64 = 0
     // A member is `UInt16 length | producer | 0 | entry ID | name` in all three trees.
     /// By a hash of producer and name.
     private var byName: KeyedTree
@@ -81,6 +80,7 @@ import Base
         summary = other.summary
         producerCount = other.producerCount
         nameBytes = other.nameBytes
+        seed = other.seed
         byName = other.byName
         byProducer = other.byProducer
         byAge = other.byAge
@@ -109,9 +109,12 @@ import Base
 
     // MARK: members
 
-    // The seeds are fixed, because the order of `byName` is part of a move's cursor. Collisions only lengthen a search.
+    /// The seed is fixed, because this order is that of DUMP. `byProducer` is searched by whole members, so collisions cost nothing.
     private static func position(_ producer: ByteView) -> UInt64 { hash(producer, seed: 0) }
-    private static func position(_ producer: ByteView, _ name: ByteView) -> UInt64 { hash(name, seed: position(producer)) }
+    private func position(_ producer: ByteView, _ name: ByteView) -> UInt64 { hash(name, seed: hash(producer, seed: seed)) }
+
+    /// Where `forEach(fromPosition:_:)` has a record.
+    package func position(of record: Record) -> UInt64 { position(record.producer, record.name) }
 
     /// What all members of a producer begin with, or with `mark` 1 the first bytes after them.
     private static func prefix(_ producer: ByteView, mark: UInt8 = 0) -> [UInt8] {
@@ -154,7 +157,7 @@ import Base
 
     /// The record of an id, even if it has expired.
     package func find(producer: ByteView, name: ByteView) -> Record? {
-        let position: UInt64 = StreamProducers.position(producer, name)
+        let position: UInt64 = self.position(producer, name)
         var found: Record?
         byName.forEach(fromKey: position) { leaf, index in
             if leaf.key(index) != position { return false }
@@ -206,12 +209,13 @@ import Base
     // MARK: changing
 
     /// Adds a record whose id is new. Its bytes must not be those of a stored record.
-    package func insert(_ record: Record) {
+    package func insert(_ record: Record, seed: UInt64) {
+        if count == 0 { self.seed = seed }
         check(record.isValid, "the names of an idempotent id are within their limit")
         if ranks(of: record.producer).isEmpty { producerCount += 1 }
         nameBytes += record.producer.count + record.name.count
         StreamProducers.member(record).withView { (member: ByteView) in
-            _ = byName.put(record.position, KeyedElement(member))
+            _ = byName.put(position(of: record), KeyedElement(member))
             _ = byProducer.put(StreamProducers.position(record.producer), KeyedElement(member))
             let put: KeyedTree.Put = byAge.put(record.id.milliseconds, KeyedElement(member))
             check(put == .inserted, "an idempotent id is stored once")
@@ -222,7 +226,8 @@ import Base
         StreamProducers.member(stored).withView { (member: ByteView) in
             let record: Record = StreamProducers.record(member)
             let isRemoved: Bool =
-                byName.remove(record.position, member) && byProducer.remove(StreamProducers.position(record.producer), member)
+                byName.remove(position(of: record), member)
+                && byProducer.remove(StreamProducers.position(record.producer), member)
                 && byAge.remove(record.id.milliseconds, member)
             check(isRemoved, "an idempotent id is in all three trees")
             nameBytes -= record.producer.count + record.name.count

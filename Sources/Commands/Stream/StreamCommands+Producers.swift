@@ -145,7 +145,7 @@ extension StreamCommands {
     @inline(never)
     static func remember(_ record: StreamProducers.Record, in value: StreamValue, _ execution: Execution) {
         let before: Int = value.producers?.bytes ?? 0
-        value.remember(record)
+        value.remember(record, seed: execution.seed)
         execution.charge(bytes: max(0, (value.producers?.bytes ?? 0) - before))
         execution.metadataChanged(value, at: execution.arguments[1])
     }

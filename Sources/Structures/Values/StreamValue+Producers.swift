@@ -29,18 +29,18 @@ extension StreamValue {
     }
 
     /// Counts and stores an id, and forgets its producer's oldest one if there are too many.
-    package func remember(_ record: StreamProducers.Record) {
-        put(record)
+    package func remember(_ record: StreamProducers.Record, seed: UInt64) {
+        put(record, seed: seed)
         producers?.summary.added &+= 1
         if let excess = producers?.excess(of: record.producer) { forget(excess) }
     }
 
     /// Stores or replaces an id.
-    package func put(_ record: StreamProducers.Record) {
+    package func put(_ record: StreamProducers.Record, seed: UInt64) {
         let producers: StreamProducers = self.producers ?? StreamProducers(StreamProducers.Summary())
         self.producers = producers
         if let old = producers.find(producer: record.producer, name: record.name) { producers.remove(old) }
-        producers.insert(record)
+        producers.insert(record, seed: seed)
         journal?.changed(record)
     }
 

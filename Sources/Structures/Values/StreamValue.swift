@@ -189,7 +189,7 @@ import RESP
 
     /// Sets the position (XSETID).
     package func setPosition(lastID: StreamID, entriesAdded: UInt64?, maxDeletedID: StreamID?) {
-        if lastID < position.lastID { groups.dropClaimIndexes() }
+        if lastID < position.lastID { groups.dropClaimIndexes(after: lastID) }
         position.lastID = lastID
         if let entriesAdded { position.entriesAdded = entriesAdded }
         if let maxDeletedID { position.maxDeletedID = maxDeletedID }

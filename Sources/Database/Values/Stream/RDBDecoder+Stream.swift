@@ -61,7 +61,7 @@ extension RDBDecoder {
                 if producer.isEmpty || name.isEmpty { throw .invalidStream }
                 let id: StreamID = try id()
                 producer.withView { producer in
-                    name.withView { stream.remember(StreamProducers.Record(producer: producer, name: $0, id: id)) }
+                    name.withView { stream.remember(StreamProducers.Record(producer: producer, name: $0, id: id), seed: seed) }
                 }
             }
         }

@@ -202,7 +202,7 @@ final class StreamBuilder: BuilderState, CollectionBuilder {
         if !record.isValid || stream.producers?.find(producer: record.producer, name: record.name) != nil {
             throw .bad("an idempotent id is too long or duplicated")
         }
-        if buildsState { stream.put(record) }
+        if buildsState { stream.put(record, seed: seed) }
         digest.append(record, seed: seed)
         left -= 1
     }

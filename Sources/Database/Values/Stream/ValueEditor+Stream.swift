@@ -41,7 +41,7 @@ extension ValueEditor {
             else { throw .malformed }
             if numbers[4] == 0 { return stream.setProducerSummary(summary) }
             execution.lazyFreeQueue.enqueueForFreeing(stream.resetProducers(summary))
-        case .idempotentID: stream.put(record)
+        case .idempotentID: stream.put(record, seed: execution.seed)
         case .dropIdempotentID:
             if let stored = stream.producers?.find(producer: edit.first, name: edit.second) { stream.forget(stored) }
         default: throw .malformed

@@ -14,13 +14,14 @@ extension ValueSlicer {
     private mutating func send(_ producers: StreamProducers) -> Bool {
         var (isComplete, last): (Bool, UInt64?) = (true, nil)
         producers.forEach(fromPosition: cursor.position) { record in
+            let position: UInt64 = producers.position(of: record)
             // The cursor can't point between two records with the same hash.
-            if record.position != last && chunk.isFull {
-                cursor.position = record.position
+            if position != last && chunk.isFull {
+                cursor.position = position
                 isComplete = false
                 return false
             }
-            last = record.position
+            last = position
             ValueEdit(record).append(to: chunk.edits)
             chunk.noteVisit()
             return true
