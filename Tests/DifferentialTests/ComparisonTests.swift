@@ -57,6 +57,19 @@ private final class Script: Subject {
         #expect(try mismatch(line, ours, theirs, before: ["type s1": "+string"], peer: peer) != nil)
     }
 
+    @Test func changesOfNewerServersAreRecognizedInTransactions() throws {
+        func outcome(_ line: String, _ ours: String, _ theirs: String, peer: NewerPeer?) throws -> PairOutcome {
+            let step = Step(transaction: [Step(line), Step("incr n1")])
+            let sides = [ours, theirs].map { Script([step.line: ["*4|+OK|+QUEUED|+QUEUED|*2|" + $0]]) }
+            return try PairRun(coracle: sides[0], peer: sides[1], newerPeer: peer).run(CommandSequence([step]))
+        }
+        let (ours, theirs) = ("-ERR could not decode requested zset member|:1", "-ERR member m does not exist")
+        #expect(try outcome("geosearch g1", ours, theirs + "|:1", peer: .valkey).mismatch == nil)
+        #expect(try outcome("geosearch g1", ours, theirs + "|:2", peer: .valkey).mismatch != nil)
+        #expect(try outcome("geosearch g1", ours, theirs + "|:1", peer: .redis).mismatch != nil)
+        #expect(try outcome("zadd z1 0x10 a", ":1|:1", "-ERR value is not a valid float|:1", peer: .valkey).endedEarly)
+    }
+
     @Test(arguments: [
         ("get s1", "$1|a", "$1|b"), ("get s1", "$-1", "*-1"), ("get s1", ":1", "+1"), ("incrbyfloat n1 1", "$3|1.0", "$1|1"),
         ("smembers t1", "*2|$1|a|$1|b", "*2|$1|a|$1|c"), ("smembers t1", "*2|$1|a|$1|b", "*3|$1|a|$1|b|$1|b"),

@@ -10,4 +10,20 @@ enum TransactionRule {
                 || KnownDifference.explain(found, peer: nil)?.endsSequence == false
         }
     }
+
+    /// Removes the differences of a newer server from its reply, by putting Coracle's results in their place.
+    ///
+    /// - Returns: those differences. The results after one that ends the sequence can't be compared.
+    static func align(_ theirs: inout ReplyNode, with ours: ReplyNode, _ step: Step, peer: NewerPeer) -> [KnownDifference] {
+        guard let mine = ours.elements.last?.elements, let other = theirs.elements.last?.elements, mine.count == other.count
+        else { return [] }
+        var differences: [KnownDifference] = []
+        for (index, command) in zip(mine.indices, step.commands.dropFirst()) where mine[index] != other[index] {
+            let found: KnownDifference.Case = .init(step: command, ours: mine[index], theirs: other[index], before: nil)
+            guard let known = KnownDifference.explain(found, peer: peer), known.peers.contains(peer) else { continue }
+            theirs.elements[theirs.elements.count - 1].elements[index] = mine[index]
+            differences.append(known)
+        }
+        return differences
+    }
 }

@@ -316,11 +316,18 @@ package final class PairRun {
             return
         case (.reply(let mine), .reply(let other)):
             if mine == other && !KnownDifference.isLexical(step) { return }
-            guard let ours = ReplyNode(mine), let theirs = ReplyNode(other) else {
+            guard let ours = ReplyNode(mine), var theirs = ReplyNode(other) else {
                 outcome.mismatch = Mismatch(
                     index: index, line: step.line, name: step.mismatchName, ours: mine.literal, theirs: other.literal,
                     note: "expected exactly one RESP reply")
                 return
+            }
+            if step.isTransaction, let newerPeer {
+                for known in TransactionRule.align(&theirs, with: ours, step, peer: newerPeer) {
+                    outcome.differences[known.name, default: 0] += 1
+                    if known.endsSequence { outcome.endedEarly = true }
+                }
+                if outcome.endedEarly { return }
             }
             let found = KnownDifference.Case(step: step, ours: ours, theirs: theirs, before: before)
             if mine != other || before?.isAggregate == true, let known = KnownDifference.explain(found, peer: newerPeer) {
