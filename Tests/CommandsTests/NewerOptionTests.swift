@@ -10,7 +10,7 @@ import Testing
     private static let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
     private static let options: [(command: String, before: String, after: String)] = [
-        ("INCREX n", "-ERR this command can be used when…", "*2|:1|:1"),
+        ("INCREX n", "-ERR unknown command 'INCREX'…", "*2|:1|:1"),
         ("EVAL return(redis.pcall('INCREX','n')) 0", "-ERR Unknown Redis command called from script…", "*2|:2|:1"),
         ("HEXPIRE h 9 FIELDS 1 f NX", "-ERR The `numfields` parameter must match the number of arguments", "*1|:1"),
         ("HEXPIRE h 5 XX LT FIELDS 1 f", "-ERR Mandatory argument FIELDS is missing or not at the right position", "*1|:1"),
@@ -19,7 +19,8 @@ import Testing
         ("ZSCAN z 0 NOSCORES", syntaxError, "*2|$1|0|*1|$1|m"), ("ZSCAN z 0 NOSCORES MATCH x", syntaxError, "*2|$1|0|*0"),
         ("HSCAN h 0 NOSCORES", syntaxError, onlyZSCAN), ("SCAN 0 NOSCORES", syntaxError, onlyZSCAN),
         ("GEOSEARCHSTORE d z BYPOLYGON 3 0 0 1 1 0 1", syntaxError, ":0"),
-        ("SCRIPT SHOW \(hash)", "-ERR …", "$8|return 1"), ("SCRIPT SHOW 0", "-ERR …", "-NOSCRIPT No matching script."),
+        ("SCRIPT SHOW \(hash)", "-ERR unknown subcommand…", "$8|return 1"),
+        ("SCRIPT SHOW 0", "-ERR unknown subcommand…", "-NOSCRIPT No matching script."),
         ("SCRIPT HELP", "*13|…", "*15|…"),
     ]
 

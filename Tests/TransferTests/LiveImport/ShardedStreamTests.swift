@@ -64,7 +64,7 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         ("MSETNX a 1 c 2", ["", "MSET c 2", "MSET a 1"]), ("SMOVE a b x", ["SADD b x", "", "SREM a x"]),
         ("MSETEX 2 a 1 b 2 PXAT 9", ["MSETEX 1 b 2 PXAT 9", "", "MSETEX 1 a 1 PXAT 9"]),
         ("FLUSHDB", ["FLUSHDB", "FLUSHDB", "FLUSHDB"]), ("PUBLISH a x", ["PUBLISH a x", "", ""]),
-        ("FUNCTION FLUSH", ["FUNCTION FLUSH", "", ""]), ("TS.ADD a 1 1", ["TS.ADD a 1 1", "", ""]),
+        ("FUNCTION FLUSH", ["FUNCTION FLUSH", "", ""]), ("OTHER.ADD a 1 1", ["OTHER.ADD a 1 1", "", ""]),
         ("JSON.DEL a", ["", "", "JSON.DEL a"]),
         ("JSON.MSET a . 1 b . 2 a x 3", ["JSON.SET b . 2", "", "JSON.SET a . 1 JSON.SET a x 3"]),
         ("SORT a BY {a}:* STORE {a}s", ["", "", "SORT a BY {a}:* STORE {a}s"]),
