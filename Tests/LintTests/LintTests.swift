@@ -170,6 +170,24 @@ import Testing
         expectEqual(files.map(\.path), ["Sources/Node/Clients/Requests/Responder.swift"])
     }
 
+    /// docs/ARCHITECTURE.md lists the owners by their folders.
+    @Test func eachComponentIsInTheFolderOfItsOwner() throws {
+        let files = try Tree.files(["Sources/Node"])
+        func folder(_ file: SourceFile) -> String { String(file.path.split(separator: "/")[2]) }
+        let owners = files.filter { $0.path.hasSuffix("Components.swift") && !folder($0).hasSuffix(".swift") }
+        expectEqual(owners.count, 7)
+        let others: Set = ["Turn", "Lifecycle", "Memory", "Observability", "Configuration"]
+        expectEqual(Set(files.map(folder).filter { !$0.hasSuffix(".swift") }), others.union(owners.map(folder)))
+        for owner in owners {
+            let created = Set(owner.lines.flatMap { $0.matches(of: #/= (\w+)\(/#).map { "\($0.1).swift" } })
+            let strays = files.filter { file in
+                created.contains(String(file.path.split(separator: "/").last ?? "")) && folder(file) != folder(owner)
+                    && !others.contains(folder(file))
+            }
+            expectEqual(strays.map(\.path), [])
+        }
+    }
+
     @Test func uncheckedSendableTypesAreListed() throws {
         for file in try Tree.files(["Sources", "Simulations"]) where !LintTests.uncheckedSendable.contains(file.path) {
             let found = LintTests.violations(
