@@ -248,7 +248,8 @@ struct ExportRun {
             if !PagedValue.isTooLarge(alone) { return alone }
             let watched: Reply = try send([Array("WATCH".utf8), name])
             if watched.isError { return watched }
-            payload = try PagedValue.payload(of: name, on: "\(connection.address)", send: send)
+            payload = try PagedValue.payload(
+                of: name, on: "\(connection.address)", warn: { Console.error("warning: \($0)\n") }, send: send)
         } catch { throw error.failure }
         _ = try ask(["MULTI"])
         if try ask(["EXEC"]).elements == nil {

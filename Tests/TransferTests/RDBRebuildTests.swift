@@ -87,10 +87,26 @@ import Testing
                 return reply.count > 300 ? .error(Array("OOM the reply is larger".utf8)) : .bulk(reply)
             }
         }
-        let payload: [UInt8]? = try PagedValue.payload(of: [0x6B], on: "Coracle") { (try? answer($0)) ?? .null }
+        let payload: [UInt8]? = try PagedValue.payload(of: [0x6B], on: "Coracle", warn: { Issue.record("\($0)") }) {
+            (try? answer($0)) ?? .null
+        }
         let driver: LogDriver = LogDriver()
         _ = driver.call(bytes: LogDriver.words("restore k 0") + [try #require(payload)])
         expectEqual(driver.execution.jsonText("k"), text)
+    }
+
+    @Test(arguments: ["", "idmp p a "]) func aStreamInPagesWarnsOfItsIdempotentIDs(option: String) throws {
+        let driver = LogDriver()
+        driver.call("xadd s \(option)* f v")
+        var warnings: [String] = []
+        let payload = try PagedValue.payload(of: Array("s".utf8), on: "Coracle", warn: { warnings.append($0) }) { words in
+            var parser = ReplyParser()
+            guard case .reply(let reply, _) = driver.call(bytes: words).withView({ parser.next(in: $0) }) else { return .null }
+            return reply
+        }
+        _ = driver.call(bytes: LogDriver.words("restore copy 0") + [try #require(payload)])
+        expectEqual(driver.call("xrange copy - +"), driver.call("xrange s - +"))
+        expectEqual(warnings.map { $0.contains("lacks the idempotent ids") }, option.isEmpty ? [] : [true])
     }
 
     @Test(arguments: [false, true]) func rebuiltStreamKeepsAllVisibleState(isEmptied: Bool) throws {

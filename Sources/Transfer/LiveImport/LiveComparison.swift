@@ -179,7 +179,9 @@ struct LiveComparison {
     /// The stream is not applied meanwhile, so the value doesn't change.
     private func readInPages(_ key: [UInt8], select: [[UInt8]]) throws(Failure) -> Reply {
         do throws(MirrorError) {
-            let payload: [UInt8]? = try PagedValue.payload(of: key, on: "Coracle") { (command: [[UInt8]]) throws(MirrorError) in
+            // The comparison leaves idempotent ids out anyway.
+            let payload: [UInt8]? = try PagedValue.payload(of: key, on: "Coracle", warn: { _ in }) {
+                (command: [[UInt8]]) throws(MirrorError) in
                 do throws(Failure) {
                     try live.keepAlive()
                     return try live.target.ask([select, command])[1]

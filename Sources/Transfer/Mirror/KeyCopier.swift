@@ -243,7 +243,8 @@ final class KeyCopier {
             try request([name], from: side)
             if case .key(let key) = try read(name, of: [], from: side) { return key }
             let link: MirrorLink = side.first
-            let payload: [UInt8]? = try PagedValue.payload(of: name, on: link.name) { (command: [[UInt8]]) throws(MirrorError) in
+            let payload: [UInt8]? = try PagedValue.payload(of: name, on: link.name, warn: progress.warnOnce) {
+                (command: [[UInt8]]) throws(MirrorError) in
                 try self.keepAlive()
                 link.writer.command(command)
                 return try link.reply()
