@@ -56,13 +56,19 @@ final class GeneratedWorkload: Component {
     func checkGeneratedReply(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
         note("generated: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if world.isRefusal(reply) { return }
-        // A node may forward a command of the newest version to a shard that has not reached it.
-        let isNewest: Bool = words[0].withView { CommandTable.standard.find($0) }?.definition.version == .newest
-        if reply.isError("ERR unknown command") && !(isNewest && options.isSharded) {
+        if reply.isError("ERR unknown command") && !mayReachOlderLog(words) {
             throw Violation(.reply, "a generated command is answered with \(reply)")
         }
         world.statistics.drawn += 1
         if case .error = reply { world.statistics.drawnErrors += 1 }
+    }
+
+    /// A command of the newest version gets into a log that has not reached it from another shard, or inside KV.ONCE. The reply is
+    /// then that of the previous release.
+    private func mayReachOlderLog(_ words: [[UInt8]]) -> Bool {
+        let commands: [Command?] = words.map { word in word.withView { CommandTable.standard.find($0) } }
+        if commands[0]?.name == "kv.once" { return commands.contains { $0?.definition.version == .newest } }
+        return options.isSharded && commands[0]?.definition.version == .newest
     }
 
     /// The commands of a cache workload, occasionally with a new limit and policy.
