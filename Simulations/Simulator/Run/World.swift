@@ -126,6 +126,8 @@ final class World {
     /// Whether a transaction has met something that only commands across shards can't do.
     func isCrossShardLimit(_ reply: Reply) -> Bool {
         reply.isError(TransactionItem.abortPrefix + "CROSSSLOT ") || reply.isError("OOM the replies of a command across shards")
+            // A shard at the previous version can't gather a value that only the newest one has.
+            || options.mixesReleases && reply.isError(TransactionItem.abortPrefix + "ERR the values from shard ")
     }
 
     /// The shards of the run. After the healing, it lacks one that has been removed or never added.

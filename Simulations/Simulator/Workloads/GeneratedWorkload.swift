@@ -7,6 +7,10 @@ import Node
 final class GeneratedWorkload: Component {
     /// The number of commands that have requested a state file.
     private(set) var savesAsked = 0
+    private static let newestAsUnknown: [String] = CommandTable.standard.commands.filter { $0.definition.version == .newest }.map
+    {
+        "ERR unknown command '\($0.name)'"
+    }
 
     func sendGenerated(_ client: Client, _ buffer: ByteBuffer) {
         // Reload from a fresh state file, or (NOSAVE) from the newest state file and the log after it.
@@ -56,19 +60,12 @@ final class GeneratedWorkload: Component {
     func checkGeneratedReply(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
         note("generated: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if world.isRefusal(reply) { return }
-        if reply.isError("ERR unknown command") && !mayReachOlderLog(words) {
+        // A node may forward a command of the newest version to a shard that has not reached it.
+        if reply.isError("ERR unknown command") && !(options.isSharded && Self.newestAsUnknown.contains(where: reply.isError)) {
             throw Violation(.reply, "a generated command is answered with \(reply)")
         }
         world.statistics.drawn += 1
         if case .error = reply { world.statistics.drawnErrors += 1 }
-    }
-
-    /// A command of the newest version gets into a log that has not reached it from another shard, or inside KV.ONCE. The reply is
-    /// then that of the previous release.
-    private func mayReachOlderLog(_ words: [[UInt8]]) -> Bool {
-        let commands: [Command?] = words.map { word in word.withView { CommandTable.standard.find($0) } }
-        if commands[0]?.name == "kv.once" { return commands.contains { $0?.definition.version == .newest } }
-        return options.isSharded && commands[0]?.definition.version == .newest
     }
 
     /// The commands of a cache workload, occasionally with a new limit and policy.
