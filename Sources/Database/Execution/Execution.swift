@@ -83,6 +83,8 @@ import Structures
     @inline(__always) package var isSharded: Bool { shard != nil }
     /// Whether the running command is part of a KV.ONCE.
     var isOnceRunning: Bool { onceCapture.running != nil }
+    /// Whether the replicas keep the current item's reply, for KV.ONCE or for a guest.
+    var storesItemReply: Bool { isOnceRunning || shard.map { $0.record.shard != item.owner.shard } == true }
     /// Whether the running command is the retry of a blocked one.
     package var isRetry: Bool { blocking.isRetry }
 

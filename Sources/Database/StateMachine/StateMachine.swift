@@ -310,11 +310,11 @@ import RESP
         run(resolved, arguments: arguments, database: execution.item.database, reply: reply)
     }
 
-    /// Nodes propose only commands that they know. A command from another release gets an error instead of a crash.
+    /// The command of a later cluster version: a guest has sent it, or a node of a new cluster that had no version yet.
     @inline(never)
     private func refuseUnknownCommand(_ reply: ReplyWriter) {
         if answerWithoutExecuting(reply) { return }
-        if !table.replyLoggedError(resolution, arguments, reply) {
+        if !table.replyLoggedError(resolution, arguments, reply, isStored: execution.storesItemReply) {
             reply.error("ERR this command can't be executed from the Raft log")
         }
     }

@@ -140,11 +140,13 @@ package final class CommandTable: Sendable {
         return find(arguments[1], in: command.takeUnretainedValue()).map { .passUnretained($0) }
     }
 
-    /// `replyError` for a command in a log entry. Another shard or KV.ONCE can put a later version's command there, and the reply is
-    /// replicated. So it must be that of a replica that runs 0.5.0, which knows no command of JSON's version or later.
+    /// `replyError` for a command in a log entry. A stored reply must be that of a replica that runs 0.5.0, which knows no command of
+    /// JSON's version or later.
     @discardableResult @inline(never)
-    func replyLoggedError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter) -> Bool {
-        guard case .unknownCommand = resolution, let later = whole?.find(arguments[0]), later.definition.version >= .json else {
+    func replyLoggedError(_ resolution: CommandResolution, _ arguments: Arguments, _ reply: ReplyWriter, isStored: Bool) -> Bool {
+        guard isStored, case .unknownCommand = resolution, let later = whole?.find(arguments[0]),
+            later.definition.version >= .json
+        else {
             return replyError(resolution, arguments, reply)
         }
         unknown(arguments, reply)

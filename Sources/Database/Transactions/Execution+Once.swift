@@ -42,7 +42,7 @@ extension Execution {
         commandArguments.take(arguments, from: 2, count: arguments.count - 2)
         let resolution = table.resolve(commandArguments)
         guard case .command(let inner) = resolution else {
-            table.replyLoggedError(resolution, commandArguments, reply)
+            table.replyLoggedError(resolution, commandArguments, reply, isStored: true)
             return
         }
         if inner.isNodeSpecific { return reply.error(Execution.nodeSpecificError) }

@@ -94,7 +94,7 @@ extension StateMachine {
         var reply = reply
         let resolution = execution.table.resolve(innerArguments)
         guard case .command(let command) = resolution else {
-            execution.table.replyLoggedError(resolution, innerArguments, reply)
+            execution.table.replyLoggedError(resolution, innerArguments, reply, isStored: execution.storesItemReply)
             host?.didReplyWithoutExecuting()
             return reply
         }

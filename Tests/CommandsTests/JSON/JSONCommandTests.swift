@@ -238,12 +238,14 @@ import Testing
         expectEqual(allowed("json.mget a c $").contains("own") || allowed("json.mset a $ 1 c $ 1").contains("own"), false)
     }
 
-    /// A replica may still run 0.5.0, and these replies can be stored.
-    @Test func underVersion6ALoggedCommandIsUnknown() {
+    /// A replica may still run 0.5.0.
+    @Test func underVersion6OnlyAStoredReplyCallsTheCommandUnknown() {
         let older = LogDriver(version: .sixth)
-        for reply in [older.run("json.set k $ 1"), older.run("kv.once id json.set k $ 1"), older.exec("json.set k $ 1")] {
-            #expect(reply.contains("-ERR unknown command 'json.set', with args"), "\(reply)")
+        // A new cluster's first commands can precede its version. No replica stores those replies.
+        for reply in [older.run("json.set k $ 1"), older.exec("json.set k $ 1")] {
+            #expect(reply.contains(ErrorText.upgradeNeeded), "\(reply)")
         }
+        #expect(older.run("kv.once id json.set k $ 1").contains("-ERR unknown command 'json.set', with args"))
         #expect(older.run(["eval", "return redis.call('json.set', 'k', '$', 1)", "0"]).contains("Unknown Redis command"))
         expectEqual(older.run("exists k"), ":0")
     }

@@ -77,7 +77,7 @@ final class ShareRun {
         if let dataBytesMax { execution.indexes.replyAllowances.shareBytesRemaining = dataBytesMax - (replies?.count ?? 0) }
         let writer: ReplyWriter = call.isPart ? ReplyWriter(reply) : ReplyWriter(versionNeutralIn: reply)
         guard let command = execution.table.command(for: arguments.views)?.takeUnretainedValue() else {
-            execution.table.replyLoggedError(execution.table.resolve(arguments), arguments, writer)
+            execution.table.replyLoggedError(execution.table.resolve(arguments), arguments, writer, isStored: true)
             return
         }
         execution.select(call.database)
