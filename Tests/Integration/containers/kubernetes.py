@@ -44,7 +44,7 @@ exec sh "{directory}/launchers/$pod.$container" "$@"
 
 
 def tool(name):
-    return shutil.which(name, path=TOOLS) or require(name, "run Tests/Integration/install --full")
+    return shutil.which(name, path=TOOLS) or require(name)
 
 
 def tool_environment(directory):

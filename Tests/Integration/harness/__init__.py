@@ -13,7 +13,7 @@ cluster.py, node.py   Cluster and Node: the only code that starts or stops kvd
 redis_server.py       RedisServer, a real Redis to compare with or to migrate from
 object_store.py       ObjectStore, an S3 server for off-site backups
 connection.py         Connection, a plain RESP client
-programs.py           where the programs are (BIN, or .build/release); `run`, `kvctl` and `require`
+programs.py           where the programs are (BIN, or .build/release); `run`, `kvctl`, `require` and `installed`
 processes.py          Process, a program in the background; Owner, which makes sure that no process is left behind
 ports.py              Ports, which are free and safe from concurrent test runs
 network.py            Namespaces, a private network of hosts that can be partitioned; Proxy and DelayingProxy
@@ -31,7 +31,7 @@ from .node import Node
 from .object_store import ObjectStore
 from .ports import Ports
 from .processes import Owner, Process, tail
-from .programs import BIN, ROOT, Result, built, kvctl, require, run
+from .programs import BIN, ROOT, Result, built, installed, kvctl, require, run
 from .redis_server import RedisServer, newer_server
 from .waiting import until
 
@@ -58,6 +58,7 @@ __all__ = [
     "WrongClock",
     "block",
     "built",
+    "installed",
     "ip",
     "kvctl",
     "newer_server",

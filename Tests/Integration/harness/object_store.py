@@ -16,7 +16,7 @@ class ObjectStore:
 
     def __init__(self, directory):
         self.directory, self.ports, self.process = directory, Ports(), None
-        self.rclone = require("rclone", "run 'Tests/Integration/install --full'")
+        self.rclone = require("rclone")
         assert " s3 " in run(self.rclone, "serve", "--help").stdout, (
             "these tests need rclone 1.65 or later"
         )

@@ -12,7 +12,7 @@ ROOT = Path(__file__).resolve().parents[3]
 BIN = Path(os.environ.get("BIN") or ROOT / ".build/release").absolute()
 
 
-def require(program, how="run Tests/Integration/install"):
+def require(program, how="run 'Tests/Integration/install --full'"):
     """The path of a program. If it is missing, the error says `how` to get it."""
     folders = [
         ROOT / ".build/rclone/bin",
@@ -23,6 +23,14 @@ def require(program, how="run Tests/Integration/install"):
     if not path:
         raise RuntimeError(f"{program} is missing: {how}")
     return path
+
+
+def installed(path):
+    """A directory or file that `Tests/Integration/install --full` puts into .build. `path` may be a pattern."""
+    found = sorted((ROOT / ".build").glob(path))
+    if not found:
+        raise RuntimeError(f".build/{path} is missing: run 'Tests/Integration/install --full'")
+    return found[0]
 
 
 def built(name, programs=BIN):
