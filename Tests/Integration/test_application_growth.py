@@ -11,11 +11,9 @@ import binascii
 import collections
 import contextlib
 import dataclasses
-import importlib.util
 import os
 import re
 import select
-import shutil
 import socket
 import subprocess
 import sys
@@ -34,40 +32,22 @@ ENTRIES_RATIO_MAX = 1.2
 @dataclasses.dataclass
 class Application:
     driver: str
-    is_installed: bool
-    install: str
     backlog: int = 200
     has_worker: bool = True
-    # Whether Tests/Integration/install provides it.
-    is_in_ci: bool = False
-
-    @property
-    def parameter(self):
-        missing = pytest.mark.skipif(not self.is_installed, reason=f"not installed: {self.install}")
-        marks = [pytest.mark.full] if self.is_in_ci else [pytest.mark.manual, missing]
-        return pytest.param(self, id=self.driver.rpartition("_")[0], marks=marks)
-
-
-def python(driver, module, packages, **settings):
-    return Application(f"{driver}_driver.py", bool(importlib.util.find_spec(module)), f"pip install {packages}", **settings)
 
 
 APPLICATIONS = [
-    python("bullmq", "bullmq", "bullmq"),
-    python("cacheops", "cacheops", "django-cacheops", has_worker=False),
-    python("celery", "celery", "celery", is_in_ci=True),
+    Application("bullmq_driver.py"),
+    Application("cacheops_driver.py", has_worker=False),
+    Application("celery_driver.py"),
     # A channel holds at most 100 messages.
-    python("channels", "channels_redis", "channels-redis", backlog=80),
-    python("django_cache", "django_redis", "django-redis", backlog=20, has_worker=False),
-    python("dramatiq", "dramatiq", "dramatiq"),
-    Application(
-        "laravel_driver.php",
-        bool(shutil.which("php")) and os.path.isdir("/usr/share/php/Illuminate/Queue"),
-        "apt install php-cli php-redis php-illuminate-{queue,redis,events,bus}",
-    ),
+    Application("channels_driver.py", backlog=80),
+    Application("django_cache_driver.py", backlog=20, has_worker=False),
+    Application("dramatiq_driver.py"),
+    Application("laravel_driver.php"),
     # Its worker forks for each job.
-    python("rq", "rq", "rq", backlog=50, is_in_ci=True),
-    python("saq", "saq", "saq"),
+    Application("rq_driver.py", backlog=50),
+    Application("saq_driver.py"),
 ]
 
 
@@ -181,7 +161,8 @@ def rules(node):
     return dict(reply[reply.index("rules") + 1])
 
 
-@pytest.mark.parametrize("application", [application.parameter for application in APPLICATIONS])
+@pytest.mark.full
+@pytest.mark.parametrize("application", APPLICATIONS, ids=lambda application: application.driver.rpartition("_")[0])
 def test_application_grows_to_three_shards(new_cluster, tmp_path, cleanup, application):
     cluster = new_cluster(nodes=1, spare=2).up()
     home = cluster.leader()

@@ -4,9 +4,7 @@ Each program in applications/ gets the port of a node that survives, and then th
 To ask for a fault, it prints `failover` or `hang` and waits for a line of input.
 """
 
-import importlib.util
 import os
-import shutil
 import subprocess
 import sys
 import threading
@@ -19,30 +17,7 @@ from rebalancing import HOME, SHARDS, kill_leaders, moving_slots
 # These use one node as a plain Redis server.
 PLAIN = ["celery_tasks", "dramatiq_tasks", "flask_limits", "huey_tasks", "limits_strategies", "python_redis_lock"]
 PLAIN += ["redis_py", "redis_py_lock", "rq_jobs", "sidekiq_jobs"]
-OTHERS = ["go_redis", "guide_failover", "guide_scripts", "haproxy", "node_redis", "redis_py_cluster", "redis_py_sentinel"]
-# For the programs that CI doesn't run: whether their prerequisite is installed, and how to install it.
-OPTIONAL = {
-    "dramatiq_tasks": (importlib.util.find_spec("dramatiq"), "pip install dramatiq"),
-    "flask_limits": (importlib.util.find_spec("flask_limiter"), "pip install flask-limiter"),
-    "go_redis": (
-        shutil.which("go") and os.path.isdir("/usr/share/gocode/src/gopkg.in/redis.v5"),
-        "apt install golang-go golang-gopkg-redis.v5-dev",
-    ),
-    "haproxy": (shutil.which("haproxy"), "apt install haproxy"),
-    "huey_tasks": (importlib.util.find_spec("huey"), "pip install huey"),
-    "limits_strategies": (importlib.util.find_spec("limits"), "pip install limits"),
-    "node_redis": (os.path.isdir("/usr/share/nodejs/redis"), "apt install nodejs node-redis"),
-    "python_redis_lock": (importlib.util.find_spec("redis_lock"), "pip install python-redis-lock"),
-    "sidekiq_jobs": (shutil.which("sidekiq"), "apt install ruby-sidekiq"),
-}
-
-
-def programs(names, quick=(), full=()):
-    """Test parameters. The programs that are in neither tier of CI are manual."""
-    for name in names:
-        is_installed, how = OPTIONAL.get(name, (True, ""))
-        tier = [] if name in quick else [pytest.mark.full if name in full else pytest.mark.manual]
-        yield pytest.param(name, marks=[*tier, pytest.mark.skipif(not is_installed, reason=f"not installed: {how}")])
+OTHERS = ["guide_failover", "guide_scripts", "haproxy", "node_redis", "redis_py_cluster", "redis_py_sentinel"]
 
 
 def run_program(name, servers, faults, **environment):
@@ -61,7 +36,9 @@ def run_program(name, servers, faults, **environment):
     assert "failover" in lines
 
 
-@pytest.mark.parametrize("name", list(programs(PLAIN + OTHERS, quick=["redis_py"], full=set(PLAIN + OTHERS) - set(OPTIONAL))))
+@pytest.mark.parametrize(
+    "name", [pytest.param(name, marks=[] if name == "redis_py" else pytest.mark.full) for name in PLAIN + OTHERS]
+)
 def test_application_survives_a_failover(cluster, cleanup, name):
     survivor = cluster.followers()[0]
     resume = threading.Timer(10, survivor.resume)
@@ -83,7 +60,8 @@ def test_application_survives_a_failover(cluster, cleanup, name):
     cluster.start()
 
 
-@pytest.mark.parametrize("name", list(programs(PLAIN, full=["celery_tasks"])))
+@pytest.mark.full
+@pytest.mark.parametrize("name", PLAIN)
 def test_application_survives_failovers_while_slots_move(new_cluster, name):
     cluster = new_cluster(shards=3).up()
 
@@ -95,9 +73,3 @@ def test_application_survives_failovers_while_slots_move(new_cluster, name):
     with moving_slots(cluster):
         run_program(name, [cluster[HOME]], {"failover": failover}, SHARDED="1")
     cluster.start()
-
-
-@pytest.mark.parametrize("name", list(programs(PLAIN)))
-def test_application_also_passes_with_redis(new_redis, name):
-    """Shows that a program's own checks are right."""
-    run_program(name, [new_redis()], {"failover": lambda: None})

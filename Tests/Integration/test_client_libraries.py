@@ -13,12 +13,12 @@ CASES = [
     for library in COUNTERS
     for mode in library.modes
 ] + [
-    pytest.param(library, mode, "plain", 1, id=f"{library.name}-{mode}-ordinary-port", marks=pytest.mark.manual)
+    pytest.param(library, mode, "plain", 1, id=f"{library.name}-{mode}-ordinary-port", marks=library.tier)
     for library in COUNTERS
     for mode in library.modes
     if mode != "plain"
 ] + [
-    pytest.param(library, mode, mode, 3, id=f"{library.name}-{mode}-shards", marks=pytest.mark.manual)
+    pytest.param(library, mode, mode, 3, id=f"{library.name}-{mode}-shards", marks=library.tier)
     for library in COUNTERS
     for mode in library.modes
     if mode != "sentinel"
@@ -45,8 +45,6 @@ def wait_for(counter, value):
 @pytest.mark.parametrize(("library", "mode", "listener", "shards"), CASES)
 def test_library_continues_after_a_failover(new_cluster, tmp_path, library, mode, listener, shards):
     library.prepare(tmp_path)
-    if library.name == "node-redis" and library.version.startswith("4.") and mode != "plain":
-        pytest.skip("node-redis 4 has no Sentinel client, and its Cluster client waits for the dead node to return")
     cluster = new_cluster(shards=shards, listeners=() if listener == "plain" else ("sentinel", "cluster")).start()
     # Of three shards, the second has the counter, and the plain client's node is in the first.
     shard = shards // 2

@@ -1,16 +1,13 @@
 """JSON documents with real processes and clients. `Tests/CommandsTests/JSON` has the replies."""
 
-import importlib.util
 import json
-import os
 import re
 import shutil
-import sys
 from pathlib import Path
 
 import pytest
 import redis
-from harness import TAGS, run, until
+from harness import TAGS, installed, run, until
 
 PEERS = Path(__file__).with_name("peers")
 
@@ -61,24 +58,22 @@ def test_a_change_is_tracked_and_survives_a_failover(cluster):
     assert client.json().get("doc") == {"items": list(range(1999))}
 
 
-@pytest.mark.manual
+@pytest.mark.full
 def test_redis_om_works_without_search(cluster):
-    # It brings hiredis along, which would change redis-py for all other tests.
-    assert importlib.util.find_spec("redis_om"), "pip install --target DIRECTORY redis-om, and add that to PYTHONPATH"
-    assert "tour complete" in run(sys.executable, PEERS / "redis_om_tour.py", cluster.followers()[0].port).stdout
+    tour = run(installed("venv-json/bin/python"), PEERS / "redis_om_tour.py", cluster.followers()[0].port)
+    assert "tour complete" in tour.stdout
 
 
-@pytest.mark.manual
+@pytest.mark.full
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_redis_py_passes_its_own_tests(cluster, tmp_path, protocol):
-    """docs/internals/json.md says how to run it."""
-    assert "REDIS_PY_SOURCES" in os.environ, "set REDIS_PY_SOURCES to a checkout of redis-py"
-    sources = shutil.copytree(os.environ["REDIS_PY_SOURCES"], tmp_path / "redis-py", ignore=shutil.ignore_patterns(".git"))
+    sources = shutil.copytree(installed(f"sources/redis-py-{redis.__version__}"), tmp_path / "redis-py")
     tests = sources / "tests/test_json.py"
     # Coracle reports version 7.4.0, and two tests ask for a module version that does not exist.
     tests.write_text(re.sub(r"^@skip_if\w+\(.*\n", "", tests.read_text(), flags=re.MULTILINE))
     url = f"redis://127.0.0.1:{cluster.followers()[0].port}/0"
     options = [f"--redis-url={url}", f"--redis-mod-url={url}", f"--protocol={protocol}", "-q"]
-    summary = run(sys.executable, "-m", "pytest", "tests/test_json.py", *options, cwd=sources).stdout.splitlines()[-1]
+    python = installed("venv-json/bin/python")
+    summary = run(python, "-m", "pytest", "tests/test_json.py", *options, cwd=sources).stdout.splitlines()[-1]
     print(summary)
     assert " passed" in summary and "skipped" not in summary

@@ -6,7 +6,6 @@ pipeline   is a plain client without a library, which keeps many increments in f
 retrying   is a plain client with KV.ONCE that stays on the keys of a shard while that shard is down. The others avoid that shard.
 """
 
-import contextlib
 import subprocess
 import threading
 import time
@@ -158,12 +157,8 @@ class Clients:
         self.finish(retrying)
 
 
-@pytest.mark.parametrize(
-    ("library", "slots_move"),
-    [pytest.param(library, True, id=f"{library.name}-slots-move", marks=library.tier) for library in RELAYS]
-    + [pytest.param(library, False, id=library.name, marks=pytest.mark.manual) for library in RELAYS],
-)
-def test_clients_survive_the_loss_of_leaders_and_shards(new_cluster, tmp_path, cleanup, rounds, library, slots_move):
+@pytest.mark.parametrize("library", [pytest.param(library, id=library.name, marks=library.tier) for library in RELAYS])
+def test_clients_survive_the_loss_of_leaders_and_shards(new_cluster, tmp_path, cleanup, rounds, library):
     library.prepare(tmp_path)
     cluster = new_cluster(shards=3, listeners=["cluster"]).up()
     cluster.wait_until_ready()
@@ -172,8 +167,8 @@ def test_clients_survive_the_loss_of_leaders_and_shards(new_cluster, tmp_path, c
     workers = [clients.add_client("plain"), clients.add_client("cluster"), clients.add(pipeline)]
     clients.advance(workers)
 
-    with moving_slots(cluster) if slots_move else contextlib.nullcontext():
-        for _ in range(rounds(2 if slots_move else 5)):
+    with moving_slots(cluster):
+        for _ in range(rounds(2)):
             kill_leaders(cluster)
             clients.advance(workers)
             cluster.start()

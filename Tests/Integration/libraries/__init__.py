@@ -14,72 +14,61 @@ import sys
 from pathlib import Path
 
 import pytest
-from harness import Process, run
+from harness import ROOT, Process, run
 
 DIRECTORY = Path(__file__).parent
 GO_BUILD = ("env", "GOPATH=/usr/share/gocode", "GO111MODULE=off", "go", "build", "-o")
-GO_INSTALL = "apt install golang-go golang-gopkg-redis.v5-dev"
-IOREDIS_INSTALL = "npm install ioredis, or set NODE_PATH"
-
-
-def environment():
-    return os.environ | {"NODE_PATH": os.environ.get("NODE_PATH", "") + ":/usr/share/nodejs"}
+DEBIAN_NODE = {"NODE_PATH": "/usr/share/nodejs"}
+NPM = {"NODE_PATH": str(ROOT / ".build/npm/node_modules")}
+RUBY_SOURCES = {"RUBYLIB": ":".join(f"{ROOT}/.build/sources/ruby-{gem}/lib" for gem in ("redis-client", "redis-cluster-client"))}
 
 
 @dataclasses.dataclass
 class Library:
     name: str
-    install: str
     # The program's command line. For a compiled program, `build` writes it to the file that stands for PROGRAM.
     command: tuple = ("PROGRAM",)
     build: tuple = ()
     modes: tuple = ("plain", "sentinel", "cluster")
-    # Whether Tests/Integration/install provides it.
-    is_in_ci: bool = False
+    environment: dict = dataclasses.field(default_factory=dict)
 
     @property
     def tier(self):
-        return pytest.mark.full if self.is_in_ci else pytest.mark.manual
+        """Tests/Integration/install doesn't use npm. The release checklist in docs/contributing.md does."""
+        return pytest.mark.manual if self.environment == NPM else pytest.mark.full
 
     def prepare(self, directory):
-        """Builds the program and sets `version`. A manual test is skipped if the library is not installed."""
+        """Builds the program and prints the library's version."""
         build, self.program = (
             [directory / self.name if word == "PROGRAM" else word for word in words] for words in (self.build, self.command)
         )
-        try:
-            if build:
-                run(*build, cwd=DIRECTORY)
-            self.version = run(*self.program, "version", cwd=DIRECTORY, env=environment()).stdout.strip()
-        except (FileNotFoundError, AssertionError):
-            (pytest.fail if self.is_in_ci else pytest.skip)(f"{self.name} is not installed: {self.install}")
-        print(self.name, self.version)
+        if build:
+            run(*build, cwd=DIRECTORY)
+        print(self.name, run(*self.program, "version", cwd=DIRECTORY, env=os.environ | self.environment).stdout.strip())
 
     def start(self, mode, ports, **options):
-        return Process(*self.program, mode, *ports, cwd=DIRECTORY, env=environment(), **options)
+        return Process(*self.program, mode, *ports, cwd=DIRECTORY, env=os.environ | self.environment, **options)
 
 
 COUNTERS = [
-    Library("redis-py", "pip install redis", (sys.executable, "counter_redis_py.py", "redis"), is_in_ci=True),
-    Library("valkey-py", "pip install valkey", (sys.executable, "counter_redis_py.py", "valkey")),
-    Library("valkey-glide", "pip install valkey-glide", (sys.executable, "counter_glide.py"), modes=("plain", "cluster")),
-    Library("ioredis", IOREDIS_INSTALL, ("node", "counter_ioredis.js")),
-    Library("node-redis", "npm install redis, or apt install node-redis", ("node", "counter_node_redis.js")),
-    Library("go-redis", GO_INSTALL, build=(*GO_BUILD, "PROGRAM", "counter_go_redis.go")),
-    Library("redis-rb", "apt install ruby-redis", ("ruby", "counter.rb", "redis")),
-    Library("redis-client", "gem install redis-client redis-cluster-client", ("ruby", "counter.rb", "redis-client")),
-    Library("phpredis", "apt install php-cli php-redis", ("php", "counter.php", "phpredis")),
-    Library("predis", "apt install php-cli php-predis", ("php", "counter.php", "predis")),
-    Library(
-        "hiredis",
-        "apt install gcc libhiredis-dev",
-        build=("cc", "counter_hiredis.c", "-lhiredis", "-o", "PROGRAM"),
-        modes=("plain",),
-    ),
-    Library("redis-cli", "apt install redis-tools", ("sh", "counter_redis_cli.sh"), modes=("plain",), is_in_ci=True),
+    Library("redis-py", (sys.executable, "counter_redis_py.py", "redis")),
+    Library("valkey-py", (sys.executable, "counter_redis_py.py", "valkey")),
+    Library("valkey-glide", (sys.executable, "counter_glide.py"), modes=("plain", "cluster")),
+    Library("ioredis", ("node", "counter_ioredis.js"), environment=NPM),
+    Library("node-redis", ("node", "counter_node_redis.js"), environment=NPM),
+    # It has no Sentinel client, and its Cluster client waits for the dead node to return.
+    Library("node-redis-4", ("node", "counter_node_redis.js"), modes=("plain",), environment=DEBIAN_NODE),
+    Library("go-redis", build=(*GO_BUILD, "PROGRAM", "counter_go_redis.go")),
+    Library("redis-rb", ("ruby", "counter.rb", "redis")),
+    Library("redis-client", ("ruby", "counter.rb", "redis-client"), environment=RUBY_SOURCES),
+    Library("phpredis", ("php", "counter.php", "phpredis")),
+    Library("predis", ("php", "counter.php", "predis")),
+    Library("hiredis", build=("cc", "counter_hiredis.c", "-lhiredis", "-o", "PROGRAM"), modes=("plain",)),
+    Library("redis-cli", ("sh", "counter_redis_cli.sh"), modes=("plain",)),
 ]
 
 RELAYS = [
-    Library("redis-py", "pip install redis", (sys.executable, "relay_redis_py.py"), is_in_ci=True),
-    Library("ioredis", IOREDIS_INSTALL, ("node", "relay_ioredis.js")),
-    Library("go-redis", GO_INSTALL, build=(*GO_BUILD, "PROGRAM", "relay_go_redis.go")),
+    Library("redis-py", (sys.executable, "relay_redis_py.py")),
+    Library("ioredis", ("node", "relay_ioredis.js"), environment=NPM),
+    Library("go-redis", build=(*GO_BUILD, "PROGRAM", "relay_go_redis.go")),
 ]
