@@ -19,10 +19,25 @@ def pytest_collection_modifyitems(items):
     items.sort(key=lambda item: item.get_closest_marker("first") is None)
 
 
+def fail_if_skipped(report):
+    """A skipped test would let a run pass without evidence."""
+    if report.skipped:
+        report.outcome = "failed"
+        report.longrepr = f"Tests may not be skipped. Install what is missing, or don't generate the test.\n{report.longrepr}"
+        # pytest doesn't count a failure that has this attribute.
+        vars(report).pop("wasxfail", None)
+    return report
+
+
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report():
+    return fail_if_skipped((yield))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item):
     """Shows the end of every log with a failure."""
-    report = yield
+    report = fail_if_skipped((yield))
     if report.failed:
         fixtures = getattr(item, "funcargs", None) or {}
         directories = [value.directory for value in fixtures.values() if isinstance(value, Cluster)]

@@ -7,6 +7,7 @@ fields, KV.STATUS fields, metrics and JSON fields. released/record adds a releas
 """
 
 import json
+import sys
 
 import pytest
 from compatibility import dataset, options, outputs
@@ -63,20 +64,18 @@ def test_released_output_names_are_printed_with_the_same_types(tmp_path):
     assert not [name for name in released_names() if not options.is_input(name) and name not in observed]
 
 
-needs_shared = pytest.mark.skipif(not SHARED.is_dir(), reason="optional: there is no ../shared with the larger collections")
+# These larger collections are not part of the repository.
+if SHARED.is_dir():
 
+    @pytest.mark.first
+    def test_shared_released_data_opens():
+        # The script uses fixed ports.
+        with private_namespaces("net"):
+            print(run("env", f"PYTHON={sys.executable}", SHARED / "released/open", BIN, timeout=1200).output)
 
-@needs_shared
-@pytest.mark.first
-def test_shared_released_data_opens():
-    # The script uses fixed ports.
-    with private_namespaces("net"):
-        print(run(SHARED / "released/open", BIN, timeout=1200).output)
-
-
-@needs_shared
-def test_shared_fault_scripts_pass(new_cluster):
-    port = new_cluster(segment_bytes=None).up()[1].port
-    results = {path.name: run("env", f"KVCTL={BIN}/kvctl", path, port, code=None) for path in sorted(SHARED.glob("faults/*.sh"))}
-    assert results
-    assert not {name: result.output for name, result in results.items() if result.code != 0}
+    def test_shared_fault_scripts_pass(new_cluster):
+        port = new_cluster(segment_bytes=None).up()[1].port
+        scripts = sorted(SHARED.glob("faults/*.sh"))
+        results = {path.name: run("env", f"KVCTL={BIN}/kvctl", path, port, code=None) for path in scripts}
+        assert results
+        assert not {name: result.output for name, result in results.items() if result.code != 0}

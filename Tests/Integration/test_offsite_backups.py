@@ -159,8 +159,7 @@ def test_live_directory_can_be_copied(backups, object_store, cleanup, tmp_path):
 def test_tail_files_stay_while_another_program_may_be_copying_them(backups, object_store):
     backups.start_schedule("--remote", object_store.remote)
     [archive] = backups.path.glob("0-log-*")
-    if os.statvfs(archive).f_flag & (os.ST_NOATIME | os.ST_NODIRATIME):
-        pytest.skip("the file system records no access times")
+    assert not os.statvfs(archive).f_flag & (os.ST_NOATIME | os.ST_NODIRATIME), "set TMPDIR to a file system with access times"
     os.utime(archive, (0, 0))
     backups.mark("key")
     tails = list(archive.glob("*.tail"))
