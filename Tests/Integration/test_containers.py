@@ -12,7 +12,7 @@ import pytest
 import redis
 import yaml
 from containers.engine import Engine
-from harness import ROOT, Namespaces, Proxy, block, kvctl, require, shell, until
+from harness import ROOT, Namespaces, Proxy, block, installed, kvctl, shell, until
 
 guide = functools.partial(block, "containers.md")
 COMPOSE_SECRETS = guide("Docker Compose").replace("docker compose up --detach --wait\n", "")
@@ -71,12 +71,12 @@ def test_compose_file_serves_clients_and_takes_backups(engine, cleanup):
     assert_backup_is_taken("backups/backups")
 
 
-@pytest.mark.manual
+@pytest.mark.full
 def test_docker_compose_accepts_the_compose_file(tmp_path, monkeypatch):
-    require("docker-compose", "install version 2 or later")
+    compose = installed("compose/bin/docker-compose")
     monkeypatch.chdir(shutil.copytree(ROOT / "packaging/compose", tmp_path, dirs_exist_ok=True))
-    assert "put CLUSTER_ID into" in shell("docker-compose config", code=None)
+    assert "put CLUSTER_ID into" in shell(f"{compose} config", code=None)
     shell(COMPOSE_SECRETS)
-    services = json.loads(shell("docker-compose config --format json"))["services"]
+    services = json.loads(shell(f"{compose} config --format json"))["services"]
     assert len(services) == 4
     assert len(services["node-2"]["environment"]["KVD_CLUSTER_ID"]) == 32

@@ -28,7 +28,7 @@ return [Math.min(...ratios.map((ratio) => Math.max(ratio, 1 / ratio))), ground(d
 
 @pytest.fixture
 def browser(cleanup):
-    require("chromedriver", "run 'Tests/Integration/install --full'")
+    require("chromedriver")
     return cleanup.enter_context(Browser())
 
 
@@ -141,7 +141,7 @@ def test_any_node_shows_all_shards_a_move_and_dead_nodes(new_cluster, browser, c
     wait_for(browser, states, "healthy", "degraded", "unavailable")
 
 
-@pytest.mark.manual
+@pytest.mark.full
 def test_one_shard_shows_load_snapshots_and_failures(new_cluster, browser, cleanup):
     cluster = new_cluster(listeners=["http"]).start()
     first = cluster[1]
@@ -184,7 +184,7 @@ def test_one_shard_shows_load_snapshots_and_failures(new_cluster, browser, clean
     assert get(first, "/health") == "alive\n" and get(first, "/ready").startswith("not ready")
 
 
-@pytest.mark.manual
+@pytest.mark.full
 @pytest.mark.parametrize("situation", SITUATIONS, ids=lambda situation: situation[0].__name__)
 def test_the_page_agrees_with_the_other_tools(new_cluster, browser, cleanup, situation):
     cause, shards, verdict, names, *_ = situation

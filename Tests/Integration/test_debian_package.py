@@ -1,17 +1,22 @@
 """The Debian package builds, and the commands of the README and the guides work with it on bare machines with systemd.
 
-The manual tests need root, and Debian's debootstrap and systemd-container. The machines reach each other and nothing else.
+The machines reach each other and nothing else.
 """
 
+import fcntl
 import json
 import os
+import platform
 import re
 from pathlib import Path
 
 import pytest
+from compatibility.releases import check_out
 from harness import BIN, ROOT, require, run, shell, until
 from harness.guides import certificate_script
 from machines.machine import Machine
+
+pytestmark = pytest.mark.full
 
 
 @pytest.fixture
@@ -22,7 +27,6 @@ def package(tmp_path):
     return file
 
 
-@pytest.mark.full
 def test_package_has_working_programs_and_their_units(package, tmp_path):
     run("dpkg-deb", "--extract", package, tmp_path)
     for program in ("kvd", "kvctl"):
@@ -33,16 +37,32 @@ def test_package_has_working_programs_and_their_units(package, tmp_path):
 
 
 @pytest.fixture
-def boot(package, new_network, tmp_path, cleanup):
+def root():
+    """A minimal Debian with systemd, which is kept."""
+    path = ROOT / ".build/debian"
+    # Tests that run in parallel wait for one installation.
+    with path.with_suffix(".lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not os.path.lexists(path / "sbin/runlevel"):
+            codename = platform.freedesktop_os_release()["VERSION_CODENAME"]
+            run(require("debootstrap"), "--variant=minbase", "--include=systemd,systemd-sysv", codename, path, timeout=1800)
+    return path
+
+
+@pytest.fixture
+def archive(tmp_path):
+    """What `make archive` builds from the last commit. It uses a copy, because it replaces the programs in .build/release."""
+    source = tmp_path / "source"
+    check_out("HEAD", source)
+    run(require("make"), "archive", cwd=source, timeout=3 * 3600)
+    [file] = source.glob("dist/*.tar.gz")
+    return file
+
+
+@pytest.fixture
+def boot(root, package, new_network, tmp_path, cleanup):
     """Boots machine 1, 2 or 3, with the package and other `files` in /srv."""
-    require("systemd-nspawn", "apt install systemd-container")
-    root = ROOT / ".build/debian"
-    if not os.path.lexists(root / "sbin/runlevel"):
-        require("debootstrap", "apt install debootstrap")
-        shell(
-            f'. /etc/os-release; debootstrap --variant=minbase --include=systemd,systemd-sysv $VERSION_CODENAME "{root}"',
-            timeout=1800,
-        )
+    require("systemd-nspawn")
     new_network(3)
 
     def start(number, files=None):
@@ -74,7 +94,6 @@ def readme():
     return "".join(re.findall(r"^kvctl .*\n", script.replace("redis-cli -p", "kvctl -s"), re.MULTILINE))
 
 
-@pytest.mark.manual
 def test_unprivileged_user_follows_the_readme(boot):
     machine = boot(1)
     machine.run("apt-get install -y ./coracle_.deb")
@@ -82,11 +101,9 @@ def test_unprivileged_user_follows_the_readme(boot):
     assert "\nhello\n" in output and output.count("running") == 6, output
 
 
-@pytest.mark.manual
-def test_programs_of_the_archive_need_no_library(boot):
-    archives = sorted((ROOT / "dist").glob("*.tar.gz"), key=os.path.getmtime)
-    assert archives, "run 'make archive' first"
-    machine = boot(1, {"archive.tar.gz": archives[-1]})
+@pytest.mark.first
+def test_programs_of_the_archive_need_no_library(archive, boot):
+    machine = boot(1, {"archive.tar.gz": archive})
     machine.run(
         "mkdir /empty; tar -xf archive.tar.gz --strip-components=1 -C /empty; mkdir /empty/{dev,proc,etc}\n"
         "mount --rbind /dev /empty/dev; mount -t proc proc /empty/proc; echo 127.0.0.1 here >/empty/etc/hosts\n"
@@ -97,7 +114,6 @@ def test_programs_of_the_archive_need_no_library(boot):
     )
 
 
-@pytest.mark.manual
 def test_earlier_installation_works_with_either_unit_and_a_purge_keeps_its_data(boot):
     machine = boot(1, {"earlier.service": Path(__file__).parent / "machines/earlier.service"})
 
@@ -145,7 +161,6 @@ def encrypt(machines, directory):
     )
 
 
-@pytest.mark.manual
 def test_operator_guides_work_with_systemd(boot, tmp_path):
     first, second, third = machines = [boot(number) for number in (1, 2, 3)]
     login = guide("export KVCTL").splitlines()[0] + "\n"
@@ -207,7 +222,6 @@ def test_operator_guides_work_with_systemd(boot, tmp_path):
     until("the journal says why", lambda: "Did you mean 'http'?" in third.run("journalctl -t kvd"), every=0.5)
 
 
-@pytest.mark.manual
 def test_three_shards_survive_a_reboot_and_a_purge_stops_every_instance(boot, tmp_path):
     first, second, third = machines = [boot(number) for number in (1, 2, 3)]
     directory = tmp_path / "secrets"

@@ -41,14 +41,14 @@ def test_all_workloads_survive_every_fault(cluster, rounds):
             clients.survive(fault)
 
 
-@pytest.mark.manual
+@pytest.mark.full
 def test_transfers_at_a_high_rate_lose_nothing(cluster, rounds):
     with Clients(cluster, [workloads.Counter], rate=200) as clients:
         for _ in range(rounds(12)):
             clients.survive(faults.transfer)
 
 
-@pytest.mark.manual
+@pytest.mark.full
 @EACH_FAULT
 def test_redis_with_sentinel_for_comparison(tmp_path, new_network, rounds, fault):
     """Redis may lose acknowledged writes. The table shows how many."""

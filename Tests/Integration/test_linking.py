@@ -1,11 +1,11 @@
 """The release programs need no Swift installation, and a log entry's effect doesn't depend on the C library."""
 
-import os
+import platform
 import re
 from pathlib import Path
 
 import pytest
-from harness import BIN, ROOT, require, run
+from harness import BIN, ROOT, installed, require, run
 
 # Swift's own, the compiler's helpers, memory, and operations that IEEE 754 defines exactly.
 ALLOWED = re.compile(
@@ -51,12 +51,13 @@ def test_the_state_machine_imports_only_functions_with_exact_results():
     assert [line for line in imports if not ALLOWED.fullmatch(line.split()[-1])] == []
 
 
-@pytest.mark.manual
+@pytest.mark.full
 def test_a_node_with_another_glibc_computes_the_same_data(new_cluster):
-    how = "set OTHER_GLIBC to the directory of ld-linux*, libc.so.6 and libm.so.6 of a newer glibc (dpkg -x libc6*.deb)"
-    other = Path(os.environ.get("OTHER_GLIBC") or pytest.fail(how)).resolve()
+    loader = installed("glibc/*/sysroot/lib64/ld-linux*")
+    other = loader.parent.resolve()
+    assert run(loader, "--version").stdout.split("version ")[1][:4] != platform.libc_ver()[1], "this machine has the same glibc"
     cluster = new_cluster()
-    cluster[3].wrapper = [next(other.glob("ld-linux*"), None) or pytest.fail(how), "--library-path", other]
+    cluster[3].wrapper = [loader, "--library-path", other]
     cluster.start()
     assert str(other / "libm") in Path(f"/proc/{cluster[3].pid}/maps").read_text()
     for node in cluster:

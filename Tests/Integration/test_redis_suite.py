@@ -1,7 +1,6 @@
-"""Redis 7.2's own test suite has only known failures. docs/internals/redis-suite.md says how to run it, and what it needs.
+"""Redis 8.0's own test suite has only known failures. docs/internals/redis-suite.md describes the runs.
 
-REDIS_SOURCES is the directory of Redis's sources, which are copied and never changed. REDIS_UNITS selects units, such as
-unit/type/hash.
+REDIS_UNITS selects units, such as unit/type/hash.
 """
 
 import collections
@@ -15,15 +14,21 @@ import socket
 from pathlib import Path
 
 import pytest
-from harness import Ports, Process, require, run, shard_of, until
+from harness import Ports, Process, installed, require, shard_of, until
 
-pytestmark = pytest.mark.manual
+pytestmark = pytest.mark.full
 
 # Of three shards, this one owns neither pub/sub and settings (shard 0) nor the suite's usual hash tag (shard 2).
 CLIENTS_SHARD = 1
-# These tests hang instead of failing, which would end the whole run. docs/internals/redis-suite.md says why.
-HANGING_TESTS = ["Connecting as a replica", "CLIENT LIST"]
-# With shards, these would hang too, or stop midway and leave state that fails the tests after them. The same page says why.
+# These tests would hang, or stop midway and leave state that fails the tests after them. docs/internals/redis-suite.md says why.
+SKIPPED_TESTS = [
+    "Connecting as a replica",
+    "CLIENT LIST",
+    "MONITOR supports redacting command arguments",
+    "Keyspace notifications: hash events test (listpackex)",
+    "Keyspace notifications: hash events test (hashtable)",
+]
+# With shards, these would do so too.
 SHARDED_SKIPPED_TESTS = [
     "MONITOR correctly handles multi-exec cases",
     "Blocking XREADGROUP for stream key that has clients blocked on list",
@@ -33,6 +38,8 @@ SHARDED_SKIPPED_TESTS = [
     "just EXEC and script timeout",
     "Consistent eval error reporting",
 ]
+# Every test of this unit reads a section of INFO that Coracle lacks.
+SKIPPED_UNIT = "unit/info-keysizes"
 TRACKING_UNIT = "unit/tracking"
 # The tracking tests share their connections, so one extra invalidation would fail all later tests. This discards what a test has left unread.
 SEPARATE_TRACKING_TESTS = """
@@ -86,28 +93,11 @@ def expected_failures(name):
 @pytest.fixture
 def suite(tmp_path):
     """A copy of the suite, with the tools that it runs."""
-    source = Path(
-        os.environ.get("REDIS_SOURCES")
-        or pytest.fail("set REDIS_SOURCES to the sources of Redis 7.2")
-    ).resolve()
-    assert 'REDIS_VERSION "7.2.' in (source / "src/version.h").read_text(), (
-        f"{source} is not Redis 7.2"
-    )
-    require("tclsh", "install tcl")
+    source = installed("sources/redis")
+    require("tclsh")
     shutil.copytree(source / "tests", tmp_path / "tests")
     shutil.copy(source / "runtest", tmp_path)
-    (tmp_path / "src").mkdir()
-    for name in ("redis-cli", "redis-benchmark"):
-        tool = shutil.which(name, path=source / "src") or require(
-            name, f"run make in {source}"
-        )
-        version = tuple(
-            map(int, re.search(r"(\d+)\.(\d+)", run(tool, "--version").stdout).groups())
-        )
-        assert version >= (7, 2), (
-            f"the suite needs {name} 7.2 or newer; run make in {source}"
-        )
-        (tmp_path / "src" / name).symlink_to(tool)
+    (tmp_path / "src").symlink_to(installed("redis/bin"))
     return tmp_path
 
 
@@ -178,9 +168,11 @@ def running(suite, node, *options, units=(), **environment):
         "-slow",
         "--timeout",
         600,
+        "--skipunit",
+        SKIPPED_UNIT,
         *options,
     ]
-    words += [word for test in HANGING_TESTS for word in ("--skiptest", test)]
+    words += [word for test in SKIPPED_TESTS for word in ("--skiptest", test)]
     words += [
         word
         for unit in os.environ.get("REDIS_UNITS", "").split() or units

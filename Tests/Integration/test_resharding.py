@@ -171,7 +171,7 @@ def test_tools_work_during_and_after_resharding(released_cluster, rounds, seed, 
     scenario.check_contents(scenario.cluster)
 
 
-@pytest.mark.manual
+@pytest.mark.full
 def test_single_node_grows_to_sixteen_shards_and_shrinks(new_cluster, rounds, seed):
     cluster = new_cluster(nodes=1, spare=15, segment_bytes="1mb").up()
     dataset.fill(cluster)

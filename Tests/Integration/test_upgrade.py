@@ -205,7 +205,7 @@ def contents(node):
         return {key: connection.ask_all([[*question, key] for question in questions]) for key in connection.ask("KEYS", "*")}
 
 
-@pytest.mark.manual
+@pytest.mark.full
 @pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2", "303c14ab"])
 def test_old_log_replays_to_the_same_data(new_cluster, tmp_path, rounds, seed, release):
     """Today's kvd opens an old node's data twice: before SAVE it must replay the log, and after SAVE it loads the old result."""
