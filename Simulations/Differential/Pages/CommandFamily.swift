@@ -319,13 +319,10 @@ package struct CommandFamily: Sendable {
                 """,
             notes: [
                 "**KV.ONCE** makes a write safe to retry. After MULTI, `KV.ONCE id EXEC` executes the whole transaction at most once. The cluster",
-                "remembers IDs for a [limited time](../limits.md). See [Retries](../../guides/retries.md).", "",
-                "**KV.SUBSCRIBE** resumes a subscription. Each message of a channel has an *offset*: 1, 2, 3 and so on. The fourth element of the",
-                "reply is the offset of the first message that you will receive. Messages have the same format as with SUBSCRIBE and don't include",
-                "their offset, so count them. After a disconnect, pass `FROM` the offset after the last message that you processed, and no message",
-                "is missed or repeated. `FROM 0` starts at the oldest retained message. If some messages are no longer retained, a message on the",
-                "channel `__kv__:gap` arrives first: `17 news` means that the next message on `news` has offset 17. See",
-                "[Subscriptions](../../guides/subscriptions.md).", "",
+                "remembers IDs for a [limited time](../../guides/retries.md#how-long-ids-are-remembered). See [Retries](../../guides/retries.md).",
+                "",
+                "**KV.SUBSCRIBE** resumes a subscription from a message's offset. See [Subscriptions](../../guides/subscriptions.md).",
+                "",
                 "**CL.THROTTLE** is described in [its own reference](../throttle.md).",
             ]),
     ]

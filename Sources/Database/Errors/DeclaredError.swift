@@ -150,7 +150,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "the replies of a command across shards ...; the command was executed...", executed: .yes,
                 cause: "Below cluster version 6, the replies of the shards together exceed "
-                    + "[`cross-shard-max-bytes`](../guides/cross-shard-commands.md#limits).",
+                    + "[`cross-shard-max-bytes`](across-shards.md#limits).",
                 advice: "Don't retry. Use fewer keys next time.")
         case .scriptRolledBack:
             Facts(
@@ -195,7 +195,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .crossSlot:
             Facts(
                 .crossSlot, executed: .no,
-                cause: "The command involves several shards and [exceeds a limit](../guides/cross-shard-commands.md#limits) "
+                cause: "The command involves several shards and [exceeds a limit](across-shards.md#limits) "
                     + "or is not supported there.",
                 advice: "Give the keys the same hash tag. Send a change of settings outside MULTI and KV.ONCE.")
         case .execAbort:
