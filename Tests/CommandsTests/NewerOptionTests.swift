@@ -10,7 +10,7 @@ import Testing
     private static let hash = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
     private static let options: [(command: String, before: String, after: String)] = [
-        ("INCREX n", "-ERR unknown command 'INCREX'…", "*2|:1|:1"),
+        ("INCREX n", "-ERR this command can be used when all nodes run a release that has it…", "*2|:1|:1"),
         ("EVAL return(redis.pcall('INCREX','n')) 0", "-ERR Unknown Redis command called from script…", "*2|:2|:1"),
         ("HEXPIRE h 9 FIELDS 1 f NX", "-ERR The `numfields` parameter must match the number of arguments", "*1|:1"),
         ("HEXPIRE h 5 XX LT FIELDS 1 f", "-ERR Mandatory argument FIELDS is missing or not at the right position", "*1|:1"),
