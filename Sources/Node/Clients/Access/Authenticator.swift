@@ -10,6 +10,8 @@ import RESP
 /// no password and becomes the user `default`.
 final class Authenticator: NodeComponent {
     private static let retryInterval: Nanoseconds = .milliseconds(50)
+    /// A node that fails at the first election keeps a new cluster at version 1, so `awaitsNewCluster` needs a limit.
+    private static let newClusterWaitMax: Nanoseconds = .milliseconds(1000)
     private static let wrongPassword: String = "WRONGPASS invalid username-password pair or user is disabled."
 
     private let context: NodeContext
@@ -96,7 +98,8 @@ final class Authenticator: NodeComponent {
     /// The read index of these connections is applied, or could not be obtained.
     func readIndexResolved(for ids: [ConnectionID], isConfirmed: Bool, by confirmation: ReadQueue.Confirmation? = nil) {
         for id in ids {
-            guard let connection = clients[id], let requestedThrough = connection.login.requestedThrough.take(), isConfirmed
+            guard let connection = clients[id], let requestedThrough = connection.login.requestedThrough.take(), isConfirmed,
+                !awaitsNewCluster(connection)
             else { continue }
             connection.login.confirmed = requestedThrough
             // A connection that is not logged in has no earlier requests, which its reads would have to follow.
@@ -105,6 +108,15 @@ final class Authenticator: NodeComponent {
             if connection.login.isWaiting { clients.resume(id) }
             connection.login.isWaiting = false
         }
+    }
+
+    /// Whether a new cluster's version or first memory budget is still on its way. Until then, new commands would be refused, and
+    /// nothing would stop a command that exhausts the memory of every node.
+    private func awaitsNewCluster(_ connection: ClientConnection) -> Bool {
+        guard replica.changes == 0 else { return false }
+        let lacksBudget: Bool = context.account.limitBytes != MemoryAccount.unlimited && replica.budget.nodeLimitBytes == 0
+        return (replica.clusterVersion == .first || lacksBudget)
+            && context.now.instant - connection.login.command.seenAt < Authenticator.newClusterWaitMax
     }
 
     /// Call when a command exceeds the parser's limits for unauthenticated clients. Returns true if stale users may be the cause;

@@ -1,0 +1,43 @@
+import Base
+import Testing
+
+@testable import Node
+@testable import TestSupport
+
+/// Clients that connect while a new cluster starts (docs/internals/access.md).
+@Suite struct NewClusterLoginTests {
+    private func start(nodes: UInt32) throws -> MiniCluster {
+        let cluster = try MiniCluster(nodes)
+        cluster.confirmsLogins = true
+        for machine in cluster.machines {
+            var sample = MemorySample()
+            sample.privateFreeBytes = 64 << 20
+            machine.node?.handle(.memory(sample), now: cluster.now, into: &machine.effects)
+        }
+        return cluster
+    }
+
+    @Test(arguments: [1, 3] as [UInt32]) func theFirstCommandsHaveTheVersionAndTheMemoryLimit(nodes: UInt32) throws {
+        let cluster = try start(nodes: nodes)
+        let clients = cluster.machines.map { cluster.connect($0) }
+        for (client, machine) in zip(clients, cluster.machines) {
+            cluster.send("SETBIT bits 800000000 1\r\nJSON.SET doc $ 1\r\n", client, machine)
+        }
+        #expect(cluster.elect() >= 0)
+        cluster.run(milliseconds: 200)
+        for (client, machine) in zip(clients, cluster.machines) {
+            let replies = cluster.take(client, machine)
+            #expect(replies.hasPrefix("-OOM node ") && replies.hasSuffix("\r\n+OK\r\n"), "\(replies)")
+        }
+    }
+
+    @Test func aNodeThatFailsBeforeTheVersionIsRaisedDelaysLoginsOnlyBriefly() throws {
+        let cluster = try start(nodes: 3)
+        cluster.run(milliseconds: 100)
+        cluster.crash(2)
+        let leader = cluster.machines[cluster.elect()]
+        expectEqual(cluster.ask("SET k 1", leader, milliseconds: 1_200), "+OK\r\n")
+        expectEqual(leader.node?.machine.clusterVersion, .first)
+        expectEqual(cluster.ask("SET k 2", leader), "+OK\r\n")
+    }
+}
