@@ -87,6 +87,10 @@ final class ClientConnections: Component {
         }
         keyWorkload.end(unanswered, as: .unknown)
         client.link?.unansweredOperations = unanswered
+        // At a memory or disk limit, a push can be refused and the pop after it executed.
+        if let link = client.link, !options.evictionPolicies.isEmpty || world.hasHadFullDisk {
+            keyWorkload.noteUnseenRefusals(on: link)
+        }
         client.link = nil
         client.epoch += 1
     }

@@ -23,7 +23,7 @@ package struct Operation: Sendable {
     /// The position of the reply, once there is one.
     package var returned: UInt64?
     package var outcome = Outcome.pending
-    /// For an unknown outcome: its node was refusing commands, so a later one of the pipeline may have run without it.
+    /// For an unknown outcome: its node may have refused it, so a later one of the pipeline may have run without it.
     package var mayBeRefused: Bool = false
     /// When it was sent and answered, in simulated time. Used in error messages.
     package var sentAt = Instant(nanoseconds: 0)

@@ -85,7 +85,8 @@ final class NodeConditions: Component {
             node.isRaftResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
         if node.isDiverged { distrustedAt = applied }
         let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
-        leaderlessSince = hasLeader ? nil : leaderlessSince ?? now
+        // A leader that comes and goes while the node waits for its disk has served nobody, so the outage continues.
+        if !hasLeader { leaderlessSince = leaderlessSince ?? now } else if node.isActive { leaderlessSince = nil }
         if !node.isActive || wasInactive { inactiveAt = now }
         wasInactive = !node.isActive
         suspendedSince = node.machine.isSuspended ? suspendedSince ?? now : nil
