@@ -83,6 +83,8 @@ final class Machine {
     var logLines: [String] = []
     /// The logged addresses of the subscribers that were closed because the node learned of a move too late.
     var laggingSubscribers: [Substring] = []
+    /// When it notices the links that a peer's power loss has left half-open for longer than `absenceTimeout`.
+    var longHalfOpenLinkEnds: [Instant] = []
     var whiteBox = WhiteBoxState()
     /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)

@@ -222,6 +222,9 @@ final class SimulatedNetwork: Component {
                 link.pipes[side].cut(after: world.faultRandom.index(below: link.pipes[side].undelivered + 1))
                 let after = random.exponential(mean: .milliseconds(150))
                 link.pipes[side].end(due: time + after)
+                if let other = link.machines[1 - side], after > options.node.absenceTimeout {
+                    machines[other].longHalfOpenLinkEnds.append(time + after)
+                }
                 scheduleArrival(link, side: side)
             } else {
                 endStream(link, from: side, loses: random.chance(1, in: 4))

@@ -96,7 +96,8 @@ final class ChannelApplication: Application {
     override func takePush(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
         guard let words = reply.texts, words.count == 3, words[0] == "message" || words[0] == "smessage" else { return false }
         note("client \(client.index) gets \(reply)")
-        if words[1] == "__kv__:gap", mayResumeAfterGap(client, words[2]) || mayHaveLagged(client, words[2]) { return true }
+        // A lag can also precede the first message. Unlike a resumption, it loses messages from after the subscription.
+        if words[1] == "__kv__:gap", mayHaveLagged(client, words[2]) || mayResumeAfterGap(client, words[2]) { return true }
         guard let place = subscriptions.lastIndex(where: { $0.link === client.link && $0.channel == words[1] }) else {
             throw Violation(.channel, "client \(client.index) gets \(reply) without a subscription")
         }
@@ -115,9 +116,10 @@ final class ChannelApplication: Application {
         if !options.movesSlots || !last.channel.hasPrefix("local") {
             return (last.received.isEmpty || mayReplayLate(place)) && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
         }
+        guard last.received.allSatisfy({ numbers[$0] ?? 0 < last.since }) else { return mayReplayLate(place) }
         subscriptions[place].isInterrupted = true
         subscriptions.append(Subscription(channel: last.channel, link: last.link, since: last.since, lag: last.lag))
-        return last.received.allSatisfy { numbers[$0] ?? 0 < last.since }
+        return true
     }
 
     /// If the node of a named client's previous subscription has crashed, its departure may be logged after the new subscription.

@@ -127,6 +127,8 @@ final class ShardedWorkload: Component {
     func checkClose(of link: Link, by machine: Machine) throws(Violation) {
         guard options.availabilityCheck == .failovers, !machine.isStopping, !link.hasQuit else { return }
         if options.movesSlots && machine.laggingSubscribers.contains("client:\(link.number):") { return }
+        // A restarted leader has declared this node absent, and has put back the elements of its blocked clients.
+        if machine.longHalfOpenLinkEnds.contains(where: { $0 <= time && time < $0 + .milliseconds(20) }) { return }
         throw Violation(.availability, "only leaders fail, but node \(machine.id) closes connection \(link.number)")
     }
 
