@@ -65,8 +65,9 @@ package final class DriverStatistics {
     package var residentBytes = 0
     /// The machine's total RAM.
     package var systemMemoryBytes = 0
-    package var userCPUMicroseconds: UInt64 = 0
-    package var systemCPUMicroseconds: UInt64 = 0
+
+    /// Reads the process's CPU time. Clients subtract two readings, so a periodic sample would be too old.
+    package var cpuMicroseconds: () -> (user: UInt64, system: UInt64) = { (0, 0) }
 
     package init() {}
 }

@@ -23,15 +23,18 @@ package enum ProcessInformation {
         return "\(text(name.sysname)) \(text(name.release)) \(text(name.machine))"
     }
 
-    /// Updates memory use and CPU time. This takes a few system calls, so it runs about once a second.
+    /// Updates memory use. This takes a few system calls, so it runs about once a second.
     package static func update(_ statistics: DriverStatistics) {
         let page = sysconf(Int32(_SC_PAGESIZE))
         statistics.systemMemoryBytes = sysconf(Int32(_SC_PHYS_PAGES)) * page
         statistics.residentBytes = residentPages() * page
-        var usage = rusage()
-        if coracle_getrusage_self(&usage) != 0 { return }
-        statistics.userCPUMicroseconds = UInt64(usage.ru_utime.tv_sec) * 1_000_000 + UInt64(usage.ru_utime.tv_usec)
-        statistics.systemCPUMicroseconds = UInt64(usage.ru_stime.tv_sec) * 1_000_000 + UInt64(usage.ru_stime.tv_usec)
+    }
+
+    package static func cpuMicroseconds() -> (user: UInt64, system: UInt64) {
+        var usage: rusage = rusage()
+        if coracle_getrusage_self(&usage) != 0 { return (0, 0) }
+        func microseconds(_ time: timeval) -> UInt64 { UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_usec) }
+        return (microseconds(usage.ru_utime), microseconds(usage.ru_stime))
     }
 
     /// The second number of /proc/self/statm (proc(5)); 0 if there is no such file.

@@ -118,6 +118,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         self.signals = signals
         self.logger = logger
         self.statistics = statistics
+        statistics.cpuMicroseconds = ProcessInformation.cpuMicroseconds
         self.effects = effects
         dialler = Dialler(addresses: options.peers)
         now = SystemClock.now()

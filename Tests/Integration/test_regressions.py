@@ -123,3 +123,14 @@ def test_throttle_applies_a_raised_rate_at_once(client):
         client.execute_command("CL.THROTTLE", "plan", 15, 10, 60)
     is_limited, _, _, retry_seconds, _ = client.execute_command("CL.THROTTLE", "plan", 15, 1000, 60)
     assert not is_limited or retry_seconds <= 1
+
+
+def test_cpu_time_is_current(client):
+    def cpu_seconds():
+        info = client.info("cpu")
+        return info["used_cpu_user"] + info["used_cpu_sys"]
+
+    for _ in range(3):
+        before = cpu_seconds()
+        client.eval("for i = 1, 100000 do end", 0)
+        assert cpu_seconds() > before

@@ -74,7 +74,8 @@ import Testing
         ProcessInformation.update(statistics)
         #expect(statistics.residentBytes > 1 << 20)
         #expect(statistics.systemMemoryBytes > statistics.residentBytes)
-        #expect(statistics.userCPUMicroseconds + statistics.systemCPUMicroseconds > 0)
+        let (user, system) = ProcessInformation.cpuMicroseconds()
+        #expect(user + system > 0)
         #expect(ProcessInformation.executable.hasPrefix("/"))
         #expect(ProcessInformation.operatingSystem.hasPrefix("Linux "))
     }

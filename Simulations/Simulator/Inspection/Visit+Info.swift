@@ -20,7 +20,8 @@ extension Visit {
         // The simulator is the driver, so it supplies the driver's numbers.
         let driver: DriverStatistics = node.driverStatistics
         driver.residentBytes = Int(random.next(below: 1 << random.number(in: 8...42)))
-        driver.userCPUMicroseconds += random.next(below: 2_000_000)
+        let userMicroseconds: UInt64 = driver.cpuMicroseconds().user + random.next(below: 2_000_000)
+        driver.cpuMicroseconds = { (userMicroseconds, 0) }
         driver.diskWriteTime = DurationHistogram()
         let writes: [Int] = (0...random.index(below: 200)).map { _ in Int(random.next(below: 1 << random.number(in: 12...35))) }
         for write in writes { driver.diskWriteTime.record(Nanoseconds(UInt64(write))) }
@@ -240,7 +241,7 @@ extension Visit {
                 "used_memory_rss": resident, "disk_write_p50_usec": percentile(50), "disk_write_p99_usec": percentile(99),
                 "disk_write_max_usec": (writes.last ?? 0) / 1000,
             ])
-        expect("used_cpu_user in µs", "\(info.digits("used_cpu_user"))", Int(node.driverStatistics.userCPUMicroseconds))
+        expect("used_cpu_user in µs", "\(info.digits("used_cpu_user"))", Int(node.driverStatistics.cpuMicroseconds().user))
         let unit: Int = (Int.bitWidth - 1 - max(resident, 1).leadingZeroBitCount) / 10
         let hundredths: Int = (resident * 100) >> (10 * unit)
         let human: String = "\(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10)" + ["", "K", "M", "G", "T"][unit]

@@ -175,7 +175,8 @@ import Testing
             master_replid2:\(String(repeating: "0", count: 40)) links_by_secret:0 node_memory_limit_bytes:0 rdb_last_bgsave_status:ok
             """)
         (driver.isDiskDirect, driver.certificateExpiry) = (true, WallTime(microseconds: 2_000_000_000_000_000))
-        (driver.systemCPUMicroseconds, driver.userCPUMicroseconds, driver.systemMemoryBytes) = (7, 12_345_678, 3 << 29)
+        driver.cpuMicroseconds = { (user: 12_345_678, system: 7) }
+        driver.systemMemoryBytes = 3 << 29
         for (node, proof): (UInt32, PeerProof) in [(1, .secret), (3, .secret)] {
             bench.link(to: node).authenticatedPeer = (NodeID(node), proof)
         }

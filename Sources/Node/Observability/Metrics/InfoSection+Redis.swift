@@ -234,10 +234,10 @@ extension InfoSection {
         name: "cpu",
         metrics: [
             .number("used_cpu_sys", .counter, "System CPU time, in seconds.") {
-                .decimal($0.driver.systemCPUMicroseconds, digits: 6)
+                .decimal($0.driver.cpuMicroseconds().system, digits: 6)
             },
             .number("used_cpu_user", .counter, "User CPU time, in seconds.") {
-                .decimal($0.driver.userCPUMicroseconds, digits: 6)
+                .decimal($0.driver.cpuMicroseconds().user, digits: 6)
             },
         ])
 

@@ -32,8 +32,7 @@ final class HotKeySession {
 
         init(_ context: NodeContext) {
             now = context.now
-            userMicroseconds = context.driverStatistics.userCPUMicroseconds
-            systemMicroseconds = context.driverStatistics.systemCPUMicroseconds
+            (userMicroseconds, systemMicroseconds) = context.driverStatistics.cpuMicroseconds()
         }
     }
 
