@@ -106,10 +106,10 @@ def adapt_tracking_tests(suite):
     shared, separator, rest = path.read_text().rpartition("\nstart_server")
     shared, count = re.subn(r"(?m)^( +)test ", r"\1separate_test ", shared)
     assert count and "r FLUSHALL\n" in shared, f"{path} has changed"
-    # A follower may apply the flush after its reply, when the next test has turned tracking on.
+    # A follower may apply the flush after its reply, when the next test has turned tracking on. A read waits for it.
     path.write_text(
         SEPARATE_TRACKING_TESTS
-        + shared.replace("r FLUSHALL\n", "r FLUSHALL; after 50\n")
+        + shared.replace("r FLUSHALL\n", "r FLUSHALL; r DBSIZE\n")
         + separator
         + rest
     )
