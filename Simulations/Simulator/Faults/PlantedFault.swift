@@ -175,8 +175,8 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .trimTooFar, .unsyncedStateFiles: [.recovery]
         // DEBUG RELOAD may detect it first.
         case .trustUnread: [.recovery, .cut, .stateDigest]
-        // Later replies are mistaken for the ones that never arrive.
-        case .keepUnknown: [.liveness, .reply, .linearizability, .exactlyOnce, .expiry]
+        // Later replies are mistaken for the ones that never arrive, or the node keeps the connection after its client has left.
+        case .keepUnknown: [.liveness, .reply, .linearizability, .exactlyOnce, .expiry, .convergence]
         case .restoreWithoutTail, .restoreLowestCommit, .restoreOldRuns: [.restoration]
         case .forgetWaiters: [.liveness, .stateDigest, .model]
         case .serveTwice, .serveLast: [.model, .exactlyOnce, .convergence, .stateDigest]
