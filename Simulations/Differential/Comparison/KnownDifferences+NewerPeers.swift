@@ -17,6 +17,9 @@ extension KnownDifference {
             $0.ours.text == "ERR index out of range".word && $0.theirs.text == "OK".word
                 && ($0.step.words[2].withView { parseInteger($0) } ?? 0).magnitude > Int32.max
         },
+        KnownDifference("lrem-lowest-count", ["lrem"], peers: [.redis, .valkey], endsSequence: true) {
+            $0.theirs.text.starts(with: "ERR value is out of range".word) && $0.step.words[2] == "\(Int64.min)".word
+        },
         KnownDifference("xinfo-newer-fields", ["xinfo|stream"], peers: [.redis]) {
             let theirs = StreamTimes.without($0.theirs, newerStreamFields)
             return theirs != $0.theirs && hasOnlyDefaults($0.theirs) && StreamTimes.differOnlyInProgress($0.ours, theirs)
@@ -29,6 +32,14 @@ extension KnownDifference {
         },
         KnownDifference("bitcount-without-end", ["bitcount"], peers: [.valkey]) {
             $0.step.words.count == 3 && $0.ours.text == "ERR syntax error".word
+        },
+        KnownDifference(
+            "negative-limit-offset",
+            ["zrange", "zrangestore", "zrangebyscore", "zrevrangebyscore", "zrangebylex", "zrevrangebylex"], peers: [.valkey],
+            endsSequence: true
+        ) {
+            hasNegativeOffset($0.step) && !$0.ours.isError && !$0.theirs.isError && $0.ours.elements.isEmpty
+                && $0.ours.integer ?? 0 == 0
         },
         KnownDifference("scan-unknown-type", ["scan"], peers: [.valkey]) {
             $0.theirs.text.starts(with: "ERR unknown type name".word)
@@ -69,6 +80,10 @@ extension KnownDifference {
     private static func isReversedNegativeRange(_ step: Step) -> Bool {
         let bounds: [Int64] = step.words.dropFirst(2).prefix(2).compactMap { $0.withView { parseInteger($0) } }
         return step.name == "bitcount" && bounds.count == 2 && bounds[0] < 0 && bounds[1] < bounds[0]
+    }
+
+    private static func hasNegativeOffset(_ step: Step) -> Bool {
+        zip(step.words, step.words.dropFirst()).contains { $0.lowercasedText == "limit" && $1.first == UInt8(ascii: "-") }
     }
 
     private static func isAboutFloat(_ error: Word) -> Bool {
