@@ -14,7 +14,6 @@ import re
 import resource
 import sys
 import tempfile
-import time
 from pathlib import Path
 
 from harness import Cluster, ReplyError, until
@@ -35,7 +34,7 @@ class CountedNode:
 
     def __init__(self, node, work):
         self.node, self.work, self.clients = node, work, []
-        # kvd calls getrusage once a second, which makes callgrind write out and reset its counters.
+        # kvd calls getrusage for INFO cpu, which makes callgrind write out and reset its counters.
         node.wrapper = ["valgrind", "-q", "--tool=callgrind", "--dump-before=getrusage", f"--callgrind-out-file={work}/counts"]
         node.cluster.start()
         self.admin = self.connect()
@@ -66,15 +65,10 @@ class CountedNode:
 
     def instructions(self):
         """The instructions since the last call."""
-        before = len(glob.glob(f"{self.work}/counts.*"))
-        for _ in range(300):
-            time.sleep(0.1)
-            paths = glob.glob(f"{self.work}/counts.*")
-            # The node answers only when it has finished writing these files.
-            self.admin.ask("PING")
-            if len(paths) > before:
-                break
-        else:
+        # The node answers only when it has finished writing the files.
+        self.admin.info("cpu")
+        paths = glob.glob(f"{self.work}/counts.*")
+        if not paths:
             sys.exit("nothing was counted: kvd did not call getrusage")
         total = 0
         for path in paths:
