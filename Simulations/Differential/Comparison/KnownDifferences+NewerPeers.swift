@@ -11,6 +11,8 @@ extension KnownDifference {
         KnownDifference("bit-range-validation", ["bitcount", "bitpos"], peers: [.redis, .valkey]) {
             guard $0.theirs.isValidationError else { return false }
             if $0.ours.isError { return $0.ours.isWrongType || $0.ours.isValidationError }
+            // In a transaction, no query has shown whether the key exists. These are the replies for an absent one.
+            if $0.before == nil { return $0.ours.integer == 0 || $0.ours.integer == -1 }
             return $0.before?.text == "none".word || $0.ours.integer == 0 && isReversedNegativeRange($0.step)
         },
         KnownDifference("lset-index-overflow", ["lset"], peers: [.redis, .valkey], endsSequence: true) {
@@ -23,6 +25,15 @@ extension KnownDifference {
         KnownDifference("xinfo-newer-fields", ["xinfo|stream"], peers: [.redis]) {
             let theirs = StreamTimes.without($0.theirs, newerStreamFields)
             return theirs != $0.theirs && hasOnlyDefaults($0.theirs) && StreamTimes.differOnlyInProgress($0.ours, theirs)
+        },
+        KnownDifference("unknown-command-text", [], peers: [.redis]) {
+            // A transaction has the error among the replies to its queued commands.
+            let (ours, theirs): ([ReplyNode], [ReplyNode]) =
+                $0.step.isTransaction ? ($0.ours.elements, $0.theirs.elements) : ([$0.ours], [$0.theirs])
+            return ours != theirs && ours.count == theirs.count
+                && zip(ours, theirs).allSatisfy {
+                    $0 == $1 || $0.isError && $0.text == $1.text + ", with args beginning with: ".word
+                }
         },
         KnownDifference("xread-plus-text", ["xread"], peers: [.redis]) {
             $0.ours.text.starts(with: "ERR Unbalanced 'xread'".word) && $0.theirs.text.starts(with: "ERR Unbalanced 'xread'".word)
