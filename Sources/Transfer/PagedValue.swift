@@ -19,7 +19,7 @@ struct PagedValue {
     /// The elements so far in the RDB format, and their number.
     private let body: RDBWriter = RDBWriter(ByteBuffer())
     private var count: Int = 0
-    private var lostIdempotentIDs: Int = 0
+    private var lacksIdempotentIDs: Bool = false
 
     /// Whether Coracle has refused a read because of its size.
     static func isTooLarge(_ reply: Reply) -> Bool {
@@ -30,7 +30,7 @@ struct PagedValue {
     /// The equivalent of the key's DUMP payload; nil if there is no such key.
     ///
     /// - Parameters:
-    ///   - warn: is told what the payload lacks.
+    ///   - warn: called with a warning if the payload is incomplete.
     ///   - send: executes a command in the key's database, with RESP2.
     static func payload(
         of key: [UInt8], on server: String, warn: (String) -> Void, send: @escaping ([[UInt8]]) throws(MirrorError) -> Reply
@@ -38,7 +38,7 @@ struct PagedValue {
         var value: PagedValue = PagedValue(key: key, server: server, send: send)
         let payload: ByteBuffer = ByteBuffer()
         if try value.read(into: RDBWriter(payload)) == nil { return nil }
-        if value.lostIdempotentIDs > 0 {
+        if value.lacksIdempotentIDs {
             warn(
                 "stream \(ReplyText.quoted(Array(key.prefix(200)))) is too large for DUMP, so its copy lacks the idempotent ids: "
                     + "a repeated XADD adds a second entry there")
@@ -252,7 +252,7 @@ struct PagedValue {
             maxDeletedID: try id(info.value(named: "max-deleted-entry-id")))
         for group in info.value(named: "groups")?.elements ?? [] { try add(group, to: stream) }
         // No command returns the idempotent ids themselves.
-        lostIdempotentIDs = info.number(named: "iids-tracked") ?? 0
+        lacksIdempotentIDs = info.number(named: "iids-tracked") ?? 0 > 0
         if let seconds = info.number(named: "idmp-duration"), let idsMax = info.number(named: "idmp-maxsize"),
             let summary = StreamProducers.Summary(seconds: UInt64(clamping: seconds), idsMax: UInt64(clamping: idsMax))
         {
