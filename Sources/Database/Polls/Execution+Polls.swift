@@ -89,7 +89,8 @@ extension Execution {
     @inline(never)
     private func teachPredictor(hasChanged: Bool) {
         guard item.kind == .command, !isOnceRunning, deliveries.isLocal(item.client) else { return }
-        polls.predictor.noteScript(arguments, hasChanged: hasChanged)
+        let key: PollPredictor.Key = PollPredictor.Key(script: arguments)
+        if hasChanged { polls.predictor.noteChanged(key) } else { polls.predictor.noteUnchanged(key) }
     }
 }
 

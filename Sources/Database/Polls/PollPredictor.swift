@@ -7,19 +7,37 @@ import RESP
 /// number of unchanged runs that the next attempt needs. All connections of a node share it, which suits connection pools.
 package final class PollPredictor {
     /// Identifies a command together with its database and first key.
+    ///
+    /// A script has two slots. The one for all its calls finds a script that only reads, whatever its keys. The one for its first
+    /// key or argument finds a limiter that refuses one user and admits the others.
     package struct Key {
         /// Never 0, which marks an unused slot.
         fileprivate let hash: UInt32
-
-        fileprivate init(_ hash: UInt64) { self.hash = UInt32(truncatingIfNeeded: hash) | 1 << 31 }
+        /// For a script, the slot of this call; otherwise 0.
+        fileprivate let call: UInt32
 
         /// - Parameter command: nil for a `TransactionItem`, whose first command stands for it.
         package init(_ command: Command?, _ arguments: Arguments, database: Int) {
+            if command?.runsScript == true {
+                self.init(script: arguments.views)
+                return
+            }
             var index: Int = 1
             if let command, arguments.count > 2, command.placement != .firstKey {
                 index = command.routingKeys(in: arguments).first ?? 1
             }
-            self.init(Base.hash(arguments[index], seed: UInt64((command?.index ?? 0) << 4 | database)))
+            self.init(hash: Key.hash(arguments[index], seed: UInt64((command?.index ?? 0) << 4 | database)), call: 0)
+        }
+
+        init(script arguments: Arguments.Views) {
+            let script: UInt32 = Key.hash(arguments[1], seed: .max)
+            self.init(hash: script, call: Key.hash(arguments.count > 3 ? arguments[3] : .empty, seed: UInt64(script)))
+        }
+
+        private init(hash: UInt32, call: UInt32) { (self.hash, self.call) = (hash, call) }
+
+        private static func hash(_ bytes: ByteView, seed: UInt64) -> UInt32 {
+            UInt32(truncatingIfNeeded: Base.hash(bytes, seed: seed)) | 1 << 31
         }
     }
 
@@ -60,31 +78,47 @@ package final class PollPredictor {
 
     package init() {}
 
-    /// Nil if the key has no slot.
-    private func place(of key: Key) -> Int? {
-        let place: Int = Int(key.hash) & (PollPredictor.slotCount - 1)
-        return place < slots.count && slots[place].hash == key.hash ? place : nil
+    /// Nil if the hash has no slot.
+    private func place(of hash: UInt32) -> Int? {
+        let place: Int = Int(hash) & (PollPredictor.slotCount - 1)
+        return hash != 0 && place < slots.count && slots[place].hash == hash ? place : nil
     }
 
     package func expectsNoChange(_ key: Key) -> Bool {
-        place(of: key).map { slots[$0].expectsNoChange } ?? false
+        guard let place = place(of: key.hash) else { return false }
+        return slots[place].expectsNoChange || self.place(of: key.call).map { slots[$0].expectsNoChange } == true
     }
 
     /// The command goes through the log, although it changes nothing.
     package func noteUnchanged(_ key: Key) {
         if slots.isEmpty { slots = [Slot](repeating: Slot(), count: PollPredictor.slotCount) }
-        let place: Int = Int(key.hash) & (PollPredictor.slotCount - 1)
-        if slots[place].hash != key.hash { slots[place] = Slot(hash: key.hash) }
+        if key.call != 0 {
+            knowsScripts = true
+            extendStreak(of: key.call)
+        }
+        extendStreak(of: key.hash)
+    }
+
+    private func extendStreak(of hash: UInt32) {
+        let place: Int = Int(hash) & (PollPredictor.slotCount - 1)
+        if slots[place].hash != hash { slots[place] = Slot(hash: hash) }
         slots[place].extendStreak()
     }
 
     package func noteChanged(_ key: Key) {
-        if let place = place(of: key), slots[place].streak > 0 { slots[place].endStreak() }
+        guard let first = place(of: key.hash) else { return }
+        if slots[first].streak > 0 { slots[first].endStreak() }
+        if let call = place(of: key.call), slots[call].streak > 0 { slots[call].endStreak() }
     }
 
     /// A poll was answered, or has missed and goes through the log.
     package func notePoll(_ key: Key, isHit: Bool) {
-        guard let place = place(of: key) else { return }
+        // Of a script's slots, only one that has made the prediction answers for it.
+        if let place = place(of: key.hash), key.call == 0 || slots[place].expectsNoChange { notePoll(at: place, isHit: isHit) }
+        if let place = place(of: key.call), slots[place].expectsNoChange { notePoll(at: place, isHit: isHit) }
+    }
+
+    private func notePoll(at place: Int, isHit: Bool) {
         if !isHit {
             slots[place].endStreak()
             slots[place].backoff = min(slots[place].backoff + 1, PollPredictor.backoffMax)
@@ -95,46 +129,6 @@ package final class PollPredictor {
         if slots[place].backoff > 0 {
             slots[place].hits = (slots[place].hits + 1) % PollPredictor.hitsPerMiss
             if slots[place].hits == 0 { slots[place].backoff -= 1 }
-        }
-    }
-
-    // MARK: scripts
-
-    // A script has two slots. The one for all its calls finds a script that only reads, whatever its keys. The one for its first
-    // key or argument finds a limiter that refuses one user and admits the others.
-
-    private static func key(ofScript arguments: Arguments.Views) -> Key { Key(hash(arguments[1], seed: .max)) }
-
-    private static func key(ofCall arguments: Arguments.Views, _ script: Key) -> Key {
-        Key(hash(arguments.count > 3 ? arguments[3] : .empty, seed: UInt64(script.hash)))
-    }
-
-    package func expectsNoChange(ofScript arguments: Arguments.Views) -> Bool {
-        let script: Key = PollPredictor.key(ofScript: arguments)
-        return place(of: script) != nil
-            && (expectsNoChange(script) || expectsNoChange(PollPredictor.key(ofCall: arguments, script)))
-    }
-
-    /// A script has run through the log.
-    func noteScript(_ arguments: Arguments.Views, hasChanged: Bool) {
-        let script: Key = PollPredictor.key(ofScript: arguments)
-        if hasChanged && place(of: script) == nil { return }
-        let call: Key = PollPredictor.key(ofCall: arguments, script)
-        if hasChanged {
-            noteChanged(call)
-            noteChanged(script)
-        } else {
-            knowsScripts = true
-            noteUnchanged(call)
-            noteUnchanged(script)
-        }
-    }
-
-    package func notePoll(ofScript arguments: Arguments.Views, isHit: Bool) {
-        let script: Key = PollPredictor.key(ofScript: arguments)
-        // Only the slot that has made the prediction answers for it.
-        for key in [script, PollPredictor.key(ofCall: arguments, script)] where expectsNoChange(key) {
-            notePoll(key, isHit: isHit)
         }
     }
 }

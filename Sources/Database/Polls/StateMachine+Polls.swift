@@ -92,6 +92,7 @@ extension StateMachine {
         read()
         execution.polls.isScriptRunning = false
         check(execution.changes == changes && execution.budget.charged == charged, "a poll changes no replicated state")
+        check(!isSuspended, "a poll ends in its turn")
         if !exchange(&execution.polls.isAbandoned, with: false) { return true }
         check(takeAbandonedScript(), "an abandoned poll has not replied")
         execution.statistics = statistics

@@ -34,7 +34,8 @@ extension Execution {
     /// Runs the rest of a command now or, if compiling used up the time slice, in the next slice. In that case the command is
     /// suspended with no script running.
     package func withinSlice(_ rest: @escaping () -> Void) {
-        if scripting.slice > 0 { return rest() }
+        // All that is left of a poll is an error reply.
+        if scripting.slice > 0 || polls.isScriptRunning { return rest() }
         suspend()
         afterScriptEnds(rest)
     }

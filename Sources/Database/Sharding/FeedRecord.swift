@@ -2,7 +2,7 @@ import Base
 
 /// One record of a guest's feed (`GuestFeeds`).
 ///
-///     UInt8 kind | UInt32 length of the bytes | UInt64 subject | UInt64 detail | bytes
+///     UInt8 changed nothing << 7 | kind, UInt32 length of the bytes, UInt64 subject, UInt64 detail, bytes
 package struct FeedRecord {
     /// Raw values are on the wire.
     package enum Kind: UInt8 {
@@ -29,8 +29,11 @@ package struct FeedRecord {
     }
 
     static let headerBytes: Int = 21
+    private static let unchangedBit: UInt8 = 0x80
 
     package let kind: Kind
+    /// A hint with a reply, from which the guest predicts polls (`GuestFeed.marksUnchanged`).
+    package let changedNothing: Bool
     package let subject: UInt64
     package let detail: UInt64
     /// Valid as long as the bytes that were read.
@@ -38,12 +41,13 @@ package struct FeedRecord {
 
     /// Reads the next record; nil if it is malformed.
     package init?(_ reader: inout ByteReader) {
-        guard let kind = reader.integer(UInt8.self).flatMap(Kind.init), let length = reader.integer(UInt32.self),
-            let subject = reader.integer(UInt64.self), let detail = reader.integer(UInt64.self),
-            let bytes = reader.bytes(Int(length))
+        guard let first = reader.integer(UInt8.self), let kind = Kind(rawValue: first & ~FeedRecord.unchangedBit),
+            let length = reader.integer(UInt32.self), let subject = reader.integer(UInt64.self),
+            let detail = reader.integer(UInt64.self), let bytes = reader.bytes(Int(length))
         else { return nil }
         if kind == .message && subject >= bytes.count / 8 || kind == .selected && detail >= Execution.databases { return nil }
         (self.kind, self.subject, self.detail, self.bytes) = (kind, subject, detail, bytes)
+        changedNothing = first & FeedRecord.unchangedBit != 0
     }
 
     /// Appends a header, and returns the record's offset for `end`.
@@ -60,6 +64,10 @@ package struct FeedRecord {
     /// Makes everything that was appended since `begin` the record's bytes.
     package static func end(_ start: Int, in buffer: ByteBuffer) {
         buffer.overwrite(at: start + 1, integer: UInt32(buffer.count - start - headerBytes))
+    }
+
+    static func markReplyUnchanged(_ start: Int, in buffer: ByteBuffer) {
+        buffer.overwrite(at: start, integer: Kind.reply.rawValue | unchangedBit)
     }
 
     static func rewrite(_ start: Int, kind: Kind, detail: UInt64, in buffer: ByteBuffer) {

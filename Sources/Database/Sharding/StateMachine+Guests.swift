@@ -48,8 +48,13 @@ extension StateMachine {
         feed.bytes.limitGrowth(to: limit)
         feeds.beginReply(in: feed)
         databaseSelectedByTransaction = nil
+        let changes: UInt64 = execution.changes
         execute(
             reply: ReplyWriter(feed.bytes, version: item.version), host: item.kind == .transaction ? GuestTransactionHost() : nil)
+        // A long script is no poll.
+        if feed.marksUnchanged && execution.changes == changes && !isSuspended {
+            FeedRecord.markReplyUnchanged(start, in: feed.bytes)
+        }
         if !isSuspended { return endReply(to: item, at: start, in: feed, limit: limit, subscriptions) }
         execution.afterScriptEnds { [unowned self] in endReply(to: item, at: start, in: feed, limit: limit, subscriptions) }
     }

@@ -316,6 +316,17 @@ package final class Deliveries {
         if !denials.isEmpty { denials = [] }
     }
 
+    /// Drops the reports of a script's calls.
+    package func removeCalls() {
+        list.removeAll {
+            switch $0 {
+            case .called, .counted, .caughtError, .readKey: true
+            default: false
+            }
+        }
+        if list.isEmpty { removeAll() }
+    }
+
     /// Resets `nodesToNotify` after a series of entries has been applied.
     package func entriesApplied() { nodesToNotify.removeAll(keepingCapacity: true) }
 }

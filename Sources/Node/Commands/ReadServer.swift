@@ -271,7 +271,6 @@ final class ReadServer: NodeComponent {
                 return pollMissed(command, connection, database: database)
             }
             own.polls.noteOutcome(command, arguments, database: database, isHit: true)
-            if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
         } else {
             answerPoll(command, arguments, for: connection, database: database, of: batch, machine)
         }

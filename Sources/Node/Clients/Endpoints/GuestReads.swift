@@ -168,13 +168,11 @@ final class GuestReads: NodeComponent {
             if case .refused(let error) = outcome { writer.error(text: error) }
             return
         }
-        if case .transaction = item.kind { return executeBlock(item, at: wall, limit: limit, machine) }
-        if GuestReadOptions(rawValue: item.connection).contains(.probe) {
-            return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies)
-        }
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
-        if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
         if options.contains(.poll) { return executePoll(item, at: wall, limit: limit, machine) }
+        if case .transaction = item.kind { return executeBlock(item, at: wall, limit: limit, machine) }
+        if options.contains(.probe) { return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies) }
+        if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
         guard let command = readCommand(in: arguments) else {
             return writer.error(text: "ERR shard \(context.id.shard) can't serve this command as a read")
         }
@@ -196,21 +194,46 @@ final class GuestReads: NodeComponent {
         }
     }
 
-    /// Answers a write if it changes nothing. Without a reply, the guest sends it through the log.
+    /// Answers a write, a script or a MULTI block if it changes nothing. Without a reply, the guest sends it through the log.
     @inline(never)
     private func executePoll(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
         let client: StateMachine.PollContext = StateMachine.PollContext(database: item.database, time: wall, user: item.user)
+        if case .transaction = item.kind {
+            if machine.changesNothing(nil, arguments, client) { executeBlock(item, at: wall, limit: limit, machine) }
+            return
+        }
         guard let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),
-            !machine.isLocked(command, arguments), machine.changesNothing(command, arguments, client)
+            !machine.isLocked(command, arguments)
         else { return }
         let start: Int = replies.count
+        var isAnswered: Bool = false
+        if command.runsScript {
+            let isHit: Bool = machine.pollScript(command, arguments, client) {
+                isAnswered = run(command, arguments, item, at: wall, limit: limit, machine)
+            }
+            if !isHit { isAnswered = false }
+            // The calls of a script count on its client's node only.
+            machine.execution.deliveries.removeCalls()
+            report(database: item.database, machine)
+        } else if machine.changesNothing(command, arguments, client) {
+            isAnswered = answerPoll(command, arguments, item, at: wall, limit: limit, machine)
+        }
+        if !isAnswered { replies.truncate(to: start) }
+    }
+
+    /// Returns false if the reply exceeds the limit.
+    private func answerPoll(
+        _ command: Command, _ arguments: Arguments, _ item: CommandBatch.Item, at wall: WallTime, limit: Int,
+        _ machine: StateMachine
+    ) -> Bool {
         context.statistics.reads += 1
         replies.limitGrowth(to: limit)
         machine.answerPoll(
-            command, arguments, client, tracksAccess: !GuestReadOptions(rawValue: item.connection).contains(.noTouch),
+            command, arguments, StateMachine.PollContext(database: item.database, time: wall, user: item.user),
+            tracksAccess: !GuestReadOptions(rawValue: item.connection).contains(.noTouch),
             reply: ReplyWriter(replies, version: item.version))
-        if replies.endLimit() { return replies.truncate(to: start) }
-        if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
+        defer { report(database: item.database, machine) }
+        return !replies.endLimit()
     }
 
     /// Nil if the command needs the log.
@@ -250,18 +273,26 @@ final class GuestReads: NodeComponent {
         }
     }
 
-    /// Answers a MULTI block of reads. It is atomic, because no entry is applied between its commands. Without a reply, the guest
-    /// sends it through the log.
+    /// Answers a MULTI block of reads, or a poll that changes nothing. It is atomic, because no entry is applied between its
+    /// commands. Without a reply, the guest sends it through the log.
     @inline(never)
     private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
         guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
         let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
+        let isPoll: Bool = GuestReadOptions(rawValue: item.connection).contains(.poll)
         writer.array(reader.commands)
         for range in reader.ranges {
             innerArguments.take(arguments.views, from: range.lowerBound, count: range.count)
-            guard let command = readCommand(in: innerArguments) else { return replies.truncate(to: start) }
             let room: Int = limit - (replies.count - start)
-            if room <= 0 || !read(command, innerArguments, item, at: wall, limit: room, machine) {
+            let fits: Bool
+            if let command = readCommand(in: innerArguments) {
+                fits = room > 0 && read(command, innerArguments, item, at: wall, limit: room, machine)
+            } else if isPoll, let command = replica.table.command(for: innerArguments.views)?.takeUnretainedValue() {
+                fits = room > 0 && answerPoll(command, innerArguments, item, at: wall, limit: room, machine)
+            } else {
+                return replies.truncate(to: start)
+            }
+            if !fits {
                 replies.truncate(to: start)
                 return writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
             }
@@ -276,6 +307,16 @@ final class GuestReads: NodeComponent {
     )
         -> Bool
     {
+        defer { report(database: item.database, machine) }
+        return run(command, arguments, item, at: wall, limit: limit, isRepeated: isRepeated, machine)
+    }
+
+    /// `read` without the report.
+    @inline(__always)
+    private func run(
+        _ command: Command, _ arguments: Arguments, _ item: CommandBatch.Item, at wall: WallTime, limit: Int,
+        isRepeated: Bool = false, _ machine: StateMachine
+    ) -> Bool {
         let (start, options): (Int, GuestReadOptions) = (replies.count, GuestReadOptions(rawValue: item.connection))
         let isInBlock: Bool = if case .transaction = item.kind { true } else { options.contains(.inTransaction) }
         context.statistics.reads += 1
@@ -290,9 +331,14 @@ final class GuestReads: NodeComponent {
         if isRepeated { machine.repeatRead(execute) } else { execute() }
         let fits: Bool = !replies.endLimit()
         if !fits { replies.truncate(to: start) }
-        if !machine.execution.events.isEmpty { misses.propose(database: item.database) }
-        if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
         return fits
+    }
+
+    /// Passes on the key misses and the denials of the last command.
+    @inline(__always)
+    private func report(database: Int, _ machine: StateMachine) {
+        if !machine.execution.events.isEmpty { misses.propose(database: database) }
+        if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
     }
 
     /// Nil while the state can't be read.

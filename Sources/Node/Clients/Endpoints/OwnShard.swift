@@ -97,8 +97,8 @@ final class OwnShard: ShardEndpoint {
 
     @inline(never)
     private func isPoll(_ request: Request, of connection: ClientConnection) -> Bool {
-        if request.needsLog || request.hasDeferredCommands || request.isBlock && connection.isWatching { return false }
-        return polls.shouldTry(request.isBlock ? nil : request.command, request.arguments, of: connection)
+        request.suitsPoll(of: connection)
+            && polls.shouldTry(request.isBlock ? nil : request.command, request.arguments, of: connection)
     }
 
     private func bypassesLog(_ request: Request, of connection: ClientConnection) -> Bool {

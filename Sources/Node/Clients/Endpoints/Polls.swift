@@ -28,7 +28,7 @@ struct Polls {
     @inline(__always)
     func mayTry(_ request: Request) -> Bool {
         if request.command.runsScript { return predictor.knowsScripts }
-        return request.isBlock || request.arguments.count >= request.command.pollArgumentsMin
+        return request.hasPollForm
     }
 
     /// Whether the connection's next request may be a poll. Later polls wait for a miss, so they must not block.
@@ -51,7 +51,7 @@ struct Polls {
     @inline(never)
     func shouldTry(_ command: Command?, _ arguments: Arguments, of connection: ClientConnection) -> Bool {
         guard admits(command, arguments, of: connection), !replica.holdsBackReads else { return false }
-        if command?.runsScript == true { return predictor.expectsNoChange(ofScript: arguments.views) }
+        if command?.runsScript == true { return expectsNoChange(PollPredictor.Key(command, arguments, database: 0)) }
         let client: StateMachine.PollContext = StateMachine.PollContext(
             database: connection.database, time: context.now.wall, user: connection.login.user)
         guard replica.machine.changesNothing(command, arguments, client) else { return false }
@@ -68,19 +68,11 @@ struct Polls {
     }
 
     func noteOutcome(_ command: Command?, _ arguments: Arguments, database: Int, isHit: Bool) {
-        if command?.runsScript != true {
-            return noteOutcome(PollPredictor.Key(command, arguments, database: database), isHit: isHit)
-        }
-        predictor.notePoll(ofScript: arguments.views, isHit: isHit)
-        count(isHit: isHit)
+        noteOutcome(PollPredictor.Key(command, arguments, database: database), isHit: isHit)
     }
 
     func noteOutcome(_ key: PollPredictor.Key, isHit: Bool) {
         predictor.notePoll(key, isHit: isHit)
-        count(isHit: isHit)
-    }
-
-    private func count(isHit: Bool) {
         context.statistics.polls += 1
         if isHit { return markCoverage("pollAnswered") }
         markCoverage("pollMissed")
@@ -94,43 +86,37 @@ struct Polls {
 
     // MARK: in another shard
 
-    /// The key under which the replies to a forwarded write are remembered; nil if it can't be a poll.
+    /// The key under which the outcomes of a forwarded write are remembered; nil if it can't be a poll.
     func key(ofForwarded request: Request, of connection: ClientConnection) -> PollPredictor.Key? {
-        guard !request.isBlock, request.isNew, connection.isIdle, connection.tracking == nil,
-            admits(request.command, request.arguments, of: connection)
+        let command: Command? = request.isBlock ? nil : request.command
+        guard request.isNew, connection.isIdle, connection.tracking == nil, request.suitsPoll(of: connection),
+            admits(command, request.arguments, of: connection)
         else { return nil }
-        return PollPredictor.Key(request.command, request.arguments, database: request.item.database)
+        return PollPredictor.Key(command, request.arguments, database: request.item.database)
     }
 
     func expectsNoChange(_ key: PollPredictor.Key) -> Bool { predictor.expectsNoChange(key) }
 
-    /// Learns from the reply to a forwarded write, because this node has no state to look at.
-    ///
-    /// - Parameter reply: nil if the command has blocked.
+    /// Learns from the shard's report of a forwarded write, because this node has no state to look at.
     @inline(never)
-    func noteLogged(_ key: PollPredictor.Key, _ command: Command, reply: ByteView?) {
-        guard let reply, Polls.showsNoChange(reply, of: command) else { return predictor.noteChanged(key) }
-        predictor.noteUnchanged(key)
+    func noteLogged(_ key: PollPredictor.Key, _ command: Command, _ record: FeedRecord) {
+        let isIdle: Bool =
+            record.kind == .reply
+            && (record.changedNothing
+                || command.definition.group == .stream && Polls.idleGroupReplies.contains { record.bytes.equals(ByteView($0)) })
+        if isIdle { predictor.noteUnchanged(key) } else { predictor.noteChanged(key) }
     }
 
-    /// Nil, zero, an empty collection, a refusal by CL.THROTTLE, and XAUTOCLAIM's answer at the end of the pending entries.
-    private static let emptyReplies: [StaticString] = [
-        "$-1\r\n", "*-1\r\n", "_\r\n", ":0\r\n", "*0\r\n", "~0\r\n", "*5\r\n:1\r\n", "*3\r\n$3\r\n0-0\r\n*0\r\n*0\r\n",
-        // JSON.ARRPOP with a JSONPath.
-        "*1\r\n$-1\r\n", "*1\r\n_\r\n",
-    ]
+    /// In the log, XREADGROUP and XAUTOCLAIM change their consumer's seen time even if they deliver nothing.
+    private static let idleGroupReplies: [StaticString] = ["*-1\r\n", "_\r\n", "*3\r\n$3\r\n0-0\r\n*0\r\n*0\r\n"]
+}
 
-    /// How a refusal by INCREX ends.
-    private static let zeroIncrements: [StaticString] = ["\n:0\r\n", "\n0\r\n", "\n,0\r\n"]
+extension Request {
+    /// Whether a command, or every command of a block, is of a kind that a poll can answer.
+    @inline(__always) var hasPollForm: Bool { block?.hasPollForm ?? (arguments.count >= command.pollArgumentsMin) }
 
-    private static func showsNoChange(_ reply: ByteView, of command: Command) -> Bool {
-        // XREAD, which has not blocked.
-        if command.flags.contains(.readonly) { return true }
-        // Of the polls for strings, only INCREX replies with an array.
-        if command.definition.group == .string && !reply.isEmpty && reply[0] == UInt8(ascii: "*") {
-            return zeroIncrements.contains { reply.dropFirst(max(0, reply.count - $0.utf8CodeUnitCount)).equals(ByteView($0)) }
-        }
-        return emptyReplies.contains { reply.slice(0, min(reply.count, $0.utf8CodeUnitCount)).equals(ByteView($0)) }
+    func suitsPoll(of connection: ClientConnection) -> Bool {
+        !needsLog && !hasDeferredCommands && !(isBlock && connection.isWatching)
     }
 }
 

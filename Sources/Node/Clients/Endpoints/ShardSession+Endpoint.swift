@@ -64,7 +64,7 @@ extension ShardSession: ShardEndpoint {
 
     @inline(__always)
     private func pollKey(of request: Request, _ connection: ClientConnection) -> PollPredictor.Key? {
-        if request.arguments.count < request.command.pollArgumentsMin || clusterVersion < .forwardedPolls { return nil }
+        if !request.hasPollForm && !request.command.runsScript || clusterVersion < .forwardedPolls { return nil }
         return polls.key(ofForwarded: request, of: connection)
     }
 
@@ -107,8 +107,9 @@ extension ShardSession: ShardEndpoint {
         var pending: Pending = Pending(request.command, of: connection.id, context.now.instant, nil)
         pending.pollKey = pollKey(of: request, connection)
         connection.requests.append(.forwardedRead, in: shard)
-        polls.noteSent(request.command, request.arguments, of: connection)
-        if request.command.mayWait(request.arguments) { noteState(of: connection) }
+        let command: Command? = request.isBlock ? nil : request.command
+        polls.noteSent(command, request.arguments, of: connection)
+        if command?.mayWait(request.arguments) == true { noteState(of: connection) }
         connection.shardRouting.noteWrite(in: self)
         addRead(request, options: .poll, pending)
     }

@@ -17,6 +17,8 @@ final class QueuedTransaction {
     private(set) var hasWrites = false
     /// All commands are plain reads. A script may turn out to write, or outlast a turn; PUBSUB must follow earlier subscriptions.
     private var onlyReads: Bool = true
+    /// Each command is a plain read, or a write that may be answered as a poll.
+    private(set) var hasPollForm: Bool = true
     /// One of the commands may grow the data set.
     var mayGrow = false
     /// The total of its DEBUG SLEEP commands, and when EXEC has waited that long (`ClientPause`).
@@ -65,7 +67,10 @@ final class QueuedTransaction {
         if commandArguments.count > 64 { charge.bytes = QueuedTransaction.argumentBytes * commandArguments.count }
         let mayWrite = command.flags.contains(.write) || command.flags.contains(.mayReplicate)
         if mayWrite && !changesNoData && !command.categories.contains(.transaction) { hasWrites = true }
-        if command.scope(of: arguments) != .read || command.runsScript || command.flags.contains(.pubsub) { onlyReads = false }
+        if command.scope(of: arguments) != .read || command.runsScript || command.flags.contains(.pubsub) {
+            onlyReads = false
+            if arguments.count < command.pollArgumentsMin { hasPollForm = false }
+        }
         if command.scope == .local { changesConnection = true }
     }
 

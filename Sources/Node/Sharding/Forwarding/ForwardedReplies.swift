@@ -119,12 +119,10 @@ final class ForwardedReplies {
         case .reply:
             session.recentReply.note(record.bytes.count)
             if let completion = request.completion { return completion(.reply(record.bytes)) }
-            if let key = request.pollKey {
-                session.polls.noteLogged(key, request.command.takeUnretainedValue(), reply: record.bytes)
-            }
+            if let key = request.pollKey { session.polls.noteLogged(key, request.command.takeUnretainedValue(), record) }
             answer(request, .logged, record.bytes, delivery: record.detail, from: session)
         case .blocked:
-            if let key = request.pollKey { session.polls.noteLogged(key, request.command.takeUnretainedValue(), reply: nil) }
+            if let key = request.pollKey { session.polls.noteLogged(key, request.command.takeUnretainedValue(), record) }
             block(request)
         case .bounced:
             guard let bounce = Bounce(record.bytes) else { return close([request], of: session) }

@@ -111,6 +111,7 @@ final class GuestHost: NodeComponent {
     /// Copies the feed to the link a few frames at a time. The feed keeps the rest, and its own limit applies.
     private func sendFeed(to node: RemoteNode, _ feeds: GuestFeeds) {
         let feed: GuestFeed? = feeds[node.id].flatMap { $0.incarnation == node.peer.incarnation ? $0 : nil }
+        feed?.marksUnchanged = node.peer.release?.newest ?? .first >= .forwardedPolls
         let droppedThrough: LogIndex = feed?.droppedThrough ?? feeds.startIndex
         while let attachment = node.attachment {
             if attachment.link.output.count > min(context.options.limits.feedBytesMax, frameBytesMax) {

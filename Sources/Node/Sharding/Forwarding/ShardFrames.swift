@@ -203,7 +203,8 @@ struct GuestReadOptions: OptionSet {
     static let limited: GuestReadOptions = GuestReadOptions(rawValue: 1 << 10)
     /// With `list`: only unchanged reads are of use, so the others are not executed.
     static let atomic: GuestReadOptions = GuestReadOptions(rawValue: 1 << 11)
-    /// The command is a write. The reply is "locked" unless it changes nothing (`Polls`). Since cluster version 7.
+    /// It is a write, a script or a MULTI block. The reply is "locked" unless it changes nothing (`Polls`).
+    /// Since cluster version 7.
     static let poll: GuestReadOptions = GuestReadOptions(rawValue: 1 << 16)
 
     /// Adds `acceptsLease` if that is the connection's read consistency.

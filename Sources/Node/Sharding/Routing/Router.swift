@@ -103,6 +103,8 @@ final class Router {
         sources.remember(route.source)
         sources.supply(route.scripts, to: shard)
         request.needsLog = !route.scripts.isEmpty && sources.isSupplyingOwnShard
+        // Another shard reports the calls of a script only from its log.
+        if monitors.isActive && request.command.runsScript && shard !== own { request.needsLog = true }
         let position: UInt64 = connection.requests.nextPosition
         let outcome: Dispatch = try send(request, to: shard, of: connection, subscribes: route.subscribes)
         if outcome == .taken && connection.tracking != nil && shard !== own {

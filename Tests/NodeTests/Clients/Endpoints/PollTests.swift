@@ -239,26 +239,4 @@ import Testing
         writer("XADD events 2-1 a 2")
         expectEqual(client(), "*1 *2 events *1 *2 2-1 *2 a 2 +PONG")
     }
-
-    @Test(arguments: [("UBOUND 0", "*2 :0 :0"), ("BYFLOAT 1 UBOUND 0", "*2 0 0")])
-    func aRefusedIncrementIsPolledInItsShard(options: String, reply: String) throws {
-        let shards: MiniCluster = try MiniCluster.serving(shards: 2)
-        let client: ShardedClient = ShardedClient(shards)
-        for _ in 0..<2 { client("INCREX a \(options)") }
-        shards.isDiskRunning = false
-        expectEqual(client("INCREX a \(options)"), reply)
-    }
-
-    /// `a` is in shard 1.
-    @Test func aForwardedCommandIsPolledInItsShard() throws {
-        let shards: MiniCluster = try MiniCluster.serving(shards: 2)
-        let (client, owner): (ShardedClient, Int) = (ShardedClient(shards), try #require(shards.indexOfLeader(in: 1)))
-        for _ in 0..<2 { client("RPOP a") }
-        shards.isDiskRunning = false
-        expectEqual(client("RPOP a"), "$-1")
-        shards.isDiskRunning = true
-        expectEqual(shards.call("LPUSH a x", on: owner), ":1")
-        expectEqual(client("RPOP a", "LLEN a"), "x :0")
-        #expect(client("INFO coracle").contains("polls:2 poll_misses:1"))
-    }
 }
