@@ -109,6 +109,6 @@ struct ArchiveRestore {
         }
         text += target.account.text + "\n"
         text += "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), "
-        return text + "\(byteSize(Int64(bytes)))\nstart it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
+        return text + "\(byteSize(Int64(bytes)))\n" + target.startHint
     }
 }

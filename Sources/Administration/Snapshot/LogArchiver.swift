@@ -47,10 +47,14 @@ final class LogArchiver {
     private let thread: WorkerThread<Void>
 
     /// Starts archiving.
-    init(_ cluster: ClusterFile, shard: ShardID, _ clusterID: ClusterID, in backups: String, isJSON: Bool) throws(Failure) {
+    ///
+    /// - Parameter hasRemote: the files are copied by name, so they must never change.
+    init(_ cluster: ClusterFile, shard: ShardID, _ clusterID: ClusterID, in backups: String, hasRemote: Bool, isJSON: Bool)
+        throws(Failure)
+    {
         do throws(PosixError) {
             thread = try WorkerThread(name: "kvctl archive", capacity: 1) { [shared] in
-                ArchiveLoop(cluster, shard, clusterID, backups, shared, isJSON: isJSON).run()
+                ArchiveLoop(cluster, shard, clusterID, backups, shared, hasRemote: hasRemote, isJSON: isJSON).run()
             }
         } catch { throw Failure("can't start archiving: \(error)") }
         _ = thread.post(())
@@ -104,6 +108,7 @@ private final class ArchiveLoop {
     private let clusterID: ClusterID
     private let backups: String
     private let shared: LogArchiver.Shared
+    private let hasRemote: Bool
     private let isJSON: Bool
     private var writer: ArchiveWriter?
     /// Whether the archive's last entry was compared with the cluster's since the last failure.
@@ -117,13 +122,14 @@ private final class ArchiveLoop {
 
     init(
         _ cluster: ClusterFile, _ shard: ShardID, _ clusterID: ClusterID, _ backups: String, _ shared: LogArchiver.Shared,
-        isJSON: Bool
+        hasRemote: Bool, isJSON: Bool
     ) {
         source = LogSource(cluster, shard: shard)
         shardCount = cluster.settledShards.count
         self.clusterID = clusterID
         self.backups = backups
         self.shared = shared
+        self.hasRemote = hasRemote
         self.isJSON = isJSON
     }
 
@@ -178,7 +184,13 @@ private final class ArchiveLoop {
             let identity: UInt64 = position.identity
             if identity == 0 && source.shard != .first { throw LogSource.unsupported }
             if identity == 0 { try BackupDirectory.requireOneShard(in: backups, of: clusterID, node: position.node) }
-            writer = try ArchiveWriter(.init(clusterID: clusterID, shard: source.shard, identity: identity), in: backups)
+            guard let files = source.backupFormat() else { throw Failure("node \(position.node) did not answer INFO") }
+            writer = try ArchiveWriter(
+                .init(clusterID: clusterID, shard: source.shard, identity: identity), in: backups,
+                files: hasRemote ? .current : files)
+            if hasRemote && files == .release05 {
+                warn("with --remote, the kvctl of release 0.5.0 ignores the new log files; keep this kvctl for restores")
+            }
             shared.status.withLock { $0.identity = identity }
             if let next = writer?.next { inform("archiving the log in '\(writer?.path ?? "")', resuming at entry \(next)") }
             return try step()
@@ -189,7 +201,14 @@ private final class ArchiveLoop {
             isCompared = false
             return true
         }
-        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { try writer.seal() }
+        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) {
+            try writer.seal()
+            // The upgrade has become final.
+            if writer.files == .release05 && source.backupFormat() == .current {
+                self.writer = nil
+                return true
+            }
+        }
         try writer.sealIfDue(reserveBytes: status.reserveBytes)
         if exchange(&writer.hasLostSealedFile, with: false) { shared.status.withLock { $0.needsSnapshot = true } }
         if writer.isSealed { shared.status.withLock { $0.sealedAt = $0.caughtUpAt } }

@@ -4,6 +4,7 @@ import Consensus
 import Database
 import Node
 import RESP
+import Transfer
 
 /// Fetches committed entries with KV.SNAPSHOT LOG. It prefers the leader, and uses any other node that has the entries.
 final class LogSource {
@@ -78,6 +79,15 @@ final class LogSource {
         let page: Page = try page(from: LogIndex(UInt64(Int64.max)))
         // A follower may lag far behind.
         return preferred == page.node ? page : try self.page(from: LogIndex(UInt64(Int64.max)))
+    }
+
+    /// Asks the node that gave the last page. Nil if that fails.
+    func backupFormat() -> BackupFormat? {
+        guard let (node, connection) = current.take(),
+            let reply = try? connection.ask(["INFO", "coracle"], deadline: monotonicNow() + Self.replyTimeout)
+        else { return nil }
+        current = (node, connection)
+        return BackupFormat(for: ServerInfo(reply.isError ? "" : reply.text ?? ""))
     }
 
     private func rank(_ node: ClusterFile.Node) -> Int { node.id == preferred ? 0 : node.id == current?.node ? 1 : 2 + node.id }

@@ -8,6 +8,7 @@ import Node
 import RESP
 import Restoring
 import Storage
+import Transfer
 
 /// The download of one node's part. Checksums are verified on the way.
 final class PartDownload {
@@ -17,7 +18,9 @@ final class PartDownload {
     let header: StateFileHeader
     /// The part's size on the node.
     let byteCount: Int
+    let format: BackupFormat
     private let digest: UInt64
+    /// False if the node has noticed that its data differs from another replica's, or does not say.
     private let agreesWithReplicas: Bool
     private let id: SnapshotID
     private var server: SnapshotServer
@@ -42,7 +45,9 @@ final class PartDownload {
         self.header = header
         byteCount = info.partBytes
         digest = part.summary.stateDigest
-        agreesWithReplicas = server.agreesWithReplicas()
+        let figures: ServerInfo = server.info()
+        agreesWithReplicas = figures.number("diverged") == 0 && figures.number("digest_conflict") == 0
+        format = BackupFormat(for: figures)
         self.id = id
         // The download may begin much later, when an idle connection has been closed.
         server.disconnect()
@@ -51,6 +56,7 @@ final class PartDownload {
 
     /// Nil if this node's database can't be derived from the base's.
     func derivation(from base: PartDownload) -> Derivation? {
+        if format == .release05 || base.format == .release05 { return nil }
         if header.index == base.header.index { return digest == base.digest ? Derivation(base: base.header.nodeID) : nil }
         guard agreesWithReplicas, base.agreesWithReplicas else { return nil }
         defer { server.disconnect() }
@@ -82,7 +88,10 @@ final class PartDownload {
         var reducer: PartReducer = PartReducer(
             file: "the part of node \(node)", header, derivation ?? Derivation(base: header.nodeID), outline: outline?.state,
             commands: .standard)
-        let state: NewFile? = derivation == nil ? try target.file(StoredPart.stateFileName(of: header.nodeID).text) : nil
+        let name: String = StoredPart.fileName(of: header.nodeID).text
+        let whole: NewFile? = format == .release05 ? try target.file(name) : nil
+        let state: NewFile? =
+            derivation == nil && whole == nil ? try target.file(StoredPart.stateFileName(of: header.nodeID).text) : nil
         let compressor: Compressor = Compressor(byteCount: byteCount, threads: PartDownload.compressionThreads)
         let compressed: ByteBuffer = ByteBuffer()
         let wrongSize: Failure = Failure("the node's file does not have the \(byteCount) bytes that the node reported")
@@ -91,6 +100,7 @@ final class PartDownload {
             remaining -= chunk.count
             if remaining < 0 { throw wrongSize }
             do throws(StorageError) { try reducer.append(chunk) } catch { throw Failure("\(error)") }
+            try whole?.write(chunk)
             if let state {
                 compressor.append(chunk, to: compressed)
                 try state.write(compressed.view)
@@ -109,8 +119,8 @@ final class PartDownload {
         let blocks: [DiskBlock]
         do throws(StorageError) { blocks = try reducer.finish() } catch { throw Failure("\(error)") }
         try state?.finish()
-        let file: NewFile = try target.file(StoredPart.fileName(of: header.nodeID).text)
-        for block in blocks { try file.write(block.buffer.view) }
+        let file: NewFile = if let whole { whole } else { try target.file(name) }
+        for block in blocks where whole == nil { try file.write(block.buffer.view) }
         try file.finish()
         return file.bytesWritten + (state?.bytesWritten ?? 0)
     }

@@ -44,6 +44,7 @@ struct RestoreReport {
     let cluster: ClusterFile
     let path: String
     let account: KeyAccount
+    let startHint: String
 
     private var missing: [NodeID] { shards.flatMap(\.missing) }
     private var keys: Int { shards.reduce(0) { $0 + $1.keys } }
@@ -77,7 +78,7 @@ struct RestoreReport {
         text += "\(guaranteeText)\n\(account.text)\n"
         text +=
             "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
-        return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
+        return text + startHint
     }
 
     var json: String {

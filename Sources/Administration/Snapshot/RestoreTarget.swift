@@ -1,3 +1,4 @@
+import ArgumentParsing
 import Base
 import Client
 import Database
@@ -18,6 +19,8 @@ final class RestoreTarget {
     let path: String
     /// Of the shards written so far, each counted once.
     private(set) var account: KeyAccount = KeyAccount()
+    /// The newest of the shards written so far.
+    private var version: ClusterVersion = .first
     private let descriptor: Int32
     private let isNew: Bool
     private var directories: [String] = []
@@ -73,6 +76,7 @@ final class RestoreTarget {
         let nodes: [ClusterFile.Node] = cluster.nodes(in: machine.shard?.record.shard ?? .first)
         // Only a warning, because the size limit must not block a restore.
         if identities.isEmpty { try SnapshotSize.require(nodes: cluster.nodes.count, isForced: true) }
+        version = max(version, machine.clusterVersion)
         machine.resetMembersOfOtherShards(nodeCount: nodes.count)
         var bar = ProgressBar("writing", isWanted: !isQuiet)
         defer { bar.clear() }
@@ -124,6 +128,15 @@ final class RestoreTarget {
             }
             progress(file.bytesWritten)
         }
+    }
+
+    /// The last lines of a restore's report.
+    var startHint: String {
+        let mayGoBack: Bool = version < .newest && Release.holdableVersions.contains(Int(version.rawValue))
+        let hold: String =
+            "The data has cluster version \(version). To keep a way back to its release, start every node with "
+            + "--hold-version \(version).\n"
+        return (mayGoBack ? hold : "") + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
     }
 
     /// Writes the member lists, the identities and `cluster.json`.

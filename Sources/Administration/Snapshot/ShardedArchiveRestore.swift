@@ -31,6 +31,7 @@ struct ShardedArchiveRestore {
     private let time: WallTime
     private var shards: [Shard] = []
     private var account: KeyAccount = KeyAccount()
+    private var startHint: String = ""
 
     static func run(_ backup: ClusterBackup, _ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
         var time: WallTime = try time(of: point, shard: values[ifGiven: Tool.shard], in: backup)
@@ -130,6 +131,7 @@ struct ShardedArchiveRestore {
         guard let cluster else { unreachable("a cluster has at least one shard") }
         try target.finish(cluster)
         account = target.account
+        startHint = target.startHint
         return .written(cluster)
     }
 
@@ -170,7 +172,7 @@ struct ShardedArchiveRestore {
         }
         text += account.text + "\n"
         text += "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), "
-        return text + "\(byteSize(Int64(bytes)))\nstart it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
+        return text + "\(byteSize(Int64(bytes)))\n" + startHint
     }
 
     private func json(_ cluster: ClusterFile, _ path: String) -> String {

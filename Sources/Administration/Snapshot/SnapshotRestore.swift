@@ -51,7 +51,8 @@ enum SnapshotRestore {
         do throws(RestorationError) { try across.require() } catch { throw Failure("can't restore '\(snapshot.path)': \(error)") }
         try target.finish(cluster)
         let report: RestoreReport = RestoreReport(
-            snapshot: snapshot, shards: shards, cluster: cluster, path: values[Tool.data], account: target.account)
+            snapshot: snapshot, shards: shards, cluster: cluster, path: values[Tool.data], account: target.account,
+            startHint: target.startHint)
         Console.output(isQuiet ? report.json : report.text)
         return 0
     }

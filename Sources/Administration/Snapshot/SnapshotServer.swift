@@ -40,13 +40,10 @@ struct SnapshotServer {
         return reply
     }
 
-    /// False if the node has noticed that its data differs from another replica's, or does not say.
-    mutating func agreesWithReplicas() -> Bool {
-        guard let reply = try? reply(to: ["INFO", "everything"], within: SnapshotServer.replyTimeout), !reply.isError else {
-            return false
-        }
-        let info: ServerInfo = ServerInfo(reply.text ?? "")
-        return info.number("diverged") == 0 && info.number("digest_conflict") == 0
+    /// Empty if the node does not answer INFO.
+    mutating func info() -> ServerInfo {
+        let reply: Reply? = try? reply(to: ["INFO", "everything"], within: SnapshotServer.replyTimeout)
+        return ServerInfo(reply?.isError == false ? reply?.text ?? "" : "")
     }
 
     /// The next command opens a new connection.
