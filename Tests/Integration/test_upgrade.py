@@ -9,7 +9,7 @@ import pytest
 from compatibility.releases import programs_of
 from failover import faults, workloads
 from failover.rounds import Clients
-from harness import BIN, until
+from harness import BIN, Process, until
 from workloads import bank
 from workloads.generated import GeneratedClient
 from workloads.node_clients import in_background
@@ -183,8 +183,10 @@ def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_previous_release
     for name, programs in [("old", old), ("new", BIN)]:
         cluster.programs = programs
         cluster.kvctl("snapshot", "take", tmp_path / name)
+    for name, programs in [("old", old), ("new", old), ("new", BIN)]:
         copy = new_cluster(nodes=1, programs=programs)
-        copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, tmp_path / name)
+        report = copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, tmp_path / name)
+        assert ("--hold-version 6" in report.stdout) == (programs == BIN)
         copy.programs = old
         assert copy.up()[1].ask("GET", "count") == "2"
         copy.down()
@@ -197,6 +199,64 @@ def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_previous_release
     version = cluster.kvctl("upgrade", "finalize", "--json").json()["clusterVersion"]
     until("all nodes have the new version", lambda: figures(cluster, "cluster_version") == {version})
     assert version > HELD and "holdVersion" not in cluster.file
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("shards", [1, 2])
+def test_previous_release_restores_and_continues_the_schedule_of_a_held_cluster(new_cluster, tmp_path, shards):
+    old, backups = programs_of(PREVIOUS, ("kvd", "kvctl")), tmp_path / "backups"
+    cluster = new_cluster(nodes=1, shards=shards).up("--hold-version", HELD)
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {HELD})
+    written = []
+
+    def write():
+        for _ in range(20):
+            written.append(f"key:{len(written)}")
+            assert cluster[1].ask("SET", written[-1], "value") == "OK"
+
+    @contextlib.contextmanager
+    def schedule(programs, every="1h"):
+        cluster.programs = programs
+        command = cluster.kvctl_command("snapshot", "schedule", "--every", every, "--keep", 2, backups)
+        cluster.programs = BIN
+        with Process(*command, log=tmp_path / f"schedule-{len(written)}.log") as process:
+            process.wait_for("verified")
+            yield
+            write()
+            process.terminate()
+            assert process.wait(60) == 0
+
+    def check_restore(programs):
+        copy = new_cluster(nodes=1, shards=shards, programs=programs)
+        report = copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, "--until", "latest", backups)
+        assert "damaged" not in report.output
+        assert sorted(copy.up()[1].ask("KEYS", "*")) == sorted(written)
+        copy.down()
+
+    for programs in [BIN, old, BIN]:
+        with schedule(programs):
+            write()
+        check_restore(old)
+    assert len(list(backups.glob("2*"))) == 2 and not list(backups.rglob("*.zst"))
+
+    with schedule(BIN, every="1s"):
+        write()
+        cluster.kvctl("upgrade", "finalize")
+        until("all backups are compressed", lambda: write() or len(list(backups.glob(".log-*/*.zst"))) >= shards)
+        until("a snapshot is compressed", lambda: list(backups.glob("2*/state-1.zst")))
+    check_restore(BIN)
+
+
+def test_local_cluster_takes_its_hold_from_the_variable_and_says_when_it_is_too_late(new_cluster):
+    cluster = new_cluster(nodes=1)
+    start = ["cluster", "up", "--detach", "--nodes", 1, *cluster.port_options]
+    cluster.kvctl(*start, env={"KVD_HOLD_VERSION": str(HELD)})
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {HELD})
+    cluster.down()
+    assert "not held" not in cluster.kvctl(*start, "--hold-version", HELD).output
+    cluster.kvctl("upgrade", "finalize")
+    cluster.down()
+    assert "the cluster is not held" in cluster.kvctl(*start, "--hold-version", HELD).stderr
 
 
 def contents(node):

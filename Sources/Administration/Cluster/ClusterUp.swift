@@ -41,7 +41,7 @@ struct ClusterUp {
         if var present = found {
             try present.requireSize(of: request, in: directory.path)
             try present.move(to: request)
-            present.holdVersion = values[ifGiven: UpgradeCommand.holdVersion] ?? present.holdVersion
+            present.holdVersion = try UpgradeCommand.requestedHold(values) ?? present.holdVersion
             stored = present
             // These options apply only to this start and are not stored.
             present.logLevel = request.logLevel ?? present.logLevel
@@ -49,7 +49,7 @@ struct ClusterUp {
             cluster = present
         } else {
             stored = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
-            stored.holdVersion = values[ifGiven: UpgradeCommand.holdVersion]
+            stored.holdVersion = try UpgradeCommand.requestedHold(values)
             cluster = stored
             try SnapshotSize.require(nodes: cluster.nodes.count, isForced: values[SnapshotSize.force])
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
@@ -124,6 +124,12 @@ struct ClusterUp {
             ]
             let warnings: String = FindingText.text(status.assessment.findings.filter { kinds.contains($0.kind) }, status)
             Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + warnings + hints(status, values))
+            if let hold = try UpgradeCommand.requestedHold(values), !isNew,
+                !status.assessment.findings.contains(where: { $0.kind == .upgradeHeld })
+            {
+                Console.error(
+                    "warning: the cluster is not held, so --hold-version \(hold) keeps no way back to an older release\n")
+            }
             if cluster.options != stored.options {
                 Console.error(
                     "the options after '--' apply only to this start, not to 'cluster start' or a later 'cluster up'; to keep them, "

@@ -24,16 +24,31 @@ enum UpgradeCommand {
                 declares: [Tool.wait], action: .finalizeUpgrade)
         ])
 
+    /// The hold for a local cluster. Its nodes don't get the `KVD_` variables, but ignoring this one could not be undone.
+    static func requestedHold(_ values: Values) throws(Failure) -> Int? {
+        if let given = values[ifGiven: holdVersion] { return given }
+        guard let text = getenv("KVD_HOLD_VERSION").map({ String(cString: $0) }), !text.isEmpty else { return nil }
+        let range: ClosedRange<Int> = Release.holdableVersions
+        guard let version = Int(text), range.contains(version) else {
+            throw .usage("KVD_HOLD_VERSION must be a cluster version from \(range.lowerBound) to \(range.upperBound)")
+        }
+        return version
+    }
+
     static func finalize(_ values: Values) throws(Failure) -> Int32 {
         let service: ShardService = try ShardService(values)
         let version: Int = try commonVersion(service)
-        var lagging: ShardID = .first
-        _ = try service.wait(orFail: "shard \(lagging) has not switched to version \(version) yet; see 'kvctl status'") {
-            () throws(Failure) -> Bool? in
+        var problem: String = ""
+        _ = try service.wait(orFail: problem) { () throws(Failure) -> Bool? in
             // A leader that fails may take the request with it, so it is repeated.
-            try service.ask(.first, ["CONFIG", "SET", "cluster-version", "\(version)"])
+            do throws(Failure) { try service.ask(.first, ["CONFIG", "SET", "cluster-version", "\(version)"]) } catch {
+                // All members are upgraded, but shard 0 may not know yet that another shard has removed an old one.
+                if !error.message.hasSuffix("upgrade it first") { throw error }
+                problem = error.message
+                return nil
+            }
             for shard in service.cluster.settledShards {
-                lagging = shard
+                problem = "shard \(shard) has not switched to version \(version) yet; see 'kvctl status'"
                 if try service.ask(shard, ["KV.STATUS"]).number(named: "cluster-version") ?? 0 < version { return nil }
             }
             return true

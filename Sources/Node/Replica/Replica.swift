@@ -189,6 +189,13 @@ final class Replica: NodeComponent {
             context.log(.notice, "the cluster has version \(version): all nodes support it")
             if let held = release.heldVersion, held < version {
                 context.log(.notice, "--hold-version \(held) has no effect at this version; you can remove it")
+            } else if release.heldVersion == release.newest, version < release.newest,
+                Release.holdableVersions.contains(Int(version.rawValue))
+            {
+                context.log(
+                    .warning,
+                    "--hold-version \(release.newest) does not hold this upgrade; to keep a way back, restart with "
+                        + "--hold-version \(version) before you upgrade the last node")
             }
             return true
         }

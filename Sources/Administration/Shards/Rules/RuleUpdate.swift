@@ -27,7 +27,7 @@ enum RuleEdit {
 struct RuleUpdate {
     static let unsupported: Failure = Failure("placement rules need cluster version 6; upgrade all nodes first")
     private static let remedyForExistingKeys: String = """
-        Upgrade all nodes and try again: from cluster version 7 on, the keys move to their new shard.
+        Upgrade all nodes, finalize a held upgrade, and try again: from cluster version 7 on, the keys move to their new shard.
         """
 
     let service: ShardService
