@@ -32,6 +32,7 @@ SECRETS = guide("Create the secrets") + AUTHORITY + guide("Create the secrets", 
 CERTIFICATES = AUTHORITY + guide("Issue the certificates")
 RESTRICT = "kubectl label namespace coracle pod-security.kubernetes.io/{enforce,warn}=restricted\n"
 APPLY = guide("Start the cluster", 1).replace("apply", "apply --validate=strict --warnings-as-errors")
+HELM_UPGRADE, HOLD, FINALIZE = (guide("Restart or upgrade", index) for index in (1, 2, 3))
 NODES = [f"coracle-{ordinal}" for ordinal in range(3)]
 SHARD_1 = [f"coracle-shard-1-{ordinal}" for ordinal in range(10000, 10003)]
 
@@ -47,6 +48,11 @@ def tools(tmp_path):
 
 def objects(text):
     return {(one["kind"], one["metadata"]["name"]): one for one in yaml.safe_load_all(text) if one}
+
+
+def append(name, text, directory="."):
+    with Path(directory, name).open("a") as file:
+        file.write(text)
 
 
 def render(tools, values, **options):
@@ -72,10 +78,53 @@ def test_kustomize_and_helm_deploy_the_same_objects(tools, shards):
 
 @pytest.mark.parametrize(
     ("values", "named"),
-    [("image=", "image"), ("shards=0", "shards"), ("nodes.storge=1Gi", "storge"), ("certManager.enabled=true", "clusterId")],
+    [
+        ("image=", "image"),
+        ("shards=0", "shards"),
+        ("nodes.storge=1Gi", "storge"),
+        ("certManager.enabled=true", "clusterId"),
+        ("holdVersion=1", "holdVersion"),
+        ("holdVersion=5", "holdVersion"),
+        ("nodes.env[0].name=KVD_TIMEOUT,nodes.env[0].value=900", "value"),
+        ("backup.env[0].name=KVCTL_TLS,backup.env[0].value=true", "value"),
+        ("backup.options[0]=1800000", "options"),
+    ],
 )
 def test_chart_refuses_wrong_values(tools, values, named):
     assert named in render(tools, f"--set {values}", code=1)
+
+
+def test_hold_reaches_the_nodes_of_every_shard(tools, tmp_path):
+    tools(f"cp -r {KUSTOMIZE}/. .; ./shards 3 >shards.yaml")
+    append("kustomization.yaml", HOLD, tmp_path)
+    for text in (tools("kubectl kustomize ."), render(tools, "--set shards=3,holdVersion=6")):
+        nodes = [
+            one["spec"]["template"]["spec"]["containers"][0] for (kind, _), one in objects(text).items() if kind == "StatefulSet"
+        ]
+        assert [node["name"] for node in nodes if {"name": "KVD_HOLD_VERSION", "value": "6"} in node["env"]] == ["kvd"] * 3
+
+
+def test_guide_prints_the_certificates_for_kustomize(tools):
+    text = tools(f"cp -r {CHART} chart; printf {'1' * 32} >cluster-id; SHARDS=2\n" + guide("Issue the certificates", 1))
+    assert set(objects(text)) == {("Certificate", pod) for pod in NODES + SHARD_1}
+    assert f"coracle://{'1' * 32}/10001" in text and host("coracle-0") in text
+
+
+def test_node_script_repeats_sighup_after_a_certificate_changes(tmp_path):
+    # Each sleep returns at once. The 10th changes the certificate, and the 2100th ends the script's loop.
+    fakes = {
+        "sleep": "read n <ticks; echo $((n + 1)) >ticks; [ $n != 10 ] || echo new >cert; [ $n != 2100 ] || { : >over; exit 1; }",
+        "kvd": "until [ -e over ]; do /bin/sleep 0.1; done",
+    }
+    for name, script in fakes.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{script}\n")
+        (tmp_path / name).chmod(0o755)
+    output = shell(
+        f"""echo 1 >ticks; echo old >cert; export PATH=$PWD:$PATH KVD_TLS_{{KEY,CERT,CA}}_FILE=cert
+        sh -c 'kill() {{ echo "$1 $(cat ticks)"; }}; . {CHART}/scripts/node.sh'""",
+        cwd=tmp_path,
+    )
+    assert output.splitlines() == [f"-HUP {10 + 2**power}" for power in range(11)]
 
 
 def admitted(policy, namespace, labels):
@@ -286,11 +335,10 @@ def test_helm_chart_spreads_nodes_renews_certificates_and_survives_restarts(kube
     kubernetes.define("monitoring.coreos.com", "PodMonitor")
     kubernetes.shell(SECRETS + RESTRICT + "helm lint --strict chart --set image=$IMAGE")
     kubernetes.kubelet.publishes_names = False
-    options = " --set={certManager,podMonitor,networkPolicy}.enabled=true"
-    output = kubernetes.shell(
-        f"{guide('Start the cluster').strip()}{options} --set-string certManager.clusterId=$(cat cluster-id)"
-    )
-    assert "Warning" not in output
+    values = {name: {"enabled": True} for name in ("certManager", "podMonitor", "networkPolicy")}
+    values["certManager"]["clusterId"] = Path("cluster-id").read_text()
+    append("values.yaml", yaml.safe_dump(values))
+    assert "Warning" not in kubernetes.shell(guide("Start the cluster"))
 
     # The pods start before their certificates exist, and before their names resolve.
     until("the pods run", lambda: all(name in pods and pods[name].status for name in NODES))
@@ -327,6 +375,7 @@ def test_helm_chart_spreads_nodes_renews_certificates_and_survives_restarts(kube
     kubernetes.wait_for_backup(nodes=3)
     until("the nodes know of the backup", lambda: kubernetes.client().info("coracle")["last_backup_timestamp_seconds"] > 0)
 
+    append("values.yaml", "shards: 2\n")
     kubernetes.shell(guide("Add shards"))
     issue_certificates(kubernetes)
     wait_for_new_shard(kubernetes)
@@ -344,6 +393,32 @@ def wait_for_new_shard(kubernetes):
         lambda: all(name in pods and pods[name].probe("readinessProbe") == waiting for name in SHARD_1),
         every=0.5,
     )
+
+
+def test_chart_drops_a_shard_only_after_its_removal(kubernetes):
+    def wait_for_ready_pods(count):
+        until(
+            f"{count} pods are ready",
+            lambda: kubernetes.api.ask("GET", path)["status"].get("readyReplicas", 0) == count,
+            every=0.5,
+        )
+
+    path = "/apis/apps/v1/namespaces/coracle/statefulsets/coracle-shard-1"
+    append("values.yaml", "shards: 2\n")
+    kubernetes.shell(SECRETS + CERTIFICATES.replace("SHARDS=1", "SHARDS=2") + guide("Start the cluster"))
+    kubernetes.wait_until_healthy()
+    wait_for_new_shard(kubernetes)
+    kubernetes.kvctl("shard add --observe 0 1")
+    wait_for_ready_pods(3)
+    forgetful = "helm -n coracle upgrade coracle ./chart --set image=$IMAGE"
+    assert "shards=1 would delete the StatefulSet coracle-shard-1" in kubernetes.shell(forgetful, code=1)
+    kubernetes.shell(HELM_UPGRADE)
+    assert kubernetes.api.ask("GET", path)
+
+    kubernetes.kvctl("shard remove 1")
+    wait_for_ready_pods(0)
+    kubernetes.shell("sed -i 's/shards: 2/shards: 1/' values.yaml\n" + HELM_UPGRADE)
+    assert not kubernetes.api.ask("GET", path)
 
 
 @pytest.mark.first
@@ -410,13 +485,13 @@ priorityClassName: system-cluster-critical
 nodes:
   {separateMachines: false, storage: 20Gi, storageClass: local, env: [{name: KVD_TIMEOUT, value: "900"}]}
 backup:
-  {every: 15m, keep: 96, options: [--keep-daily, 14], storageClass: local, env: [{name: TZ, value: UTC}]}
+  {every: 15m, keep: 96, options: [--keep-daily, "14"], storageClass: local, env: [{name: TZ, value: UTC}]}
 """
 
 
 def test_chart_values_take_effect_and_an_interrupted_restore_can_be_given_up(kubernetes):
     Path("values.yaml").write_text(VALUES)
-    kubernetes.shell(SECRETS + RESTRICT + CERTIFICATES + guide("Start the cluster").strip() + " --values values.yaml")
+    kubernetes.shell(SECRETS + RESTRICT + CERTIFICATES + guide("Start the cluster"))
     kubernetes.wait_until_healthy()
     assert {kubernetes.kubelet.pods[name].spec["nodeName"] for name in NODES} == {"b1"}
     assert kubernetes.kvctl("config get timeout").split() == ["timeout", "900"]
@@ -432,11 +507,19 @@ def test_chart_values_take_effect_and_an_interrupted_restore_can_be_given_up(kub
     assert "Still paused: coracle." in output
     kubernetes.shell("./restore resume")
     kubernetes.wait_until_healthy()
+
+    kubernetes.kubelet.unreachable.add("coracle-1")
+    output = kubernetes.shell(f"DELETE_TIMEOUT=15s ./restore cluster {snapshot}", code=1)
+    assert "have not stopped:\n  coracle-1 on b1\nIf a machine" in output and "Still paused: coracle." in output
+    assert kubernetes.api.ask("GET", "/api/v1/namespaces/coracle/pods/coracle-1")["metadata"]["deletionGracePeriodSeconds"] == 30
+    kubernetes.kubelet.unreachable.clear()
+    kubernetes.shell("./restore resume")
+    kubernetes.wait_until_healthy()
     assert kubernetes.client().get("later") == "yes"
     kubernetes.wait_for_backup(nodes=3)
 
 
-def deploy_release(kubernetes, commit):
+def deploy_release(kubernetes, commit, patches):
     """Follows that release's guide. The programs are the current ones."""
 
     def released(path):
@@ -444,6 +527,7 @@ def deploy_release(kubernetes, commit):
 
     for name in ("kustomization", "services", "nodes", "shards", "backup"):
         Path(f"{name}.yaml").write_text(released(f"packaging/kubernetes/{name}.yaml"))
+    append("kustomization.yaml", patches)
     section = released("docs/guides/containers.md").split("### Create the secrets\n")[1]
     scripts = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
     last = next(index for index, script in enumerate(scripts) if "kubectl apply" in script)
@@ -455,7 +539,9 @@ def deploy_release(kubernetes, commit):
 @pytest.mark.first
 @pytest.mark.parametrize("release", RELEASES)
 def test_new_manifests_apply_over_a_release_without_locking_anyone_out(kubernetes, release):
-    deploy_release(kubernetes, RELEASES[release])
+    # The current programs have the cluster version of 0.5.0 only if they are held from the start.
+    is_held = release == "0.5.0"
+    deploy_release(kubernetes, RELEASES[release], HOLD if is_held else "")
     pods = kubernetes.kubelet.pods
     assert "manifests of an earlier release" in kubernetes.shell(guide("Restore a backup"), code=1)
     with Writer(kubernetes):
@@ -470,6 +556,10 @@ def test_new_manifests_apply_over_a_release_without_locking_anyone_out(kubernete
         for port in (7201, 7401):
             assert [fetch(address, "/ready")[0] for address in kubernetes.endpoints("coracle-nodes", port).values()] == [200] * 3
         kubernetes.wait_for_backup(nodes=3)
+        if is_held:
+            assert kubernetes.client().info("coracle")["cluster_version"] == 6
+            kubernetes.shell(FINALIZE)
+            until("the upgrade is final", lambda: kubernetes.client().info("coracle")["cluster_version"] > 6)
 
         kubernetes.shell(guide(UPGRADE) + guide("Create the secrets") + guide(UPGRADE, 1))
         kubernetes.shell(guide("Restart or upgrade") + CERTIFICATES)

@@ -44,6 +44,8 @@ class Kubelet:
         # The newest pod of each name, and all that have ever run.
         self.pods, self.history = {}, []
         self.publishes_names = True
+        # The names of pods that keep running after their deletion, as on an unreachable machine.
+        self.unreachable = set()
         os.mkdir("launchers")
         self.secrets, self.config_maps = api.watch(f"{NAMESPACE}/secrets"), api.watch(f"{NAMESPACE}/configmaps")
         api.watch(f"{NAMESPACE}/pods", self.changed)
@@ -90,6 +92,8 @@ class Pod(threading.Thread):
         phase = self.run_containers()
         while self.is_wanted(0.2):
             self.report(phase)
+        while self.name in self.kubelet.unreachable and not self.kubelet.is_closed.wait(0.2):
+            pass
         if not self.kubelet.is_closed.is_set():
             self.terminate()
             self.report(phase or "Succeeded")

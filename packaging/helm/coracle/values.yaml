@@ -1,4 +1,5 @@
 # Create the secrets first (docs/guides/containers.md). The objects have fixed names, so give each cluster its own namespace.
+# Keep your values in a file, and pass it to every 'helm upgrade': a value that you leave out can return to its default.
 
 # Required: the image that you built from packaging/Containerfile, with its tag.
 image: ""
@@ -7,7 +8,8 @@ imagePullSecrets: []
 # Each shard is a StatefulSet of three nodes. Run 'kvctl shard add' after you raise this, and 'kvctl shard remove' BEFORE you lower it.
 shards: 1
 
-# During an upgrade: keep the cluster at this cluster version until 'kvctl upgrade finalize' (docs/guides/upgrading.md). 0 is no hold.
+# During an upgrade: keep the cluster at this cluster version until 'kvctl upgrade finalize' (docs/guides/upgrading.md).
+# It is 6 or more, or 0 for no hold.
 holdVersion: 0
 
 # These apply to all pods.
@@ -23,7 +25,7 @@ nodes:
   # Kubernetes can't change these two in an existing StatefulSet. An empty class is the default one.
   storage: 10Gi
   storageClass: ""
-  # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }.
+  # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }. Quote numbers.
   env: []
   # Set this to false on a test cluster with fewer than three machines.
   separateMachines: true
@@ -33,7 +35,7 @@ nodes:
 backup:
   every: 1h
   keep: 24
-  # More options of 'kvctl snapshot schedule', such as [--keep-daily, "14"].
+  # More options of 'kvctl snapshot schedule', such as [--keep-daily, "14"]. Quote numbers.
   options: []
   storage: 80Gi
   storageClass: ""

@@ -7,10 +7,12 @@ if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracl
 if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
 # kvd takes this shell's process id, and reloads its certificates on SIGHUP.
 checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }
-loaded=$(checksum)
+# It refuses a certificate that is not valid yet, so repeat the signal at growing intervals, for 85 minutes after a change.
+seen=$(checksum) age=0 due=0
 while sleep 5; do
     current=$(checksum)
-    if [ "$current" != "$loaded" ]; then kill -HUP $$; fi
-    loaded=$current
+    if [ "$current" != "$seen" ]; then seen=$current age=0 due=1; fi
+    age=$((age + 1))
+    if [ "$age" = "$due" ] && [ "$due" -le 1024 ]; then kill -HUP $$; due=$((due * 2)); fi
 done &
 exec kvd --config /etc/coracle/kvd.conf "$@"

@@ -15,6 +15,7 @@ spec:
   {{- end }}
   # The first pod can't become ready without the others.
   podManagementPolicy: Parallel
+  # With Parallel, some Kubernetes versions ignore this in a rollout, and wait only for the readiness probe.
   minReadySeconds: 10
   selector:
     matchLabels: {{ $labels }}
