@@ -17,6 +17,8 @@ package struct PollState {
     package var isAbandoned: Bool = false
     /// Whether any key expires by the time of that script, although the log has not removed it.
     var hasDueKeys: Bool = false
+    /// Set when a script in the log has changed nothing, apart from its own place in the script cache.
+    var wasScriptIdle: Bool = false
 }
 
 extension Execution {
@@ -88,7 +90,9 @@ extension Execution {
 
     @inline(never)
     private func teachPredictor(hasChanged: Bool) {
-        guard item.kind == .command, !isOnceRunning, deliveries.isLocal(item.client) else { return }
+        guard item.kind == .command, !isOnceRunning else { return }
+        polls.wasScriptIdle = !hasChanged
+        if !deliveries.isLocal(item.client) { return }
         let key: PollPredictor.Key = PollPredictor.Key(script: arguments)
         if hasChanged { polls.predictor.noteChanged(key) } else { polls.predictor.noteUnchanged(key) }
     }

@@ -49,10 +49,11 @@ extension StateMachine {
         feeds.beginReply(in: feed)
         databaseSelectedByTransaction = nil
         let changes: UInt64 = execution.changes
+        execution.polls.wasScriptIdle = false
         execute(
             reply: ReplyWriter(feed.bytes, version: item.version), host: item.kind == .transaction ? GuestTransactionHost() : nil)
         // A long script is no poll.
-        if feed.marksUnchanged && execution.changes == changes && !isSuspended {
+        if feed.marksUnchanged && (execution.changes == changes || execution.polls.wasScriptIdle) && !isSuspended {
             FeedRecord.markReplyUnchanged(start, in: feed.bytes)
         }
         if !isSuspended { return endReply(to: item, at: start, in: feed, limit: limit, subscriptions) }

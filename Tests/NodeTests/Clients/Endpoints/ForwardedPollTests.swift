@@ -54,7 +54,7 @@ import Testing
         warmUp(command)
         expectEqual(cluster.call("LPUSH a x y", on: owner), ":2")
         expectEqual(client(command, "LLEN a"), reply + " :1")
-        #expect(client("INFO coracle").contains("poll_misses:1 "))
+        #expect(client("INFO coracle").contains("polls:2 poll_misses:1 "))
     }
 
     /// The reply is the same in both cases, so only the shard can tell them apart.
@@ -63,6 +63,14 @@ import Testing
         for round in 0..<12 {
             expectEqual(client("SET a 1", script), "+OK $-1")
             expectEqual(round < 8 ? client(script) : withoutDisk(script), "$-1")
+        }
+    }
+
+    /// In the log, each of these calls changes the order of the script cache.
+    @Test func scriptsThatAlternateArePolled() {
+        for round in 0..<4 {
+            expectEqual(client("EVAL \"return redis.call('INCR', KEYS[1])\" 1 {a}count"), ":\(round + 1)")
+            expectEqual(round < 2 ? client(Self.take) : withoutDisk(Self.take), "$-1")
         }
     }
 
