@@ -1,6 +1,7 @@
 """A data set with every type in every encoding, and a summary of a cluster's contents that is the same in every release."""
 
 import hashlib
+import json
 import random
 
 YEAR_2100_MS = 4102444800000
@@ -47,6 +48,8 @@ def fill(cluster):
         client.execute_command(
             "ACL", "SETUSER", "app", "on", ">example", "~string:*", "%R~number:*", "&news", "+@read", "(+set ~own:*)"
         )
+    if supports(client, "JSON.SET"):
+        fill_version_7(client)
     for database in (1, 15):
         cluster[1].client(db=database).mset({f"db{database}:{number}": number for number in range(20)})
     # Grow the log until compaction has dropped the entries above, so that only state files hold their data.
@@ -74,6 +77,14 @@ def fill_collections(client, size):
     client.xack(stream, "group", "1-1")
 
 
+def fill_version_7(client):
+    for size in (0, 3, 1500):
+        items = [{"id": n, "price": n / 7, "name": f"café {n}", "tags": [None, True]} for n in range(size)]
+        client.execute_command("JSON.SET", f"json:{size}", "$", json.dumps({"items": items}))
+    client.execute_command("XADD", "stream:idempotent", "IDMP", "shop", "order-1", "*", "n", 1)
+    client.execute_command("XNACK", "stream:100", "group", "FAIL", "IDS", 1, "3-3")
+
+
 def fill_log_tail(cluster):
     """Writes entries that stay in the log. A node replays them at startup and must get the same results."""
     client = cluster[1].client()
@@ -91,6 +102,11 @@ def fill_log_tail(cluster):
             client.execute_command("KV.ONCE", "order-1", "INCRBY", "tail:counter", 10)
         client.blmove("tail:jobs", "tail:begun", 1, "RIGHT", "LEFT")
         client.publish("news", "hello")
+    if supports(client, "JSON.SET"):
+        client.execute_command("JSON.NUMINCRBY", "json:1500", "$.items[7].price", 0.1)
+        client.execute_command("JSON.ARRAPPEND", "json:3", "$.items[*].tags", '"new"')
+        client.execute_command("XADD", "stream:idempotent", "IDMP", "shop", "order-1", "*", "n", 2)
+        client.execute_command("INCREX", "tail:counter", "BYINT", 5, "UBOUND", 100)
 
 
 def read_value(client, key, kind):
@@ -104,6 +120,8 @@ def read_value(client, key, kind):
         return sorted(client.hgetall(key).items())
     if kind == "zset":
         return client.zrange(key, 0, -1, withscores=True)
+    if kind == "ReJSON-RL":
+        return client.execute_command("JSON.GET", key)
     groups = client.xinfo_groups(key)
     pending = [entry for group in groups for entry in client.xpending_range(key, group["name"], "-", "+", 10000)]
     info = client.xinfo_stream(key)

@@ -12,7 +12,7 @@ import tempfile
 
 # Values to try for every option. A list records those that its release accepts; free-text options keep only the first one.
 SAMPLES = ["1", "127.0.0.1:7001", "1=127.0.0.1:7101", "0123456789abcdef" * 2, "250..500", "1048576", "15m"]
-SAMPLES += ["10", "2026-01-01T00:00:00Z", "pubsub 32mb 8mb 60"]
+SAMPLES += ["10", "2026-01-01T00:00:00Z", "pubsub 32mb 8mb 60", "6"]
 KEYWORDS = [
     *("on", "off", "yes", "no", "optional", "required", "mutual"),
     *("auto", "epoll", "io_uring", "async", "inline", "thread"),
