@@ -2,8 +2,14 @@
 package struct CoverageMark: Sendable {
     package let name: String
     package let meaning: StaticString
+    /// Sharded runs must reach it, because the others can't.
+    package let needsShards: Bool
 
-    private init(_ name: String, _ meaning: StaticString) { (self.name, self.meaning) = (name, meaning) }
+    private init(_ name: String, _ meaning: StaticString, needsShards: Bool = false) {
+        self.name = name
+        self.meaning = meaning
+        self.needsShards = needsShards
+    }
 
     /// All coverage marks in the code.
     package static let all: [CoverageMark] = [
@@ -79,10 +85,10 @@ package struct CoverageMark: Sendable {
         // Database.
         .init("carriedOutOnce", "A command appears in the log a second time."),
         .init("compactIDFound", "A KV.ONCE id is used again after its reply was dropped."),
-        .init("compactIDsMoved", "KV.ONCE ids move to another shard without their replies."),
+        .init("compactIDsMoved", "KV.ONCE ids move to another shard without their replies.", needsShards: true),
         .init("piecesRecorded", "A point-in-time view is taken between the fragments of a command."),
-        .init("valuesFetched", "The home of a transaction fetches values in fragments."),
-        .init("commitPrepared", "The home of a transaction sends its results in fragments before it commits."),
+        .init("valuesFetched", "The home of a transaction fetches values in fragments.", needsShards: true),
+        .init("commitPrepared", "The home of a transaction sends its results in fragments before it commits.", needsShards: true),
         .init("keyCompacted", "A key is moved out of a sparse slab."),
         .init("flushUnderRecord", "A database is flushed while a point-in-time view needs it."),
     ]

@@ -16,14 +16,16 @@ struct CoverageCounts {
         return counted.filter { $0.runs * 20 <= total }.min { $0 < $1 }?.step
     }
 
-    /// The marks that no run reached.
-    var missing: [CoverageMark] { CoverageMark.all.filter { runs[$0.name] == nil } }
+    /// The marks that runs of this kind must reach, and have not.
+    func missing(isSharded: Bool) -> [CoverageMark] {
+        CoverageMark.all.filter { $0.needsShards == isSharded && runs[$0.name] == nil }
+    }
 
-    /// - Parameter explains: adds a line for each mark that was never reached.
-    func summary(explains: Bool) -> String {
+    /// - Parameter missing: each gets a line.
+    func summary(explaining missing: [CoverageMark]) -> String {
         let reached = runs.sorted { ($0.value, $0.key) < ($1.value, $1.key) }.map { "\($0.key) \($0.value)" }
         return "\(reached.count) of \(CoverageMark.all.count) coverage marks reached (runs per mark): "
             + reached.joined(separator: ", ")
-            + (explains ? missing : []).map { "\n  not reached: \($0.name): \($0.meaning)" }.joined()
+            + missing.map { "\n  not reached: \($0.name): \($0.meaning)" }.joined()
     }
 }

@@ -15,6 +15,7 @@ import Database
 import Glibc
 import Harness
 import Node
+import PlantedFaults
 import Simulator
 
 extension HistoryForm: ArgumentValue {}
@@ -135,12 +136,14 @@ func run(_ request: Request, trace: Bool) throws(StartingPointError) -> Int32 {
     if let fault = request.fault { return verify(outcome, fault) }
     if request.count > 1 { complain("kvsim: \(outcome.forms.summary)\n") }
     // This many seeds with default options reach every encoding and coverage mark many times.
-    let isLong = outcome.seeds >= 1000 && request.shape.isEmpty
-    if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.coverage.summary(explains: isLong))\n") }
+    let isLong: Bool = outcome.seeds >= 1000 && request.shape == (request.isSharded ? " --sharded" : "")
+    let missing: [CoverageMark] =
+        isLong && Simulation.countsCoverage ? outcome.coverage.missing(isSharded: request.isSharded) : []
+    if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.coverage.summary(explaining: missing))\n") }
     if outcome.failures.isEmpty {
         complain("kvsim: \(outcome.runs), all passed\n")
         if !isLong { return 0 }
-        if outcome.forms.missing.isEmpty && (!Simulation.countsCoverage || outcome.coverage.missing.isEmpty) { return 0 }
+        if missing.isEmpty && (request.isSharded || outcome.forms.missing.isEmpty) { return 0 }
         complain("kvsim: an encoding or coverage mark was never reached; extend the generators to reach it\n")
         return 1
     }
