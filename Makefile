@@ -12,9 +12,10 @@ build = $(if $(PROGRAMS),true,swift build -c release $(if $(filter no,$(TLS)),,-
 .PHONY: all install uninstall deb archive
 .NOTPARALLEL:
 
+# kvctl depends on kvd, so its own modules compile while kvd's do.
 all:
-	$(call build,kvd)
 	$(call build,kvctl)
+	$(call build,kvd)
 
 # Builds only when there are no programs yet: under sudo the toolchain is seldom on the PATH.
 install:
