@@ -17,8 +17,9 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
     @inlinable package static var fifth: Self { Self(rawValue: 5) }
     @inlinable package static var sixth: Self { Self(rawValue: 6) }
     @inlinable package static var seventh: Self { Self(rawValue: 7) }
+    @inlinable package static var eighth: Self { Self(rawValue: 8) }
     /// The newest version that this build supports.
-    package static let newest: Self = seventh
+    package static let newest: Self = eighth
 
     @usableFromInline package var description: String { "\(rawValue)" }
 
