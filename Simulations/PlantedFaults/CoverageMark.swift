@@ -90,6 +90,7 @@ package struct CoverageMark: Sendable {
         .init("valuesFetched", "The home of a transaction fetches values in fragments.", needsShards: true),
         .init("commitPrepared", "The home of a transaction sends its results in fragments before it commits.", needsShards: true),
         .init("keyCompacted", "A key is moved out of a sparse slab."),
+        .init("savepointRolledBack", "A script or transaction is rolled back because a limit has stopped it."),
         .init("flushUnderRecord", "A database is flushed while a point-in-time view needs it."),
     ]
 }

@@ -47,6 +47,14 @@ extension ByteBuffer.End {
     @inlinable @inline(__always)
     package func raiseLimit(by bytes: Int) { if state.pointee.limit != .max { state.pointee.limit += bytes } }
 
+    /// Truncates the buffer to at most `count` bytes. If that removes all that a limit has applied to, the limit starts again.
+    package func retract(to count: Int) {
+        state.pointee.tail = state.pointee.head + min(count, self.count)
+        if count > state.pointee.limitStart { return }
+        state.pointee.limitStart = self.count
+        state.pointee.hasOverflowed = false
+    }
+
     /// Whether appending `bytes` more stays within the limit. If not, the limit counts as exceeded and the caller must append
     /// nothing. Call it before an append of unbounded size, and before relying on an earlier offset.
     @inlinable @inline(__always)

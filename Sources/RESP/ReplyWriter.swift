@@ -56,6 +56,9 @@ package struct ReplyWriter {
     /// The bytes in the buffer, including earlier replies.
     package var bufferedBytes: Int { buffer.count }
 
+    /// Removes what was written since `bufferedBytes` had this value.
+    package func retract(to count: Int) { if !discards { buffer.retract(to: count) } }
+
     // MARK: strings and errors
 
     /// `+OK`.

@@ -232,6 +232,7 @@ final class ScriptEngine {
                 try table(commandArguments, 3, keys), try table(commandArguments, 3 + keys, commandArguments.count - 3 - keys)
             )
         } catch {
+            if execution.undoesStoppedScript { execution.scriptRanOutOfMemory() }
             reply.error("ERR the arguments of the script take more memory than a script may have")
             end(execution)
             return nil
@@ -360,6 +361,7 @@ final class ScriptEngine {
 
     private func finish(_ progress: Engine.Progress) {
         if case .finished(let values) = progress {
+            host.execution.scriptSucceeded()
             let value: Value = values.count > 0 ? values[0] : .nil
             var result: LuaReply = LuaReply(
                 heap: engine.heap, names: names, writer: reply, host: host, countsEmptySlots: engine.limits.boundsTableWork)
@@ -370,6 +372,8 @@ final class ScriptEngine {
         if case .exceeded(.memory) = progress { host.execution.scriptRanOutOfMemory() }
         host.noteErrorReply()
         let text = failure(progress)
+        let cause: ScriptFailure = cause(progress)
+        if case .parameter = cause, host.execution.undoesStoppedScript { text.append(", and its writes were undone") }
         if let position = engine.failurePosition {
             text.append(" script: ")
             text.append(label)
@@ -382,7 +386,16 @@ final class ScriptEngine {
             text.append(" script: ")
             text.append(label)
         }
-        host.execution.failScript(with: text.view, reply)
+        host.execution.failScript(with: text.view, cause, reply)
+    }
+
+    private func cause(_ progress: Engine.Progress) -> ScriptFailure {
+        switch progress {
+        case .exceeded(.memory) where engine.limits.bytesMax < host.execution.scriptLimits.bytes:
+            .heap(limit: engine.limits.bytesMax)
+        case .exceeded: .parameter
+        case .failed, .finished, .paused, .waiting: .error
+        }
     }
 
     /// The error text for an uncaught error or an exceeded limit.

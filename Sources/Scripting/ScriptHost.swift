@@ -32,6 +32,8 @@ final class ScriptHost {
     private var commandCost = 0
     /// Whether that command has deleted data, so that the heap may grow further.
     private var hasFreedMemory: Bool = false
+    /// Whether that command has run out of memory, and so ends the script.
+    private var isOutOfMemory: Bool = false
     /// The code of the latest failed call, until it is known whether the script ends with that error.
     private var unreportedErrorCode: [UInt8]?
     /// Answers INFO and similar commands for a script that runs as a read.
@@ -160,6 +162,7 @@ final class ScriptHost {
                 if host.needsLog { throw .limit(.instructions) }
                 answer = try error(rejection, heap)
             } else {
+                if exchange(&host.isOutOfMemory, with: false) { throw .limit(.memory) }
                 let reply = host.reply.view
                 if exchange(&host.hasFreedMemory, with: false) { heap.raiseLimit(to: host.execution.scriptBytesMax) }
                 try call.charge(host.commandCost + reply.count / 16)
@@ -277,6 +280,12 @@ final class ScriptHost {
                 return isPoll && isTentative ? poll(command, execution) : rejectWrite(command)
             }
             if isPoll && !execution.suitsPoll(command, arguments) { return abandonPoll() }
+        }
+        let (hadWritten, changes): (Bool, UInt64) = (hasWritten, execution.changes)
+        defer {
+            if execution.wasCallRefused {
+                isOutOfMemory = execution.endsScript(command, hadWritten: hadWritten, changesBefore: changes)
+            }
         }
         if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) {
             return count(command, .rejected)

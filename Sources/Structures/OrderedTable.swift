@@ -81,15 +81,15 @@ import Base
         blob?.release()
     }
 
-    /// Removes a member. Returns false if it does not exist, or if `hasFirstScore` is set and its score is not the lowest.
-    mutating func remove(_ member: ByteView, hasFirstScore: Bool = false) -> Bool {
-        guard let score = score(of: member) else { return false }
+    /// Removes a member and returns its score. Nil if it does not exist, or if `hasFirstScore` is set and its score is not the lowest.
+    mutating func remove(_ member: ByteView, hasFirstScore: Bool = false) -> Double? {
+        guard let score = score(of: member) else { return nil }
         let key = OrderedTable.key(score)
-        if hasFirstScore, key != CountedTree.firstKey(order.root) { return false }
+        if hasFirstScore, key != CountedTree.firstKey(order.root) { return nil }
         let removed = index.remove(member)
         let ordered = order.remove(key, member)
         check(removed && ordered, "the order and the index have the same members")
-        return true
+        return score
     }
 
     /// Removes `count` members from `rank` on.

@@ -103,6 +103,16 @@ import Base
         return position
     }
 
+    /// Calls `body` with `count` elements from `index` on.
+    @inline(__always)
+    package func forEach(from index: Int, count: Int, _ body: (PackedElement) -> Void) {
+        var position: Int = position(ofIndex: index)
+        for left in (0..<count).reversed() {
+            body(element(at: position))
+            if left > 0 { position = self.position(after: position) }
+        }
+    }
+
     /// Whether the page has only ever held ASCII strings of up to 63 bytes and integers from 0 to 127. Then every byte of 128 or
     /// more starts an entry, so an entry can be found by substring search.
     @inline(__always)

@@ -48,7 +48,7 @@ def check_jobs(cluster, consumed, done=DONE):
 
 @pytest.fixture
 def start(new_cluster):
-    """Starts nodes that are small enough to record every script, and fills the queue."""
+    """Starts small nodes, and fills the queue."""
 
     def start(*options, shards=1):
         cluster = new_cluster(shards=shards, options=["--memory-limit", "64mb", "--digest-check-seconds", 1, *options]).start()
@@ -56,6 +56,33 @@ def start(new_cluster):
         return cluster
 
     return start
+
+
+def test_a_batch_that_is_too_large_for_a_roomy_node_stays_in_the_queue(new_cluster):
+    client = new_cluster(nodes=1, options=["--memory-limit", "512mb"]).start()[1].connect()
+    for _ in range(150):
+        client.ask("RPUSH", QUEUE, *["x" * 10_000] * 100)
+    info = client.info()
+    assert 64 << 20 < int(info["mem_reply_limit_bytes"]) == int(info["mem_free_bytes"]) // 4
+    until("the limit follows the data", lambda: int(client.info()["mem_pop_limit_bytes"]) < 150_000_000)
+    script = "local jobs = {} for i = 1, ARGV[1] do jobs[i] = redis.call('LPOP', KEYS[1]) end return jobs"
+    assert client.refusal("EVAL", script, 1, QUEUE, 15_000).startswith(ROLLED_BACK)
+    assert client.ask("LLEN", QUEUE) == 15_000
+    assert len(client.ask("EVAL", script, 1, QUEUE, 1_000)) == 1_000
+
+
+@pytest.mark.parametrize("shard", [0, 1], ids=["own-shard", "forwarded"])
+def test_a_transaction_is_rolled_back_with_its_script(start, shard):
+    cluster = start(shards=2)
+    client = cluster.followers(shard)[0].connect()
+    client.ask("MULTI")
+    for command in [("LPOP", QUEUE, 100), ("SELECT", 1), ("SET", DONE, 1), ("SELECT", 0), consume("fail"), ("DEL", QUEUE)]:
+        client.ask(*command)
+    error = client.refusal("EXEC")
+    assert error.startswith("EXECABORT") and ROLLED_BACK in error
+    check_jobs(cluster, 0)
+    client.ask("SELECT", 1)
+    assert client.ask("EXISTS", DONE) == 0
 
 
 @pytest.mark.parametrize("option", ["", "'NOACK',"], ids=["pending", "noack"])

@@ -52,8 +52,10 @@ final class MemoryProcedure: Procedure {
         try expect("LCS \(text) \(text)", "-OOM the command needs about")
         try expect(words("WATCH") + Words(repeating: [0x6B], count: 33_000), "-OOM the watches are limited")
         try expect(
-            "EVAL \"redis.call('SET', KEYS[1], 'a') redis.call('SETRANGE', KEYS[1], 99000000, 'b')\" 1 \(text)", "-OOM node")
-        try expect("GETDEL \(text)", "a")
+            "EVAL \"redis.call('SET', KEYS[1], 'a') redis.call('SETRANGE', KEYS[1], 99000000, 'b')\" 1 \(text)",
+            "-OOM the script ran out of memory and was rolled back")
+        try expect("STRLEN \(text)", "11000")
+        try expect("DEL \(text)", "1")
         noteReached("sharesExceeded")
     }
 
@@ -72,7 +74,7 @@ final class MemoryProcedure: Procedure {
         noteReached("channelEvicted")
     }
 
-    /// No forecast can know these replies. Once one is lost, the rest of the transaction must not run.
+    /// No forecast can know these replies. Once one does not fit, the whole transaction must be undone.
     private func stopTransactions() throws(Violation) {
         let copy: String = key("copy", in: shard)
         let starts: [[String]] = [
@@ -80,11 +82,11 @@ final class MemoryProcedure: Procedure {
             ["EVAL \"return redis.call('COPY', KEYS[1], KEYS[2])\" 2 \(large) \(copy)", read(copies: 30, of: copy)],
         ]
         for start in starts {
-            let commands: [String] = ["MULTI"] + start + ["DEL \(jobs)", "EXEC"]
+            let commands: [String] = ["MULTI", "RPUSH \(jobs) b"] + start + ["DEL \(jobs)", "EXEC"]
             let reply: Reply = try replies(of: send(commands.map(words), to: random.choice(of: members))).last ?? .null
-            try require(reply.items.last?.isError("OOM the transaction was stopped") == true, "\(commands) gives \(reply)")
+            try require(reply.isError(TransactionItem.abortPrefix + "OOM"), "\(commands) gives \(reply)")
         }
-        try expect("DEL \(copy)", "1")
+        try expect("EXISTS \(copy)", "0")
     }
 
     /// The record of an unconfirmed reply must survive in a state file, and the reply must arrive whole.

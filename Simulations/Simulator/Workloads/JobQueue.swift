@@ -21,6 +21,13 @@ final class JobQueue {
         """
     private static let consumer: String =
         "local jobs = {} for i = 1, ARGV[1] do jobs[i] = redis.call('LPOP', KEYS[1]) or nil end return jobs"
+    /// It moves the jobs that it takes, and then asks for more memory than any node has.
+    private static let wasteful: String = """
+        for i = 1, ARGV[1] do redis.call('LPUSH', KEYS[1], redis.call('RPOP', KEYS[1]) or 'none') end
+        redis.call('LTRIM', KEYS[1], 2, -1)
+        redis.pcall('SETRANGE', KEYS[2], 500000000, 'x')
+        return {}
+        """
 
     private unowned let world: World
     private let tag: String
@@ -36,12 +43,14 @@ final class JobQueue {
     }
 
     /// Whether all shards admit replies as a whole.
-    var isGuaranteed: Bool {
+    var isGuaranteed: Bool { isGuaranteed(from: .wholeReplies) }
+
+    private func isGuaranteed(from version: ClusterVersion) -> Bool {
         world.shards.allSatisfy { shard in
             let states: [StateMachine] = world.group(shard).compactMap { $0.node?.machine }
             return !states.isEmpty
                 && states.allSatisfy {
-                    $0.clusterVersion >= .wholeReplies && $0.execution.budget.workBytes != MemoryBudget.unlimited
+                    $0.clusterVersion >= version && $0.execution.budget.workBytes != MemoryBudget.unlimited
                 }
         }
     }
@@ -71,6 +80,17 @@ final class JobQueue {
             let other: [[String]] = client.random.chance(1, in: 3) ? [["DEL", "absent:\(client.random.index(below: 16))"]] : []
             for words in [["MULTI"]] + commands + other { client.send(words, .any, to: buffer) }
             client.send(once + ["EXEC"], expectation(jobsMax: jobsMax, at: position), to: buffer)
+        }
+        if client.random.chance(1, in: 4) && isGuaranteed(from: .savepoints) {
+            let large: [String] =
+                client.random.chance(1, in: 2)
+                ? ["EVAL", Self.consumer, "1", key, "\(Self.lengthMax)"]
+                : ["EVAL", Self.wasteful, "2", key, "ballast:waste" + tag, "\(count)"]
+            if client.random.chance(1, in: 2) {
+                return client.send(once + large, expectation(jobsMax: Self.lengthMax, at: nil), to: buffer)
+            }
+            for words in [["MULTI"], large, ["LREM", key, "1", "none"]] { client.send(words, .any, to: buffer) }
+            return client.send(once + ["EXEC"], expectation(jobsMax: Self.lengthMax, at: 0), to: buffer)
         }
         switch client.random.index(below: 8) {
         case 0: transact([["LRANGE", key, "0", "-1"], ["DEL", key]], jobsMax: Self.lengthMax)

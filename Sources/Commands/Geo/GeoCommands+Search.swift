@@ -31,7 +31,7 @@ extension GeoCommands {
                 + "[STORE key:k | STOREDIST key:k]",
             arity: -6, [.write, .denyOOM], [.geo], keys: [.key(1, [.readOnly, .access])] + targets(from: 6), sharding: .gathered,
             group: .geo, since: "3.2.0", complexity: searchComplexity,
-            summary: "Finds members within a radius of a position. Superseded by GEOSEARCH.", access: .radius,
+            summary: "Finds members within a radius of a position. Superseded by GEOSEARCH.", traits: .reserves, access: .radius,
             deprecation: CommandDeprecation(
                 since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` argument"),
             readsWithout: ["store", "storedist"],
@@ -51,7 +51,8 @@ extension GeoCommands {
             arity: -5, [.write, .denyOOM], [.geo],
             keys: [.key(1, [.readOnly, .access])] + targets(from: 5), sharding: .gathered, group: .geo, since: "3.2.0",
             complexity: searchComplexity,
-            summary: "Finds members within a radius of another member. Superseded by GEOSEARCH.", access: .radiusByMember,
+            summary: "Finds members within a radius of another member. Superseded by GEOSEARCH.", traits: .reserves,
+            access: .radiusByMember,
             deprecation: CommandDeprecation(
                 since: "6.2.0", replacement: "`GEOSEARCH` and `GEOSEARCHSTORE` with the `BYRADIUS` and `FROMMEMBER` arguments"),
             readsWithout: ["store", "storedist"],
@@ -76,6 +77,7 @@ extension GeoCommands {
             keys: [.key(1, [.overwrite, .update]), .key(2, [.readOnly, .access])], sharding: .gathered, group: .geo,
             since: "6.2.0",
             complexity: searchComplexity, summary: "Finds members inside a circle, a box or a polygon, and stores them in a key.",
+            traits: .reserves,
             body: .write(geosearchstore, reply: .short, work: .argumentsAndReply)),
     ]
 

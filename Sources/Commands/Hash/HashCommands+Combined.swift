@@ -21,7 +21,8 @@ extension HashCommands {
             "hsetex", "key:k [NX | XX] [FNX | FXX] [\(ArgumentSyntax.lifetime) | KEEPTTL] FIELDS (numfields:i (field value)...)",
             arity: -6, [.write, .denyOOM, .fast], [.hash], keys: [.key(1, [.readWrite, .update])], group: .hash, since: "8.0.0",
             complexity: "O(log N) for each field, of N with a TTL",
-            summary: "Sets fields and their TTLs, optionally depending on whether the key or the fields exist.", version: .fifth,
+            summary: "Sets fields and their TTLs, optionally depending on whether the key or the fields exist.",
+            traits: .reserves, version: .fifth,
             body: .write(hsetex, reply: .short, work: .argumentsAndReply)),
     ]
 

@@ -41,6 +41,8 @@ final class JSONCall {
         var textBytes: Int = call.context.outputBytes
         for index in 1..<execution.arguments.count { textBytes += execution.arguments[index].count }
         execution.scriptMeter.passed(elements: call.context.steps + textBytes / 4)
+        // Changing a value takes a few hundred steps, and copies a page.
+        if execution.command.scope == .write { execution.noteCopiedPages(bytes: 4 * call.context.steps) }
     }
 
     static func poll(_ body: Body, _ execution: Execution) -> Bool {

@@ -104,6 +104,8 @@ extension ListCommands {
                 let places = places(of: element, in: list, backwards: wanted < 0, most: maximum)
                 let last = places.count == maximum ? places.last : nil
                 execution.scriptMeter.passed(elements: last.map { wanted < 0 ? list.count - $0 : $0 } ?? list.count)
+                let bytes: Int = places.count * element.estimatedBytes
+                if !list.isPacked && !execution.allowsSaving(elements: places.count, bytes: bytes) { return false }
                 // Remove from the back, so that the remaining indexes stay valid.
                 let descending = wanted < 0 ? places : places.reversed()
                 for place in descending { list.remove(from: place, limits: limits) }

@@ -47,7 +47,8 @@ extension ServerCommands {
                     "populate", "count:i [prefix] [size:i]",
                     arity: -3, [.write, .denyOOM, .admin, .noScript], sharding: .placed(.ownerOfAllKeys), group: .server,
                     since: "3.0.0", complexity: "O(N) for N keys",
-                    summary: "Creates the string keys `prefix:0`, `prefix:1` and so on, unless they exist.", version: .fifth,
+                    summary: "Creates the string keys `prefix:0`, `prefix:1` and so on, unless they exist.", traits: .reserves,
+                    version: .fifth,
                     body: .write(debugPopulate, reply: .short, work: .argumentsAndReply)),
                 CommandDefinition(
                     "protocol", "type",

@@ -193,6 +193,15 @@ extension SortedSetCommands {
             return execution.reply.integer(isRemoved ? 1 : 0)
         }
         let range = ranks(value)
+        func memberBytes() -> Int {
+            var bytes: Int = 0
+            value.forEach(from: range.lowerBound, limit: range.count) { member, _ in
+                bytes += member.bytes.count
+                return true
+            }
+            return bytes
+        }
+        if !value.isPacked && !range.isEmpty && !execution.allowsSaving(elements: range.count, bytes: memberBytes()) { return }
         value.remove(fromRank: range.lowerBound, count: range.count, seed: execution.keyspace.seed)
         if !range.isEmpty {
             execution.notify(.sortedSet, event, key)

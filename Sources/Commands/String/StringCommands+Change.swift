@@ -9,7 +9,7 @@ extension StringCommands {
             "append", "key:k value",
             arity: 3, [.write, .denyOOM, .fast], [.string], keys: [.key(1, [.readWrite, .insert])], group: .string,
             since: "2.0.0", complexity: "O(1) amortised",
-            summary: "Appends bytes to a string, creating it if needed.",
+            summary: "Appends bytes to a string, creating it if needed.", traits: .reserves,
             body: .write(append, reply: .short, work: .argumentsAndReply)),
         CommandDefinition(
             "decr", "key:k",

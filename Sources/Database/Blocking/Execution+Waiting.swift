@@ -227,7 +227,7 @@ extension Execution {
         if waiter.once == nil, case .command(let command) = table.resolve(indexes.storedArguments),
             !command.flags.contains(.write)
         {
-            bytesMax = budget.workBytes / 2
+            bytesMax = budget.limits.sharedReplyBytes
         }
         deliveries.reply(to: waiter.client, version: waiter.version, readBytesMax: bytesMax) { writer in
             blocking.pendingDelivery = 0

@@ -89,6 +89,7 @@ extension Execution {
 
     /// Called when a database is flushed. Its pending deliveries stay valid, but undoing one no longer puts anything back.
     package func removePendingDeliveries(from database: Int) {
+        if savepoint.isOpen { return savepoint.atCommit { [unowned self] in removePendingDeliveries(from: database) } }
         if clusterVersion < .deliveriesFollowDatabases { return dropPendingDeliveries(from: database) }
         rewritePendingDeliveries { place, record in
             if record.view[place] != UInt8(database) || record.view[place + 1] == 0 { return false }

@@ -136,15 +136,15 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .lostReply:
             Facts(
                 .outOfMemory, "the reply is larger ...; the command was executed", executed: .yes,
-                cause: "A script returned more than its Lua heap may hold, or the reply of a command that removes nothing, "
-                    + "such as XCLAIM, did not fit.",
+                cause: "The reply of a command that removes nothing, such as XCLAIM, did not fit. Or a script returned too much; "
+                    + "from cluster version 8, only one that has written nothing gets this error.",
                 advice: "Don't retry.")
         case .stoppedTransaction:
             Facts(
                 .outOfMemory, "the transaction was stopped...", executed: .no,
                 cause:
-                    "A script or a copy in a transaction ran out of memory, or replies that could not be measured in advance did not fit. "
-                    + "Each remaining command gets this error; the earlier ones were executed.",
+                    "An earlier command ran out of memory, in a transaction that [can't be rolled back as a whole]"
+                    + "(../guides/memory.md#scripts-and-transactions). Each remaining command gets this error.",
                 advice: "Send the remaining commands in smaller transactions.")
         case .lostRepliesAcrossShards:
             Facts(
@@ -154,15 +154,15 @@ package enum DeclaredError: CaseIterable, Sendable {
                 advice: "Don't retry. Use fewer keys next time.")
         case .scriptRolledBack:
             Facts(
-                .outOfMemory, "the script ran out of memory and was rolled back ...", executed: .no,
-                cause: "A script removed data and then ran out of memory. All its writes were undone.",
+                .outOfMemory, "the script ran out of memory and was rolled back ...",
+                "the transaction ran out of memory and was rolled back ...", executed: .no,
+                cause: "A script or transaction ran out of memory after its first write. All its writes were undone.",
                 advice: "Retry with a smaller batch.")
         case .scriptMemory:
             Facts(
                 .outOfMemory, "the script was stopped...", "node ... uses ... Its earlier writes stay.", executed: .partly,
-                cause: "A script ran out of memory.",
-                advice: "Retry only if the script is safe to repeat. If it used an undeclared key in a sharded cluster, "
-                    + "[declare or pin its keys](../guides/scaling.md#repairing-a-refused-script) first.")
+                cause: "A script ran out of memory. From cluster version 8, it gets this error only if it has written nothing.",
+                advice: "Retry with a smaller batch. Below cluster version 8, retry only if the script is safe to repeat.")
 
         // MARK: authentication and permissions
         case .noAuthentication:
@@ -249,7 +249,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .scriptFailed:
             Facts(
                 .generic, "the script was stopped ...", "... script: ...", executed: .partly,
-                cause: "A script reached a limit or raised an error.",
+                cause: "A script raised an error, or reached a limit. At a limit, its writes are undone from cluster version 8.",
                 advice: "Retry only if the script is safe to repeat.")
         case .importFailed:
             Facts(

@@ -19,11 +19,9 @@ extension ErrorText {
     }
 
     /// For a used-up `MemoryBudget.drainRemaining`.
-    static func drainLimit(_ budget: MemoryBudget) -> String { text(.nodeMemory, "\(usage(budget)); \(drainLimitEnd)") }
-
-    /// A vote has only a text for its shard's memory, so the home recognizes `drainLimit` by this end.
-    static let drainLimitEnd: String =
-        "field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
+    static func drainLimit(_ budget: MemoryBudget) -> String {
+        text(.nodeMemory, "\(usage(budget)); \(ShardMemory.exhaustedEnding)")
+    }
 
     static func shareUsedUp(_ use: SystemUse, share: Int, nodeLimit: Int) -> String {
         text(
@@ -156,6 +154,28 @@ extension ErrorText {
         text(
             .scriptRolledBack,
             "the script ran out of memory and was rolled back (\(usage(budget))); nothing was executed. "
+                + "Take the data in smaller parts")
+    }
+
+    enum RolledBackRun: String { case script, transaction }
+
+    enum RollbackLimit {
+        case heap(Int), reply(Int), oldAndNewData(Int)
+        case commands(growth: Int, temporary: Int)
+    }
+
+    static func rolledBack(_ run: RolledBackRun, _ budget: MemoryBudget, limit: RollbackLimit) -> String {
+        let reason: String =
+            switch limit {
+            case .heap(let bytes): "its Lua heap may take \(size(bytes))"
+            case .reply(let bytes): "its reply may take \(size(bytes))"
+            case .oldAndNewData(let bytes): "the data that it adds, overwrites and removes may take \(size(bytes))"
+            case .commands(let growth, let temporary):
+                "it may add \(size(growth)) of data, and a command may use \(size(temporary)) of temporary memory"
+            }
+        return text(
+            .scriptRolledBack,
+            "the \(run.rawValue) ran out of memory and was rolled back (\(usage(budget)); \(reason)); nothing was executed. "
                 + "Take the data in smaller parts")
     }
 

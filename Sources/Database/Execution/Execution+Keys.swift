@@ -19,6 +19,7 @@ extension Execution {
 
     /// Moves an existing key, with its value and expiry time, to another name or database. Replaces any value there.
     package func move(_ key: ByteView, to destination: ByteView, in other: Keyspace) {
+        if savepoint.isOpen { savepoint.cover(other) }
         noteChange(key)
         keyspace.move(key, to: destination, in: other, stamp: stamp())
         notify(.new, "new", destination, in: other)
@@ -30,6 +31,7 @@ extension Execution {
         guard let entry = keyspace.find(key) else {
             unreachable("the key to copy exists")
         }
+        if savepoint.isOpen { savepoint.cover(other) }
         let expiryTime: ExpiryChange = entry.expiryTime.map { .at($0) } ?? .none
         if let integer = entry.integer {
             other.setInteger(destination, integer, expiryTime: expiryTime, stamp: stamp())
@@ -56,12 +58,22 @@ extension Execution {
         if keyspace.count == 0 { return }
         _ = stamp()
         noteChange(ofAll: keyspace)
+        if savepoint.isOpen { savepoint.cover(keyspace) }
         keyspace.removeAll()
         if memory.limit > 0 && databases.allSatisfy({ $0.count == 0 }) { assumeNoData() }
     }
 
     /// Swaps two databases for all clients.
     package func swapDatabases(_ first: Int, _ second: Int) {
+        exchangeDatabases(first, second)
+        if first == second { return }
+        if !savepoint.isOpen { return swapPendingDeliveries(first, second) }
+        savepoint.didSwap(first, second)
+        savepoint.atCommit { [unowned self] in swapPendingDeliveries(first, second) }
+    }
+
+    /// The part of SWAPDB that a `Rollback` repeats.
+    func exchangeDatabases(_ first: Int, _ second: Int) {
         _ = stamp()
         if first == second { return }
         if changeTracker.observers.contains(.watches) {
@@ -72,7 +84,6 @@ extension Execution {
         noteChange(ofAll: keyspaces[second])
         databaseSet.swap(first, second)
         for number in [first, second] { raiseVersionBarrier(of: number, to: changes) }
-        swapPendingDeliveries(first, second)
     }
 
     /// Seconds since the key was last accessed, according to this node's usage data.

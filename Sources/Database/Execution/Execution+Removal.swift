@@ -5,6 +5,7 @@ import Structures
 extension Execution {
     /// Removes an expired key.
     func expire(_ key: ByteView, in keyspace: Keyspace) {
+        if savepoint.isOpen { savepoint.cover(keyspace) }
         changeTracker.countChange()
         statistics.expiredKeys += 1
         deliveries.withoutClient { noteChange(key, in: keyspace) }

@@ -60,6 +60,7 @@ import Structures
     package var workload: Workload = Workload()
     var timer: CommandTimer = CommandTimer()
     package var polls: PollState = PollState()
+    let savepoint: Savepoint = Savepoint()
 
     init(seed: UInt64, table: CommandTable) {
         let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))
@@ -73,6 +74,7 @@ import Structures
         arguments = indexes.storedArguments.views
         reply = ReplyWriter(scratch, discards: true)
         command = table.commands[0]
+        savepoint.attach(to: self)
         // SET and the STORE commands replace a key without looking it up first.
         for keyspace in databases {
             keyspace.willReplaceExpiry = { [unowned(unsafe) self] in if $0 <= expiryCutoff { statistics.expiredKeys += 1 } }
@@ -80,6 +82,7 @@ import Structures
     }
 
     @inline(__always) private var selected: Unmanaged<Keyspace> { databaseSet.selected }
+    @inline(__always) var unretainedSavepoint: Unmanaged<Savepoint> { .passUnretained(savepoint) }
     @inline(__always) package var isSharded: Bool { shard != nil }
     /// Whether the running command is part of a KV.ONCE.
     var isOnceRunning: Bool { onceCapture.running != nil }
@@ -452,6 +455,13 @@ import Structures
         _ key: ByteView, entry: StoredKey?, byteCount: Int, writing range: Range<Int>, isChange: Bool = true
     ) -> UnsafeMutableRawBufferPointer {
         if changeTracker.observers.contains(.moves) { shard?.moves.willEdit(key, in: database, writing: range, self) }
+        if let entry {
+            selected._withUnsafeGuaranteedRef { keyspace in
+                keyspace.savepoint?._withUnsafeGuaranteedRef {
+                    $0.willWrite(range, of: entry, byteCount: byteCount, in: keyspace)
+                }
+            }
+        }
         if isChange || clusterVersion < .exactKeyEvents {
             noteChange(key)
         } else {

@@ -7,7 +7,7 @@ extension Keyspace {
     func insert(_ entry: StoredKey, hash: UInt64) {
         place(entry, hash: hash)
         count += 1
-        if countsBySlot { countBySlot(entry.key, hash: hash, change: 1) }
+        if reportsInserts { reportInsert(entry.key, hash: hash) }
         entryBytes += entry.allocationBytes
         if entry.hasExpiry { heap.insert(entry, hash: hash) }
     }
@@ -28,6 +28,12 @@ extension Keyspace {
         if !entry.isString { subtractBytes(of: entry) }
         mergeIfSparse(hash)
         return entry
+    }
+
+    @inline(never)
+    private func reportInsert(_ key: ByteView, hash: UInt64) {
+        if countsBySlot { countBySlot(key, hash: hash, change: 1) }
+        savepoint?._withUnsafeGuaranteedRef { $0.didInsert(key, in: self) }
     }
 
     @inline(never)
@@ -188,7 +194,11 @@ extension Keyspace {
         removals.noteRemovalOfAllKeys()
         let dropped = DroppedTable(
             directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, lazyFreeQueue: lazyFreeQueue)
-        if viewVersion > 0 { openViews.takeOver(dropped, of: self) }
+        if let savepoint {
+            savepoint.takeUnretainedValue().didFlush(dropped, of: self)
+        } else if viewVersion > 0 {
+            openViews.takeOver(dropped, of: self)
+        }
         directory = .allocate(capacity: 1)
         directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
         for depth in 0..<subtablesOfDepth.count { subtablesOfDepth[depth] = 0 }
@@ -205,6 +215,23 @@ extension Keyspace {
         if let fieldExpiries { lazyFreeQueue.enqueueForFreeing(fieldExpiries) }
         fieldExpiries = nil
         newerStreams = NewerStreams()
+    }
+
+    /// Undoes `removeAll`. The keys keep their versions, because no view has seen the flush.
+    func restore(_ table: DroppedTable) {
+        check(count == 0, "a flush is undone after all later changes")
+        table.removeEntries { entry in
+            insert(entry, hash: hashOf(entry.key))
+            if entry.isString { return }
+            if let value = entry.object?.takeUnretainedValue() {
+                value.accountedBytes = 0
+                if case .stream(let stream) = value.typed { stream.countedRDBVersion = 0 }
+            }
+            accountMoved(entry)
+            if !entry.hasFieldExpiries { return }
+            entry.flags.remove(.fieldExpiries)
+            fieldExpiriesChanged(entry)
+        }
     }
 
     /// Checks table, counts and heap against each other; for tests. Slow.

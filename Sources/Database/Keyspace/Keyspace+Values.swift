@@ -127,6 +127,11 @@ extension Keyspace {
     /// Sets a collection, replacing any value. The keyspace retains it.
     func setCollection(_ key: ByteView, _ value: CollectionValue, expiryTime: ExpiryChange, stamp: ChangeStamp) {
         check(value.count > 0 || value.staysEmpty || value.storedElementCount > 0, "an empty collection is not in the keyspace")
+        placeCollection(key, value, expiryTime: expiryTime, stamp: stamp)
+    }
+
+    /// As `setCollection`, but the value may be empty, as it is between two steps of a `Rollback`.
+    func placeCollection(_ key: ByteView, _ value: CollectionValue, expiryTime: ExpiryChange, stamp: ChangeStamp) {
         let hash = hashOf(key)
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
@@ -153,7 +158,7 @@ extension Keyspace {
         if entry.flags.contains(.integer) || byteCount > entry.capacityField { return nil }
         if entry.version <= viewVersion {
             if openViews.wouldRetain(entry, of: self) { return nil }
-            preserve(entry)
+            _ = openViews.preserve(entry, in: self)
         }
         let before = entry.lengthField
         if byteCount > before {
@@ -176,7 +181,8 @@ extension Keyspace {
         check(old?.isString ?? true, "only a string's bytes are written to")
         let plain = old.flatMap { $0.integer == nil ? $0 : nil }
         if let plain, let bytes = mutableString(plain, byteCount: byteCount, stamp: stamp) { return bytes }
-        let isHeld = preserve(old)
+        // The savepoint has the bytes that change already (`Execution.mutableString`).
+        let isHeld: Bool = old.map { $0.version <= viewVersion && openViews.preserve($0, in: self) } ?? false
         let expiryTime = old?.expiryTime
         // A string that grew once will probably grow again. A new one gets no spare capacity.
         let slack = old == nil ? 0 : min(byteCount, max(1 << 20, byteCount / 4))
@@ -238,7 +244,7 @@ extension Keyspace {
         let slot = location.subtable.find(key, tag: location.tag)
         guard slot >= 0, let old = location.subtable.entry(at: slot) else { return nil }
         if expiryTime == nil && !old.hasExpiry { return old }
-        let isHeld = preserve(old)
+        let isHeld = preserve(old, before: .expiry)
         if expiryTime != nil, old.hasExpiry, !isHeld {
             changeExpiry(old, expiryTime)
             stampEntry(old, stamp)
@@ -282,7 +288,7 @@ extension Keyspace {
         let location = locate(hash)
         let slot = location.subtable.find(key, tag: location.tag)
         check(slot >= 0, "only an existing key is moved")
-        let isHeld = preserve(location.subtable.entry(at: slot))
+        let isHeld = preserve(location.subtable.entry(at: slot), before: .name)
         let entry = detach(location, slot: slot, hash: hash)
         other.remove(destination)
         let moved = renamed(entry, to: destination)
@@ -293,7 +299,15 @@ extension Keyspace {
             moved.flags.remove(.fieldExpiries)
             other.fieldExpiriesChanged(moved)
         }
+        savepoint?._withUnsafeGuaranteedRef { $0.didRename(key, in: self, to: moved, in: other) }
         stampEntry(moved, stamp)
+    }
+
+    /// Puts back a string that a savepoint has taken over, replacing any value.
+    func restore(_ entry: StoredKey, stamp: ChangeStamp) {
+        remove(entry.key)
+        insert(entry, hash: hashOf(entry.key))
+        stampEntry(entry, stamp)
     }
 
     /// Updates the version, memory accounting and open views after an in-place change. `prepareForInPlaceChange` must precede the change.
@@ -363,21 +377,33 @@ extension Keyspace {
         subtable.replace(at: slot, with: entry)
     }
 
-    // MARK: copy-on-write for open views
+    // MARK: copy-on-write for open views and the savepoint
 
     /// Declares that a collection may change in place during this command. An open view that still needs it keeps a copy.
     @inline(__always)
     func prepareForInPlaceChange(_ entry: StoredKey, _ value: ValueObject) {
+        if entry.version <= guardedVersion { prepareGuarded(entry, value) }
+    }
+
+    @inline(never)
+    private func prepareGuarded(_ entry: StoredKey, _ value: ValueObject) {
+        savepoint?._withUnsafeGuaranteedRef { $0.willEdit(entry, value, in: self) }
         if entry.version <= viewVersion { openViews.prepareForInPlaceChange(entry, value, in: self) }
     }
 
-    /// Gives open views the old value of a key that is about to be changed, replaced or removed. Returns true if they took its
-    /// allocation; the caller must then replace the allocation, and neither change nor free it.
+    /// Gives open views and the savepoint the old value of a key that is about to be changed, replaced or removed. Returns true if they
+    /// took its allocation; the caller must then replace the allocation, and neither change nor free it.
     @inline(__always)
     @discardableResult
-    private func preserve(_ entry: StoredKey?) -> Bool {
-        guard let entry, entry.version <= viewVersion else { return false }
-        return openViews.preserve(entry, in: self)
+    private func preserve(_ entry: StoredKey?, before change: Savepoint.Change = .value) -> Bool {
+        guard let entry, entry.version <= guardedVersion else { return false }
+        return preserveGuarded(entry, before: change)
+    }
+
+    @inline(never)
+    private func preserveGuarded(_ entry: StoredKey, before change: Savepoint.Change) -> Bool {
+        let pinned: PinnedString? = savepoint?._withUnsafeGuaranteedRef { $0.will(change, entry, in: self) }
+        return entry.version <= viewVersion ? openViews.preserve(entry, in: self, pinned: pinned) : pinned != nil
     }
 
     // MARK: helpers

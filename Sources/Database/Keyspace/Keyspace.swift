@@ -45,7 +45,11 @@ package final class Keyspace {
     /// Identifies this keyspace. Unlike its database number, it is not changed by SWAPDB.
     let identity: Int
     /// An open view may still need keys with this version or older; 0 if no view is open.
-    var viewVersion: UInt64 = 0
+    var viewVersion: UInt64 = 0 { didSet { followGuards() } }
+    /// Set while an open savepoint covers this keyspace.
+    private(set) var savepoint: Unmanaged<Savepoint>?
+    /// A view or the savepoint must hear of a change to a key with this version or older. Otherwise both cost one test.
+    private(set) var guardedVersion: UInt64 = 0
     /// Gets the old expiry time of a key that is overwritten or given a new one, because only the caller knows whether it has passed.
     var willReplaceExpiry: ((Int64) -> Void)?
 
@@ -58,6 +62,8 @@ package final class Keyspace {
     var strays: StrayKeys.Counter? { didSet { followCounters() } }
     /// Whether one of those three must hear of inserts and removals. Otherwise they cost one test.
     private(set) var countsBySlot: Bool = false
+    /// The same for inserts, of which the savepoint must hear too.
+    private(set) var reportsInserts: Bool = false
 
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
     static let depthMax = 40
@@ -85,7 +91,22 @@ package final class Keyspace {
         directory.deallocate()
     }
 
-    private func followCounters() { countsBySlot = moving != nil || slotCounts != nil || strays != nil }
+    private func followCounters() {
+        countsBySlot = moving != nil || slotCounts != nil || strays != nil
+        followGuards()
+    }
+
+    @inline(__always)
+    func report(to savepoint: Unmanaged<Savepoint>?) {
+        self.savepoint = savepoint
+        followGuards()
+    }
+
+    @inline(__always)
+    private func followGuards() {
+        guardedVersion = savepoint == nil ? viewVersion : .max
+        reportsInserts = countsBySlot || savepoint != nil
+    }
 
     func setSeed(_ seed: UInt64) {
         check(count == 0, "only an empty keyspace gets another seed")

@@ -5,8 +5,6 @@ import RESP
 extension Execution {
     /// Growth up to this size is allowed whenever the command itself is, so the last write may cross a limit by this much.
     private static let smallGrowthBytes: Int = 64 << 10
-    /// A running script or transaction may exceed the node budget by this much, so that an ordinary one is not stopped between two writes.
-    static let overdraftBytes: Int = 1 << 20
 
     /// What a write is charged for its own arguments.
     @inline(__always)
@@ -30,7 +28,7 @@ extension Execution {
     package func charge(bytes: Int) { credit(-bytes) }
 
     /// How many bytes of entries XREADGROUP may deliver and make pending. It is never refused, because consumers drain a stream.
-    package var deliveryBytesMax: Int { min(budget.workBytes, budget.nodeRemaining + Execution.overdraftBytes) }
+    package var deliveryBytesMax: Int { min(budget.workBytes, budget.nodeRemaining + MemoryLimits.overdraftBytes) }
 
     /// Credits the bytes of a string that was overwritten or deleted (`StoredKey.creditBytes`).
     @inline(__always)
@@ -81,18 +79,12 @@ extension Execution {
     /// Field TTLs could double the size of the hashes, so they have a limit too.
     private func mayDrain(_ command: Command, cost: Int) -> Bool { command.movesElement || cost <= budget.drainRemaining }
 
-    /// The error that a shard sends with its values for a transaction; empty if they may grow.
-    var growthRefusal: String {
-        if !budget.isExhausted { return "" }
-        return clusterVersion >= .drainingAtMemoryLimit && budget.drainRemaining <= 0
-            ? ErrorText.drainLimit(budget) : budget.refusal
-    }
-
     @discardableResult
     func refuse(_ error: String, _ reply: ReplyWriter) -> Bool {
         statistics.memoryRefusals += 1
         onceCapture.noteMemoryRefusal()
         scripting.undo?.noteOutOfMemory()
+        if savepoint.isOpen { savepoint.refusal = error }
         shard?.gathering?.memoryError = error
         reply.error(text: error)
         return true
@@ -151,6 +143,7 @@ extension Execution {
         -> Bool
     {
         willCallFromScript(command, arguments, hasWritten: hasWritten)
+        if !savepointAdmitsCall(command) { return !refuseSaving(reply) }
         if hasWritten { scripting.memory.noteWrite() }
         // Each call's report and each published message stays in memory until the script has ended (`Deliveries`).
         scripting.memory.hold(bytes: 2 * MemoryBudget.overheadBytes)
@@ -173,7 +166,7 @@ extension Execution {
         if command.growthFactor == 0 { return true }
         let cost: Int = cost(of: command, arguments)
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
-        if command.movesElement || cost <= budget.nodeRemaining + Execution.overdraftBytes { return true }
+        if command.movesElement || cost <= budget.nodeRemaining + MemoryLimits.overdraftBytes { return true }
         if command.drains && clusterVersion >= .drainingAtMemoryLimit && mayDrain(command, cost: cost) { return true }
         if cost <= scriptGrowthRemaining { return true }
         return !refuse(ErrorText.scriptGrowth(budget), reply)
@@ -193,17 +186,21 @@ extension Execution {
         // System keys may have taken that part of the reserve already.
         let usedReserve: Int = budget.nodeUsedBytes - budget.nodeLimitBytes / 5 * 4
         let allowed: Int = budget.nodeLimitBytes / (scripting.memory.isConsumer ? 10 : 20)
-        return max(excessAtStart, usedReserve) < max(Execution.overdraftBytes, allowed - Execution.overdraftBytes)
+        return max(excessAtStart, usedReserve) < max(MemoryLimits.overdraftBytes, allowed - MemoryLimits.overdraftBytes)
     }
 
     /// What the running script may still add, however far the node budget was exceeded when it started.
     private var scriptGrowthRemaining: Int {
         guard admitsWholeReplies, scriptMayOverdraw else { return 0 }
         let credit: Int = min(scripting.memory.takenBytes, budget.workBytes)
-        return Execution.overdraftBytes + credit - (budget.charged - scripting.memory.charged)
+        return MemoryLimits.overdraftBytes + credit - (budget.charged - scripting.memory.charged)
     }
 
-    var scriptHeapCredit: Int { admitsWholeReplies ? min(scripting.memory.takenBytes, budget.workBytes / 2) : 0 }
+    /// A transaction's savepoint keeps the removed data until the replies are written.
+    var scriptHeapCredit: Int {
+        admitsWholeReplies && savepoint.owner != .transaction
+            ? min(scripting.memory.takenBytes, budget.limits.removalCreditBytes) : 0
+    }
 
     /// Call after each command of a script. Returns true if `scriptBytesMax` may have grown.
     @inline(__always)
@@ -227,10 +224,10 @@ extension Execution {
     /// The most bytes that the running command may add to the data.
     package var growthBytesMax: Int {
         if isInScript && scripting.memory.ignoresMaxmemory && admitsWholeReplies {
-            return max(0, budget.nodeRemaining + Execution.overdraftBytes, scriptGrowthRemaining)
+            return max(0, budget.nodeRemaining + MemoryLimits.overdraftBytes, scriptGrowthRemaining)
         }
         let maxmemory: Int = memory.limit == 0 || ignoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
-        let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + Execution.overdraftBytes))
+        let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + MemoryLimits.overdraftBytes))
         return max(small, min(maxmemory, budget.nodeRemaining))
     }
 
@@ -240,6 +237,7 @@ extension Execution {
     /// - Parameter bytes: must depend only on the content of the data (`CollectionValue.estimatedBytes`).
     package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
         if clusterVersion < .memoryBudget { return true }
+        check(command.mayRunOutOfMemory, "a command that reserves memory says so in its definition")
         let bytes: Int = bytes()
         if bytes > growthBytesMax { return !refuseGrowth(growthError(needed: bytes)) }
         budget.charged += bytes
@@ -274,7 +272,7 @@ extension Execution {
     /// Whether there is memory to copy a string with 25% spare capacity. A string is copied when it outgrows its allocation or
     /// while a state file is still reading it. That differs between replicas, so the copy must always fit.
     private func allowsCopy(of byteCount: Int) -> Bool {
-        let (needed, free) = (byteCount + byteCount / 4, 2 * budget.workBytes + max(0, budget.nodeRemaining))
+        let (needed, free) = (byteCount + byteCount / 4, budget.limits.bufferBytes + max(0, budget.nodeRemaining))
         return needed <= free || !refuseGrowth(workError(needed: needed, available: free))
     }
 
@@ -299,7 +297,9 @@ extension Execution {
     /// Returns false after replying with `OOM`.
     package func fits(_ part: ByteBuffer) -> Bool {
         if !part.endLimit() { return true }
-        reply.error(text: ErrorText.replyTooLarge(limit: budget.workBytes, wasExecuted: false))
+        let error: String = ErrorText.replyTooLarge(limit: budget.workBytes, wasExecuted: false)
+        if savepoint.isOpen { savepoint.refusal = error }
+        reply.error(text: error)
         return false
     }
 

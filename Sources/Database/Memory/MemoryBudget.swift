@@ -18,7 +18,8 @@ package struct MemoryBudget: Equatable, Sendable {
     package var maxmemoryCeiling: Int = MemoryBudget.unlimited
     /// The value of `charged` at which a quorum of the nodes is short of memory.
     package var nodeCeiling: Int = MemoryBudget.unlimited
-    /// Temporary memory that one command may use: a Lua heap, an intermediate result, a reply that every node builds.
+    /// Temporary memory that one command may use: a Lua heap, an intermediate result, a reply that every node builds. The other
+    /// `limits` follow from it.
     package var workBytes: Int = MemoryBudget.unlimited
     /// The node that determines `nodeCeiling`, with its memory limit and usage, for error messages.
     package var node: Int = 0
@@ -31,14 +32,6 @@ package struct MemoryBudget: Equatable, Sendable {
     package var nodeRemaining: Int { remaining(below: nodeCeiling) }
     /// Whether writes that may grow the data are refused.
     @inline(__always) package var isExhausted: Bool { charged >= maxmemoryCeiling || charged >= nodeCeiling }
-
-    /// The size of the largest command. On its way it is copied into the log, the links and the state, beside caches and queues of
-    /// a fixed size. So below 32 MiB of working memory it shrinks with the square of that, down to 1 MiB.
-    package static func commandBytesMax(workBytes: Int) -> Int {
-        workBytes >= 32 << 20 ? workBytes : min(workBytes, max(1 << 20, workBytes * (workBytes >> 10) / (32 << 10)))
-    }
-
-    package var commandBytesMax: Int { MemoryBudget.commandBytesMax(workBytes: workBytes) }
 
     private func remaining(below ceiling: Int) -> Int { ceiling == MemoryBudget.unlimited ? ceiling : ceiling - charged }
 

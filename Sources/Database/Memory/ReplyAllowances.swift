@@ -47,8 +47,10 @@ final class ReplyAllowances {
     /// The writer to which the running KV.ONCE command will copy its reply.
     var onceWriter: ReplyWriter?
 
-    /// The largest reply. Data that is removed frees its memory, of which a part is credited: the allocator may not reuse it at once.
-    static func bytesMax(limit: Int, removes: Bool) -> Int { max(Allowance.smallBytes, removes ? limit + limit / 2 : limit) }
+    /// The largest reply.
+    static func bytesMax(limit: Int, removes: Bool) -> Int {
+        max(Allowance.smallBytes, removes ? MemoryLimits(workBytes: limit).poppedBytes : limit)
+    }
 
     func limitBytes(of node: NodeID) -> Int? { nodes.first { $0.node == node }?.allowance.limitBytes }
 
@@ -217,7 +219,7 @@ extension Execution {
     package var replyBytesRemaining: Int {
         if let replies = indexes.replyAllowances.transaction, !isInScript { return replies.streamBytes }
         // The reply of a script's call must not exceed the working memory after its entries were delivered.
-        if isInScript && admitsWholeReplies { return budget.workBytes / 2 }
+        if isInScript && admitsWholeReplies { return budget.limits.sharedReplyBytes }
         return replyAllowance.map { min($0.remainingBytes, indexes.replyAllowances.shareBytesRemaining) } ?? .max
     }
 

@@ -2,7 +2,8 @@ import Base
 import RESP
 import Structures
 
-/// Rolls back a script that runs out of memory after it has removed data (docs/internals/memory.md).
+/// The rule of cluster version 7: while memory is tight, it rolls back a script that runs out of memory after it has removed data.
+/// Later versions use a `Savepoint`.
 ///
 /// It saves each key before the script first writes it, and holds the script's messages. A saved collection shares its pages with the
 /// original. Every decision depends only on replicated state, so all replicas roll back the same scripts.
@@ -50,7 +51,7 @@ final class ScriptUndo {
         let budget: MemoryBudget = execution.budget
         changes = execution.changes
         charged = budget.charged
-        bytesMax = max(budget.nodeRemaining + budget.workBytes / 4, budget.workBytes / 2 * 3) + Execution.overdraftBytes
+        bytesMax = budget.limits.rollbackBytes(growthBytes: budget.nodeRemaining)
     }
 
     // MARK: recording
@@ -191,24 +192,20 @@ extension Execution {
         // A `Gathering` undoes its commands itself.
         guard admitsWholeReplies, !isRead, shard?.gathering == nil else { return }
         scripting.memory.willCall(command)
+        if clusterVersion >= .savepoints { return }
         if scripting.undo == nil && !hasWritten { scripting.undo = ScriptUndo(self) }
         guard let undo = scripting.undo else { return }
         undo.record(command, arguments, self)
     }
 
-    /// Call when the running script can't fail any more, or has ended.
-    @inline(__always)
-    package func commitScript() { if scripting.undo != nil { commitRecordedScript() } }
-
     @inline(never)
-    private func commitRecordedScript() {
+    func commitRecordedScript() {
         let undo: ScriptUndo? = scripting.undo.take()
         undo?.commit(self)
     }
 
     /// Replies with the error of the running script, or rolls the script back and says so.
-    @inline(never)
-    package func failScript(with error: ByteView, _ reply: ReplyWriter) {
+    func failRecordedScript(with error: ByteView, _ reply: ReplyWriter) {
         guard let undo = scripting.undo, undo.rollBack(self) else { return reply.error(error) }
         scriptRanOutOfMemory()
         reply.error(text: ErrorText.scriptRolledBack(budget))

@@ -57,7 +57,7 @@ extension Execution {
         let bytesMax: Int = ReplyAllowances.bytesMax(limit: budget.workBytes, removes: removes)
         let room: Int = allowances.room(for: item.owner, removes: removes, self)
         let forecast: ReplyForecast = allowances.forecaster.forecast(
-            steps, limit: room, streamBytesMax: budget.workBytes / 2, self
+            steps, limit: room, streamBytesMax: budget.limits.sharedReplyBytes, self
         ) { $1.take(all.views, from: $0.source.lowerBound, count: $0.source.count) }
         if let error = forecast.error { return .refused(error) }
         if forecast.bytes > bytesMax { return .refused(ErrorText.repliesWouldNotFit(limit: bytesMax)) }
@@ -134,7 +134,9 @@ extension Execution {
     }
 
     private func stopTransaction(_ reply: ReplyWriter) -> Bool {
-        let error: String = ErrorText.transactionStopped(limit: indexes.replyAllowances.transaction?.limitBytes ?? 0)
+        let limit: Int = indexes.replyAllowances.transaction?.limitBytes ?? 0
+        let error: String =
+            savepoint.isOpen ? ErrorText.repliesWouldNotFit(limit: limit) : ErrorText.transactionStopped(limit: limit)
         indexes.replyAllowances.transaction?.stop = error
         return !refuse(error, reply)
     }
@@ -174,12 +176,15 @@ extension Execution {
 
     private func refuseScriptReply(limit: Int, _ reply: ReplyWriter) {
         scriptRanOutOfMemory()
-        Array(ErrorText.replyTooLarge(limit: limit, wasExecuted: true).utf8).withView { failScript(with: $0, reply) }
+        Array(ErrorText.replyTooLarge(limit: limit, wasExecuted: true).utf8).withView {
+            failScript(with: $0, .reply(limit: limit), reply)
+        }
     }
 
     /// Keeps the rest of a transaction from deleting what its script could not return.
     package func scriptRanOutOfMemory() {
         scripting.undo?.noteOutOfMemory()
+        if savepoint.isOpen { savepoint.refusal = ErrorText.repliesWouldNotFit(limit: budget.workBytes) }
         indexes.replyAllowances.transaction?.stop = ErrorText.transactionStopped(limit: budget.workBytes)
         if clusterVersion >= .wholeReplies {
             shard?.gathering?.memoryError = ErrorText.repliesWouldNotFit(limit: budget.workBytes)

@@ -30,6 +30,10 @@ extension Execution {
             gathering.hold(channel, message, isEvent: isEvent)
             return isEvent || clusterVersion < .pubSubInAllShards ? 0 : receiverCount(of: channel, isShard: isShard)
         }
+        if savepoint.isOpen {
+            savepoint.hold(HeldMessages.Message(channel: channel, text: message, isShard: isShard, isEvent: isEvent))
+            return isEvent ? 0 : receiverCount(of: channel, isShard: isShard)
+        }
         if let undo = scripting.undo, undo.isRecording {
             undo.hold(channel, message, isShard: isShard, isEvent: isEvent)
             return receiverCount(of: channel, isShard: isShard)

@@ -89,6 +89,7 @@ extension Execution {
     func dropSuspended() {
         if !isSuspended { return }
         scripting.undo = nil
+        savepoint.discard()
         if let runner = scripting.runner, runner.isRunning { runner.drop() }
         scripting.suspension = Suspension()
         timer.isRunning = false

@@ -11,7 +11,7 @@ import Base
     package var quota: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
     @usableFromInline var suspension: Suspension = Suspension()
-    /// Set while a script runs with little free memory.
+    /// At cluster version 7: set while a script runs with little free memory.
     var undo: ScriptUndo?
 
     /// Sets or drops the runner. After a drop, the next script creates a new runner and is compiled again.

@@ -47,7 +47,7 @@ extension Execution {
     /// a small node can still send a large one.
     func outboxExcess(ofBytes bytes: Int, to target: ShardID) -> String? {
         guard let outboxes = shard?.outboxes else { return nil }
-        let held: Int = scripting.undo?.messageBytes ?? 0
+        let held: Int = scripting.undo?.messageBytes ?? savepoint.messageBytes
         let (waiting, limit): (Int, Int) = (outboxes[target].byteCount + held, min(share(of: .outboxes), queuedBytesMax))
         if waiting < limit { return outboxes.excess(ofBytes: bytes + held, to: target) }
         return "\(waiting) bytes of messages wait for shard \(target), and the limit with the nodes' memory is \(limit)"

@@ -16,6 +16,8 @@ final class GuestTransactionHost: TransactionHost {
 
     func didExecute(_ command: Command, _ arguments: Arguments) {}
     func didReplyWithoutExecuting() {}
+    var replyShift: Int { 0 }
+    func didRetractReplies(selecting database: Int?) {}
 }
 
 extension StateMachine {

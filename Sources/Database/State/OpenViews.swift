@@ -76,8 +76,10 @@ final class OpenViews {
     }
 
     /// Gives the views a key that is about to be changed or deleted. Returns true if they took ownership of its allocation.
+    ///
+    /// - Parameter pinned: set if the savepoint has taken ownership, which the views then share.
     @inline(never)
-    func preserve(_ entry: StoredKey, in keyspace: Keyspace) -> Bool {
+    func preserve(_ entry: StoredKey, in keyspace: Keyspace, pinned: PinnedString? = nil) -> Bool {
         if !entry.isString {
             if !passAnnouncedToViews(entry, in: keyspace), isNeeded(entry, of: keyspace) {
                 passToViews(entry, before: entry.collection, in: keyspace)
@@ -86,7 +88,7 @@ final class OpenViews {
         }
         let isLong: Bool = isLong(entry)
         let hash = keyspace.hashOf(entry.key)
-        var pinned: PinnedString?
+        var pinned: PinnedString? = pinned
         for record in list {
             record._withUnsafeGuaranteedRef { record in
                 if !isLong {
@@ -187,6 +189,7 @@ final class DroppedTable {
     private let lazyFreeQueue: LazyFreeQueue
     /// Accounts for the table's memory until then.
     var owner: OpenViews?
+    private var isEmptied: Bool = false
 
     init(directory: UnsafeMutablePointer<UInt64>, depth: Int, bytes: Int, lazyFreeQueue: LazyFreeQueue) {
         self.directory = directory
@@ -195,15 +198,31 @@ final class DroppedTable {
         self.lazyFreeQueue = lazyFreeQueue
     }
 
+    /// Hands all entries over to `body`, and frees the table.
+    func removeEntries(_ body: (StoredKey) -> Void) {
+        check(owner == nil && !isEmptied, "no view has the table")
+        var index: Int = 0
+        while index < 1 << depth {
+            let subtable: Subtable = Keyspace.subtable(directory[index])
+            index += 1 << (depth - subtable.depth)
+            subtable.forEachEntry(body)
+            subtable.pointer.deallocate()
+        }
+        directory.deallocate()
+        isEmptied = true
+    }
+
     deinit {
+        if isEmptied { return }
         owner?.droppedBytes -= bytes
         lazyFreeQueue.enqueueForFreeing(directory: directory, depth: depth, bytes: bytes)
     }
 }
 
-/// A long string that has left its keyspace. It is freed when the last view that needs it releases it.
+/// A long string that has left its keyspace. It is freed when the last view or savepoint that needs it releases it.
 final class PinnedString {
     let entry: StoredKey
+    private var isOwner: Bool = true
 
     /// Takes over the allocation.
     init(_ entry: StoredKey) {
@@ -211,5 +230,11 @@ final class PinnedString {
         self.entry = entry
     }
 
-    deinit { entry.deallocate() }
+    /// Hands the allocation over to the caller. No view may read it afterwards.
+    func release() -> StoredKey {
+        isOwner = false
+        return entry
+    }
+
+    deinit { if isOwner { entry.deallocate() } }
 }

@@ -112,6 +112,8 @@ import RESP
     var host: (any TransactionHost)?
     /// The database of the last SELECT in a transaction, for a guest's feed.
     var databaseSelectedByTransaction: Int?
+    /// Set while the running transaction may have to be rolled back.
+    var revocable: RevocableCommands?
     /// Whether the current item may come from a guest (`GuestFeeds`).
     var isGuestBatch: Bool = false
     /// Holds the current item's arguments if it does not come from the log.
@@ -239,7 +241,7 @@ import RESP
 
     @inline(never)
     private func takeFragment(_ kind: CommandBatch.ItemKind) -> CommandBatch.Item? {
-        let bytesMax: Int = clusterVersion >= .largeCommandLimits ? execution.budget.commandBytesMax : MemoryBudget.unlimited
+        let bytesMax: Int = clusterVersion >= .largeCommandLimits ? execution.budget.limits.commandBytes : MemoryBudget.unlimited
         return fragments.take(kind, of: cursor.owner, arguments, bytesMax: bytesMax)
     }
 

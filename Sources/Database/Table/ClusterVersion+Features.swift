@@ -178,4 +178,9 @@ extension ClusterVersion {
     @inlinable package static var scriptCallReports: Self { seventh }
     /// Every shard counts the subscribers of channels and patterns, and a guest's subscribers resume by name.
     @inlinable package static var pubSubInAllShards: Self { seventh }
+
+    // MARK: Version 8
+
+    /// A script or transaction that a limit stops is rolled back (`Savepoint`).
+    @inlinable package static var savepoints: Self { eighth }
 }

@@ -38,6 +38,8 @@ package final class Command: Sendable {
     package let argumentsAfterKeys: Int
     /// Whether it may bring new data into the shard of one of its keys.
     let addsData: Bool
+    /// Whether it may get `OOM` in a transaction that was admitted, because its arguments don't bound what it needs.
+    let mayRunOutOfMemory: Bool
     /// The flags of all its keys together.
     let keyFlags: KeyFlags
     /// Whether it is EVAL, EVALSHA or FCALL, or the _RO form of one.
@@ -101,6 +103,9 @@ package final class Command: Sendable {
         runsScript = categories.contains(.scripting) && container == nil
         changesSubscriptions = flags.contains(.pubsub) && flags.contains(.noScript)
         isConditional = !definition.readsWithout.isEmpty
+        mayRunOutOfMemory =
+            runsScript || definition.traits.contains(.reserves) || definition.group == .json
+            || flags.contains(.write) && work != .argumentsAndReply
         isContainer = !definition.subcommands.isEmpty
         body = CommandTimer.body(of: definition, isAlwaysTimed: isAlwaysTimed)
         poll = definition.body?.poll

@@ -120,6 +120,8 @@ package struct CommandTraits: OptionSet, Sendable {
     package static let setsExpiry: CommandTraits = CommandTraits(rawValue: 1 << 5)
     /// Gives a value another key. That takes no memory, unless the key is in another shard.
     package static let movesValue: CommandTraits = CommandTraits(rawValue: 1 << 6)
+    /// Calls `Execution.reserve`, although its work grows only with its arguments and its reply.
+    package static let reserves: CommandTraits = CommandTraits(rawValue: 1 << 7)
 }
 
 /// `deprecated_since` and `replaced_by` in COMMAND DOCS.

@@ -45,6 +45,12 @@ struct OnceCapture {
         changesWithoutEffect += changes
     }
 
+    /// Notes that a savepoint has undone all changes up to this value of `Execution.changes`.
+    mutating func noteRollback(through changes: UInt64) {
+        wasRefusedMemory = true
+        changesWithoutEffect = changes
+    }
+
     /// Notes changes that only cached a script. They don't count as an effect of the command.
     mutating func noteScriptCached(changes: UInt64) { changesWithoutEffect += changes }
 

@@ -14,11 +14,20 @@ package protocol TransactionHost: AnyObject {
 
     /// Called after output that no executed command wrote: the header of EXEC's array, or the error for a refused command.
     func didReplyWithoutExecuting()
+
+    /// How far the transaction's replies have moved in their buffer while its scripts were suspended.
+    var replyShift: Int { get }
+
+    /// Called after a rollback has removed replies from the buffer.
+    ///
+    /// - Parameter database: set if it has undone a SELECT.
+    func didRetractReplies(selecting database: Int?)
 }
 
 /// Transactions. A transaction is one log item, so it is atomic and no other command runs in between.
 extension StateMachine {
-    /// Executes the transaction in `arguments`. As in Redis, a failing command neither rolls back nor stops the others.
+    /// Executes the transaction in `arguments`. As in Redis, a failing command neither rolls back nor stops the others, unless it
+    /// runs out of memory (`RevocableCommands`).
     func executeTransaction(_ reply: ReplyWriter) {
         if (isResumed || arguments.count == 1) && answerWithoutExecuting(reply) { return }
         execution.select(execution.item.database)
@@ -61,6 +70,7 @@ extension StateMachine {
 
     private func runCommands(_ item: TransactionItem.Reader, _ reply: ReplyWriter) {
         execution.scripting.memory.isTransactionAdmitted = !execution.budget.isExhausted
+        prepareRollback(of: item, reply)
         reply.array(item.commands)
         host?.didReplyWithoutExecuting()
         runCommands(item, after: 0, from: 0, reply)
@@ -75,17 +85,20 @@ extension StateMachine {
             let count = item.next()
             innerArguments.take(arguments.views, from: first, count: count)
             first += count
-            reply = executeInner(reply)
+            if revocable == nil || savepointAdmits(command: number, reply) { reply = executeInner(reply) }
             if execution.isSuspended {
                 let (rest, next, writer) = (item, first, reply)
                 return execution.afterScriptEnds { [unowned self] in
                     if case .command(let command) = execution.table.resolve(innerArguments) {
                         host?.didExecute(command, innerArguments)
                     }
+                    if rollsBack(commandCount: rest.commands, writer) { return }
                     runCommands(rest, after: number + 1, from: next, writer)
                 }
             }
+            if revocable != nil && rollsBack(commandCount: item.commands, reply) { return }
         }
+        if revocable != nil { commitTransaction() }
         execution.endTransactionReplies()
     }
 

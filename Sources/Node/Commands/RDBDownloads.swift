@@ -169,7 +169,7 @@ final class RDBDownloads: NodeComponent {
         }
         if download.view?.isAbandoned == true { return StateView.abandonedReason }
         // Other views speed up when memory is short, but this one can't go faster than its client.
-        let limit: Int = 2 * memory.report.workBytes(data: replica.machine.dataBytes)
+        let limit: Int = memory.report.limits(data: replica.machine.dataBytes).bufferBytes
         if download.view == nil || memory.report.limitBytes == 0 || replica.machine.bytesHeldForViews <= limit { return nil }
         return "the old values of changed keys need more than \(MemoryBudget.text(limit)), half of the free memory"
     }

@@ -20,7 +20,7 @@ final class AccountLimit {
     func measured(_ report: MemoryReport, data: Int) {
         // Half of the memory that is free, or would be without what the account holds.
         account.limitBytes =
-            report.limitBytes == 0 ? MemoryAccount.unlimited : 2 * report.workBytes(data: data) + account.usedBytes / 2
+            report.limitBytes == 0 ? MemoryAccount.unlimited : report.limits(data: data).bufferBytes + account.usedBytes / 2
         atMeasurement = (account.limitBytes, stateBytes)
     }
 
@@ -29,6 +29,6 @@ final class AccountLimit {
         if followedIndex == replica.appliedIndex || atMeasurement.limitBytes == MemoryAccount.unlimited { return }
         followedIndex = replica.appliedIndex
         let growth: Int = max(0, stateBytes - atMeasurement.stateBytes)
-        account.limitBytes = max(2 * MemoryReport.workBytesMin, atMeasurement.limitBytes - growth / 2)
+        account.limitBytes = max(2 * MemoryLimits.workBytesMin, atMeasurement.limitBytes - growth / 2)
     }
 }

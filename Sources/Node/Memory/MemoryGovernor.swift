@@ -53,7 +53,7 @@ struct MemoryGovernor {
             let available: Int = report.growthBytes(data: data, reserved: reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
             wanted.nodeCeiling = current.charged + (available > 0 ? available / 2 : available)
-            wanted.workBytes = report.workBytes(data: data)
+            wanted.workBytes = report.limits(data: data).workBytes
             (wanted.node, wanted.nodeLimitBytes) = (Int(node.rawValue), report.limitBytes)
             wanted.nodeUsedBytes = report.usedBytes(data: data)
         }

@@ -59,6 +59,8 @@ package enum TypedCollection {
     package final let valueType: ValueType
     /// Set while the value is copied in fragments. Every change in place must be reported to it.
     package final var journal: (any ValueJournal)?
+    /// Set in a large encoding by the first savepoint that may have to undo a change. Every change in place must be reported to it.
+    package final var recorder: (any ChangeRecorder)?
     /// The only page or the root page of the value, or `Page.none`. Owned.
     @usableFromInline package final var page: Page
 

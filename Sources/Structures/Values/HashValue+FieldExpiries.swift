@@ -29,6 +29,7 @@ extension HashValue {
 
     /// Sets the expiry time of an existing field, in milliseconds since 1970.
     package func setExpiry(_ expiryTime: Int64, ofField field: ByteView, seed: UInt64, now: Int64) {
+        recorder?.willChange(field: field, of: self)
         let expiryTimes = self.expiryTimes ?? FieldExpiries(seed: seed)
         expiryTimes.setReaderTime(at: now)
         expiryTimes.set(field, to: expiryTime)
@@ -38,7 +39,9 @@ extension HashValue {
 
     /// Removes a field's TTL; false if it had none.
     package func removeExpiry(ofField field: ByteView) -> Bool {
-        guard let expiryTimes, expiryTimes.remove(field) else { return false }
+        guard let expiryTimes else { return false }
+        recorder?.willChange(field: field, of: self)
+        if !expiryTimes.remove(field) { return false }
         journal?.changed(member: field, seed: expiryTimes.seed)
         if expiryTimes.count == 0 { self.expiryTimes = nil }
         return true

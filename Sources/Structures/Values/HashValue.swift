@@ -99,6 +99,11 @@ import Base
         return PackedElement(raw: leaf.value(index))
     }
 
+    /// The value of a field of a hash that is not packed, even if the field has expired.
+    package func storedValue(inTable field: ByteView, seed: UInt64) -> ByteView? {
+        ByteStringTable(root: page, seed: seed).find(field).map { $0.leaf.value($0.index) }
+    }
+
     /// Calls `body` with each field and its value.
     @inlinable @inline(__always)
     package func forEach(_ body: (_ field: PackedElement, _ value: PackedElement) -> Void) {
@@ -229,6 +234,7 @@ import Base
 
     private func setInTable(_ field: ByteView, _ value: ByteView, _ seed: UInt64) -> Bool {
         journal?.changed(member: field, seed: seed)
+        recorder?.willChange(field: field, of: self)
         var table = ByteStringTable(root: page, seed: seed)
         let put = table.put(field, value: value)
         page = table.root
@@ -261,12 +267,25 @@ import Base
             page = list.page
             return true
         }
+        recorder?.willChange(field: field, of: self)
         var table = ByteStringTable(root: page, seed: seed)
         guard let valueBytes = table.removeValue(field) else { return false }
         journal?.changed(member: field, seed: seed)
         tableBytes -= HashValue.entryBytes(field.count, valueBytes)
         page = table.root
         return true
+    }
+
+    /// Gives a field of a hash that is not packed its earlier value and TTL, or removes it, whether or not it has expired.
+    package func restore(_ field: ByteView, to value: ByteView?, expiryTime: Int64?, seed: UInt64, now: Int64) {
+        expiryTimes?.invalidateRanks()
+        _ = removeExpiry(ofField: field)
+        guard let value else {
+            _ = removeStored(field, seed: seed)
+            return
+        }
+        _ = setInTable(field, value, seed)
+        if let expiryTime { setExpiry(expiryTime, ofField: field, seed: seed, now: now) }
     }
 
     private func convert(seed: UInt64) {

@@ -70,7 +70,7 @@ import Base
     // MARK: Reading
 
     @inlinable @inline(__always)
-    func locate(_ index: Int) -> (chunk: PackedList, index: Int) {
+    package func locate(_ index: Int) -> (chunk: PackedList, index: Int) {
         if isPacked { return (PackedList(page: page), index) }
         let (leaf, inside) = CountedTree(root: page).locate(index)
         return (PackedList(page: leaf), inside)
@@ -162,6 +162,7 @@ import Base
         let limit = ListChunkLimit(limits)
         if limit.isExceeded(bytes: (chunkedBytes + PackedList.frameBytes) * 2, count: count * 2) { return }
         exchange(&journal, with: nil)?.giveUp()
+        recorder?.willPack(self)
         var list = PackedList(capacity: chunkedBytes)
         let node = CountedNode(page: page)
         for index in 0..<node.count { list.append(contentsOf: PackedList(page: node.child(index))) }
@@ -182,6 +183,7 @@ import Base
             var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
             list.insert(element, at: index)
             journal?.inserted(element, at: index)
+            recorder?.inserts(at: index, in: self)
             chunkedBytes += PackedEntry.totalBytes(element)
             page = list.root
         }
@@ -202,6 +204,7 @@ import Base
         if list.pushInPlace(element, bodyBytes: body, atHead: end == .head) {
             chunkedBytes += body + PackedEntry.backBytes(body)
             journal?.inserted(element, at: end == .head ? 0 : count - 1)
+            recorder?.inserts(at: end == .head ? 0 : count - 1, in: self)
         } else {
             insert(element, at: end == .head ? 0 : count, limits: limits)
         }
@@ -215,6 +218,7 @@ import Base
             list.replace(at: list.position(ofIndex: index), with: element)
             page = list.page
         } else {
+            recorder?.willReplace(at: index, in: self)
             chunkedBytes += PackedEntry.totalBytes(element) - PackedEntry.totalBytes(self.element(at: index))
             var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
             list.set(index, to: element)
@@ -242,6 +246,9 @@ import Base
         }
         chunkedBytes -= bytes
         journal?.removed(from: index, count: elements)
+        // An empty tree is only its last chunk.
+        if elements == count { recorder?.willPack(self) }
+        recorder?.willRemove(from: index, count: elements, bytes: bytes, in: self)
         var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
         list.remove(from: index, count: elements)
         page = list.root

@@ -182,6 +182,7 @@ import Base
         page = table.root
         if put != .inserted { return false }
         journal?.changed(member: member, seed: seed)
+        recorder?.toggles(member: member, isAdded: true, of: self)
         tableBytes += SetValue.entryBytes(member.count)
         return true
     }
@@ -251,6 +252,7 @@ import Base
             page = table.root
             if removed { tableBytes -= SetValue.entryBytes(member.byteCount) }
             if removed, let journal { member.withBytes { journal.changed(member: $0, seed: seed) } }
+            if removed, let recorder { member.withBytes { recorder.toggles(member: $0, isAdded: false, of: self) } }
             return removed
         }
     }
@@ -276,6 +278,7 @@ import Base
             let (leaf, index) = tree.entry(at: rank)
             tableBytes -= SetValue.entryBytes(leaf.member(index).count)
             journal?.changed(member: leaf.member(index), at: leaf.key(index))
+            recorder?.toggles(member: leaf.member(index), isAdded: false, of: self)
             tree.remove(fromRank: rank)
             page = tree.root
         }

@@ -314,6 +314,7 @@ import Base
 
     private func putInTable(_ member: ByteView, _ score: Double, _ old: Double?, _ seed: UInt64) {
         journal?.changed(member: member, seed: seed)
+        recorder?.changes(member: member, score: old, of: self)
         var table = self.table(seed: seed)
         if let old {
             table.update(member, from: old, to: score)
@@ -371,11 +372,12 @@ import Base
         if !isPacked {
             journal?.changed(member: member, seed: seed)
             var table = self.table(seed: seed)
-            let removed = table.remove(member, hasFirstScore: hasFirstScore)
-            if removed { indexBytes -= SortedSetValue.entryBytes(member.count) }
+            guard let score = table.remove(member, hasFirstScore: hasFirstScore) else { return false }
+            recorder?.changes(member: member, score: score, of: self)
+            indexBytes -= SortedSetValue.entryBytes(member.count)
             page = table.order.root
             indexPage = table.index.root
-            return removed
+            return true
         }
         var list = self.list
         let wanted = PackedElement(member)
@@ -393,9 +395,10 @@ import Base
         if members == 0 { return }
         if !isPacked {
             var table = self.table(seed: seed)
-            forEach(from: rank, limit: members) { member, _ in
+            forEach(from: rank, limit: members) { member, score in
                 indexBytes -= SortedSetValue.entryBytes(member.bytes.count)
                 journal?.changed(member: member.bytes, seed: seed)
+                recorder?.changes(member: member.bytes, score: score, of: self)
                 return true
             }
             table.remove(fromRank: rank, count: members)

@@ -35,8 +35,9 @@ enum ErrorPage {
         An error reply starts with a code. Match on the code, because the text after it can change between releases. One longer prefix is also
         stable: `DISKFULL this node`.
 
-        "Not executed" refers to this attempt of this command. In a script or transaction, earlier writes stay. That also holds when a script
-        ends with the error of a command that it called, or with a code of its own.
+        "Not executed" refers to this attempt of this command. In a script or transaction, earlier writes stay, unless it is
+        [rolled back](../guides/memory.md#scripts-and-transactions). That also holds when a script ends with the error of a command that it called, or
+        with a code of its own.
 
         This page is generated from the error declarations, and a test keeps it current.
 

@@ -61,6 +61,8 @@ import Testing
             (.lostReply, ErrorText.replyTooLarge(limit: 1, wasExecuted: true)),
             (.lostRepliesAcrossShards, ErrorText.repliesLostAcrossShards(limit: 1)),
             (.scriptRolledBack, ErrorText.scriptRolledBack(budget)),
+            (.scriptRolledBack, ErrorText.rolledBack(.script, budget, limit: .heap(1))),
+            (.scriptRolledBack, ErrorText.rolledBack(.transaction, budget, limit: .oldAndNewData(1))),
             (.scriptMemory, ErrorText.scriptHeap(limit: 1)),
             (.scriptMemory, ErrorText.scriptGrowth(budget)),
             (.tooManyClients, ErrorText.tooManyClients),

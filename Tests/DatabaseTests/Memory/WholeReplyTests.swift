@@ -25,6 +25,8 @@ import Testing
     }
 
     private func jobs(in reply: String) -> Int { reply.utf8.count / 30_000 }
+    /// Later versions roll back more (`SavepointTests`).
+    private func useVersion7() { driver.machine.setVersion(.seventh) }
     private func confirm() { driver.tell(.feedReceived, driver.machine.appliedIndex.rawValue) }
 
     @Test(
@@ -63,6 +65,7 @@ import Testing
     }
 
     @Test func aScriptThatHasWrittenIsNotReportedAsUnexecuted() {
+        useVersion7()
         driver.execution.budget.nodeCeiling = driver.execution.budget.charged + 100_000
         let reply = driver.run(["eval", "redis.call('incr', 'n') redis.call('setrange', 's', 9000000, 'x')", "0"])
         #expect(reply.contains("Its earlier writes stay"))
@@ -127,6 +130,7 @@ import Testing
     }
 
     @Test func nothingIsDeletedAfterAReplyThatAScriptHasHidden() {
+        useVersion7()
         let reply = driver.exec("eval return(redis.call('rename','q','t')) 0", "lrange t 0 -1", "del t")
         expectLines([String(reply.prefix(600))], "*3|+OK|-OOM the transaction was stopped…|-OOM the transaction was stopped…")
         expectEqual(driver.run("llen t"), ":9")
@@ -165,12 +169,15 @@ import Testing
 
     private func eval(_ source: String) -> String { String(driver.run(["eval", source, "0"]).prefix(300)) }
 
-    @Test(arguments: [
-        "'rpop', 'q', 2", "'spop', 'set', 2", "'zpopmin', 'sorted'", "'del', 'long', 'set', 'q'", "'incr', 'new'",
-        "'append', 'long', 'y'", "'expire', 'set', 100", "'rename', 'q', 'set'", "'move', 'q', 1", "'rpoplpush', 'q', 'new'",
-        "'copy', 'set', 'new', 'db', 2", "'xack', 'stream', 'g', '1-0'", "'xtrim', 'stream', 'maxlen', 0", "'lrem', 'q', 0, 'x'",
-    ])
-    func aScriptThatRunsOutOfMemoryAfterAPopChangesNothing(call: String) {
+    @Test(
+        arguments: [
+            "'rpop', 'q', 2", "'spop', 'set', 2", "'zpopmin', 'sorted'", "'del', 'long', 'set', 'q'", "'incr', 'new'",
+            "'append', 'long', 'y'", "'expire', 'set', 100", "'rename', 'q', 'set'", "'move', 'q', 1", "'rpoplpush', 'q', 'new'",
+            "'copy', 'set', 'new', 'db', 2", "'xack', 'stream', 'g', '1-0'", "'xtrim', 'stream', 'maxlen', 0",
+            "'lrem', 'q', 0, 'x'",
+        ], [ClusterVersion.seventh, .newest])
+    func aScriptThatRunsOutOfMemoryAfterAPopChangesNothing(call: String, version: ClusterVersion) {
+        driver.machine.setVersion(version)
         let source = "redis.call('lpop', 'q') redis.call(\(call)) \(Self.exhaustHeap)"
         driver.run(["script", "load", source])
         let (digest, charged) = (driver.machine.contentDigest(), driver.execution.budget.charged)
@@ -180,11 +187,13 @@ import Testing
         driver.checkInvariants()
     }
 
-    @Test(arguments: [
-        "pcall(function() \(exhaustHeap) end)", "redis.call('setrange', 's', 9000000, 'x')", "redis.call('get', 'long')",
-        "redis.call('lpop', 'q', 7)", "local t = {} for i = 1, 99 do t[i] = job end return t",
-    ])
-    func eachMemoryLimitRollsAScriptBack(rest: String) {
+    @Test(
+        arguments: [
+            "pcall(function() \(exhaustHeap) end)", "redis.call('setrange', 's', 9000000, 'x')", "redis.call('get', 'long')",
+            "redis.call('lpop', 'q', 7)", "local t = {} for i = 1, 99 do t[i] = job end return t",
+        ], [ClusterVersion.seventh, .newest])
+    func eachMemoryLimitRollsAScriptBack(rest: String, version: ClusterVersion) {
+        driver.machine.setVersion(version)
         driver.execution.budget.nodeCeiling = driver.execution.budget.charged + 100_000
         expectLines([eval("local job = redis.call('rpop', 'q') \(rest)")], Self.rolledBack)
         expectEqual(driver.run("llen q"), ":9")
@@ -195,6 +204,7 @@ import Testing
         "redis.call('setbit', 'bitmap', 0, 1) \(exhaustHeap)",
     ])
     func aScriptWhoseWritesStayIsNotReportedAsRolledBack(rest: String) {
+        useVersion7()
         driver.run("setrange bitmap 300000 x")
         #expect(!eval("redis.call('lpop', 'q') \(rest)").contains("rolled back"))
         expectEqual(driver.run("llen q"), ":8")
@@ -208,7 +218,8 @@ import Testing
         expectEqual(old.run("llen q"), ":1")
     }
 
-    @Test func aRolledBackScriptReachesNoOtherClient() {
+    @Test(arguments: [ClusterVersion.seventh, .newest]) func aRolledBackScriptReachesNoOtherClient(version: ClusterVersion) {
+        driver.machine.setVersion(version)
         driver.run("kv.set-parameter notify-keyspace-events KEA")
         driver.run("psubscribe *", client: 2)
         driver.run("blpop done 0", client: 3)
@@ -224,7 +235,8 @@ import Testing
         expectEqual(received(), ["news", "rpush", "small"])
     }
 
-    @Test func aRolledBackScriptCanBeRetriedWithItsID() {
+    @Test(arguments: [ClusterVersion.seventh, .newest]) func aRolledBackScriptCanBeRetriedWithItsID(version: ClusterVersion) {
+        driver.machine.setVersion(version)
         for _ in 0..<32 { driver.run("rpush q \(Self.job)") }
         let command = ["kv.once", "id", "eval", Self.popper, "1", "q", "41"]
         expectLines([String(driver.run(command).prefix(300))], Self.rolledBack)
@@ -233,6 +245,7 @@ import Testing
     }
 
     @Test func aRolledBackScriptStopsItsTransaction() {
+        useVersion7()
         let reply = driver.exec("eval redis.call('lpop','q')redis.call('lpop','q',8) 0", "del q")
         expectLines([reply], "*2|\(Self.rolledBack)|-OOM the transaction was stopped…")
         expectEqual(driver.run("llen q"), ":9")

@@ -168,6 +168,8 @@ import Testing
     }
 
     private final class Host: TransactionHost {
+        let replyShift = 0
+        func didRetractReplies(selecting database: Int?) {}
         var calls: [String] = []
         func answer(_ command: Command, _ arguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter { reply }
         func didExecute(_ command: Command, _ arguments: Arguments) { calls.append(command.fullName) }

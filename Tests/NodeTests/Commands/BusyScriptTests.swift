@@ -69,6 +69,18 @@ import Testing
         console.expect("3> SCRIPT KILL\r\nECHO a => +OK a\n2> => +OK\n=> -ERR Script killed by user…")
     }
 
+    @Test func aRollbackTakesBackTheRepliesAroundASuspendedScript() throws {
+        console.expect("CONFIG SET script-max-instructions 10000 => +OK\nSET k v => +OK")
+        try start("MULTI\r\nINCR n\r\nSELECT 1\r\nEVAL 'redis.call(\"SET\", \"k\", 1) while true do end' 0\r\nPING\r\nEXEC")
+        console.expect(
+            """
+            wait 100
+            => …-EXECABORT…its writes were undone…
+            MGET k n => [v nil]
+            SELECT 1\r\nDBSIZE => +OK :0
+            """)
+    }
+
     @Test func failuresAroundASuspendedScriptAreCountedByCommand() {
         let loop: String = "for i = 1, 500 do end"
         console.expect(

@@ -72,7 +72,7 @@ extension Execution {
 
     /// A limit for each queue of commands or messages that follows the free memory. Those can fill between two measurements.
     var queuedBytesMax: Int {
-        clusterVersion < .transactionMemoryLimits ? MemoryBudget.unlimited : budget.workBytes / 2 + 1 << 20
+        clusterVersion < .transactionMemoryLimits ? MemoryBudget.unlimited : budget.limits.queuedBytes
     }
 
     /// The error at `transactionBytesMax`.

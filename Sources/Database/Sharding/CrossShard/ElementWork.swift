@@ -19,9 +19,7 @@ struct ElementWork {
             if findings.count < command.owners.count { return "ERR a shard's vote can't be read; the command was not executed" }
             let resolution: ElementCommand.Resolution = command.resolve(findings)
             // Workers drain a queue by moving its elements, so only the last limit refuses that.
-            if let key = resolution.growingKey, let error = voteOf[command.owners[key]]?.memoryError,
-                error.hasSuffix(ErrorText.drainLimitEnd)
-            {
+            if let key = resolution.growingKey, let error = voteOf[command.owners[key]]?.memory.refusal(onlyDrains: true) {
                 return error
             }
             for (key, words) in resolution.calls {

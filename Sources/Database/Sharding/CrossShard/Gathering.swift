@@ -13,20 +13,20 @@ final class Gathering {
     /// What a shard has sent with its vote.
     struct Vote {
         let shard: ShardID
-        /// The error if its data may not grow; otherwise empty.
-        let memoryError: String
+        let memory: ShardMemory
         let findings: [KeyNeed.Finding]
         let records: [ShippedValues.Record]
         let watches: Bool
 
         init?(_ payload: ByteView, of shard: ShardID, watches: Bool, hasFindings: Bool, _ execution: Execution) {
             var reader: ByteReader = ByteReader(payload)
-            guard let error = reader.word(), let answers = hasFindings ? reader.words() : [],
+            guard let state = reader.word(), let answers = hasFindings ? reader.words() : [],
                 let records = ShippedValues.records(
                     in: payload.dropFirst(reader.offset), seed: execution.seed, version: execution.clusterVersion)
             else { return nil }
             findings = answers.compactMap(KeyNeed.Finding.init(encoded:))
-            (self.shard, memoryError, self.records, self.watches) = (shard, error.text, records, watches)
+            memory = ShardMemory(encoded: state)
+            (self.shard, self.records, self.watches) = (shard, records, watches)
         }
     }
 
@@ -279,8 +279,9 @@ final class Gathering {
                 return .refused(limit.refusal(ofLarge: "changed values"))
             }
             if values.isEmpty { continue }
-            let isFull: Bool = onlyDrains ? vote.memoryError.hasSuffix(ErrorText.drainLimitEnd) : !vote.memoryError.isEmpty
-            if isFull && (growth > 0 || large.last?.owner == vote.shard) { return .refused(vote.memoryError) }
+            if growth > 0 || large.last?.owner == vote.shard, let error = vote.memory.refusal(onlyDrains: onlyDrains) {
+                return .refused(error)
+            }
             if let error = mail.refusal(ofBytes: values.count, to: vote.shard, execution) { return .refused(error) }
             changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
             (room, totalGrowth) = (room - values.count, totalGrowth + growth)

@@ -196,8 +196,8 @@ final class Participant {
         var locked: Record = record
         if let error = reserveReplies(of: share, for: name.home, in: &locked, execution) { return refuse(name, error, execution) }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
-        let memoryError: String = share.gatheredKeys.isEmpty ? "" : execution.growthRefusal
-        Array(memoryError.utf8).withView { StoredArguments.append($0, to: payload) }
+        let memory: ShardMemory = share.gatheredKeys.isEmpty ? .available : ShardMemory(execution)
+        memory.encoded.withView { StoredArguments.append($0, to: payload) }
         let limit: TransactionLimit = TransactionLimit(execution, announced: share.limit)
         if share.wantsFindings && !appendFindings(of: share, to: payload, bytesMax: limit.bytes, execution) {
             return refuse(name, limit.refusal(ofLarge: "elements"), execution)

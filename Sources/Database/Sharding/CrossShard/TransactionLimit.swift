@@ -42,5 +42,5 @@ package struct AnnouncedLimit {
 
     var bytes: Int { 1 << Int(exponent) }
 
-    static func bytes(forWork workBytes: Int) -> Int { workBytes / 4 }
+    static func bytes(forWork workBytes: Int) -> Int { MemoryLimits(workBytes: workBytes).crossShardBytes }
 }

@@ -55,8 +55,8 @@ final class LargeCommands: NodeComponent {
     /// buffer all fragments before it can check the memory budget.
     func refusal(ofBytes bytes: Int) -> String? {
         let budget: MemoryBudget = replica.budget
-        if bytes <= budget.commandBytesMax { return nil }
-        return ErrorText.commandTooLarge(bytes: bytes, limit: budget.commandBytesMax, on: budget.node)
+        if bytes <= budget.limits.commandBytes { return nil }
+        return ErrorText.commandTooLarge(bytes: bytes, limit: budget.limits.commandBytes, on: budget.node)
     }
 
     /// - Parameter source: the buffer that will hold the bytes of the arguments, unless they are copies.

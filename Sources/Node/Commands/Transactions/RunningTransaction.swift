@@ -12,6 +12,7 @@ final class RunningTransaction: TransactionHost {
         /// Where the current command's reply begins in the output, and where its deliveries begin.
         var replyStart: Int
         var deliveryStart: Int = 0
+        var replyShift: Int = 0
         var database: Int
     }
 
@@ -50,7 +51,20 @@ final class RunningTransaction: TransactionHost {
     @discardableResult func abandon() -> Bool { state.take() != nil }
 
     /// The reply so far has moved in the output while a script was suspended.
-    func moveReply(by offset: Int) { state?.replyStart += offset }
+    func moveReply(by offset: Int) {
+        state?.replyStart += offset
+        state?.replyShift += offset
+    }
+
+    var replyShift: Int { state?.replyShift ?? 0 }
+
+    func didRetractReplies(selecting database: Int?) {
+        guard let connection = state?.connection else { unreachable("a node retracts only its own clients' replies") }
+        state?.replyStart = connection.output.count
+        guard let database else { return }
+        connection.database = database
+        state?.database = database
+    }
 
     func answer(_ command: Command, _ commandArguments: Arguments, _ reply: ReplyWriter) -> ReplyWriter {
         guard let connection = state?.connection else { unreachable("a node answers only in its own clients' transactions") }

@@ -74,6 +74,13 @@ extension InfoSection {
             },
         ])
 
+    private static func memoryLimit(_ name: String, _ help: String, _ bytes: @escaping @Sendable (MemoryBudget) -> Int) -> Metric
+    {
+        .gauge(name, help + ", in bytes; 0 if the nodes' memory is unknown.") {
+            $0.machine.execution.budget.workBytes == MemoryBudget.unlimited ? 0 : bytes($0.machine.execution.budget)
+        }
+    }
+
     static let memory = InfoSection(
         name: "memory",
         metrics: [
@@ -112,6 +119,15 @@ extension InfoSection {
             },
             .gauge("node_buffer_limit_bytes", "Limit for `node_buffer_bytes`, in bytes; 0 if there is none.") {
                 $0.node.memory.account.isLimited ? $0.node.memory.account.limitBytes : 0
+            },
+            memoryLimit("mem_free_bytes", "This shard's free memory, from which the next limits follow") { $0.limits.freeBytes },
+            memoryLimit("mem_command_limit_bytes", "The largest command") { $0.limits.commandBytes },
+            memoryLimit("mem_reply_limit_bytes", "The largest reply, Lua heap or intermediate result") { $0.workBytes },
+            memoryLimit("mem_pop_limit_bytes", "The data that one command, script or transaction may pop") {
+                $0.limits.poppedBytes
+            },
+            memoryLimit("mem_growth_limit_bytes", "The data that one command, script or transaction may add") {
+                max(0, $0.nodeRemaining)
             },
             .gauge("writes_refused_for_memory", "1 while writes that may grow the data are refused with OOM.") {
                 $0.machine.execution.budget.isExhausted ? 1 : 0

@@ -1,0 +1,99 @@
+import Base
+import RESP
+
+/// Why a script has ended without a result.
+package enum ScriptFailure {
+    /// An error of its own or of a command.
+    case error
+    /// Its Lua heap or its reply has exceeded what the nodes can spare.
+    case heap(limit: Int), reply(limit: Int)
+    /// `script-max-bytes` or `script-max-instructions`.
+    case parameter
+}
+
+// The savepoint of a script. In a transaction that has a savepoint, the script shares that one.
+extension Execution {
+    /// Call before each command of a script. Returns false if the savepoint has exceeded its limit.
+    @inline(__always)
+    func savepointAdmitsCall(_ command: Command) -> Bool {
+        unretainedSavepoint._withUnsafeGuaranteedRef { savepoint in
+            if savepoint.refusal != nil { savepoint.refusal = nil }
+            if command.isPlainRead { return true }
+            if !savepoint.isOpen {
+                // A `Gathering` undoes its commands itself.
+                if clusterVersion < .savepoints || isRead || isSharded && shard?.gathering != nil { return true }
+                savepoint.open(for: .script)
+            }
+            return savepoint.willWrite()
+        }
+    }
+
+    /// Whether the running command may remove elements that its savepoint would have to copy. Returns false after replying with `OOM`.
+    @inline(__always)
+    package func allowsSaving(elements: Int, bytes: @autoclosure () -> Int) -> Bool {
+        !savepoint.isOpen || savepoint.hasRoom(for: elements * Savepoint.elementBytes + bytes()) || !refuseSaving(reply)
+    }
+
+    /// Ends the run, because its savepoint is too large.
+    @discardableResult @inline(never)
+    func refuseSaving(_ reply: ReplyWriter) -> Bool {
+        let error: String = ErrorText.rolledBack(
+            isInScript ? .script : .transaction, budget, limit: .oldAndNewData(savepoint.bytesMax))
+        savepoint.failure = error
+        return refuse(error, reply)
+    }
+
+    /// Counts the pages that a write to a document may have copied.
+    package func noteCopiedPages(bytes: Int) { if savepoint.isOpen { savepoint.sizes.copiedBytes += bytes } }
+
+    /// Whether the script's latest call has got `OOM`. `endsScript` then decides.
+    @inline(__always) package var wasCallRefused: Bool { unretainedSavepoint._withUnsafeGuaranteedRef { $0.refusal != nil } }
+
+    /// Whether a refused call ends its script, even inside `pcall`. As in Redis, a script may catch the refusal of its first write.
+    @inline(never)
+    package func endsScript(_ command: Command, hadWritten: Bool, changesBefore: UInt64) -> Bool {
+        let isAdmittedWrite: Bool =
+            command.flags.contains(.write) && (scripting.memory.ignoresMaxmemory || changes != changesBefore)
+        if savepoint.failure == nil && (hadWritten || isAdmittedWrite) {
+            let growth: Int =
+                max(0, budget.nodeRemaining + budget.charged - scripting.memory.charged) + MemoryLimits.overdraftBytes
+            savepoint.failure = ErrorText.rolledBack(
+                .script, budget, limit: .commands(growth: growth, temporary: budget.workBytes))
+        }
+        return savepoint.failure != nil
+    }
+
+    /// Whether a limit that stops the running script will undo writes.
+    package var undoesStoppedScript: Bool { savepoint.isOpen || clusterVersion >= .savepoints && shard?.gathering != nil }
+
+    /// Call when the script has returned a result, whatever errors it has caught.
+    @inline(__always)
+    package func scriptSucceeded() { if wasCallRefused { savepoint.refusal = nil } }
+
+    /// Call when the running script can't fail any more, or has ended.
+    @inline(__always)
+    package func commitScript() {
+        unretainedSavepoint._withUnsafeGuaranteedRef { if $0.owner == .script { $0.commit() } }
+        if scripting.undo != nil { commitRecordedScript() }
+    }
+
+    /// Replies with the error of the running script. If a limit has stopped it, it is rolled back, and the error says so.
+    @inline(never)
+    package func failScript(with error: ByteView, _ cause: ScriptFailure, _ reply: ReplyWriter) {
+        if case .parameter = cause, clusterVersion >= .savepoints, shard?.gathering?.memoryError == nil {
+            shard?.gathering?.memoryError = error.text
+        }
+        if !savepoint.isOpen { return failRecordedScript(with: error, reply) }
+        var failure: String? = savepoint.failure
+        switch cause {
+        case .heap(let limit): failure = failure ?? ErrorText.rolledBack(.script, budget, limit: .heap(limit))
+        case .reply(let limit): failure = ErrorText.rolledBack(.script, budget, limit: .reply(limit))
+        case .parameter: failure = failure ?? error.text
+        case .error: break
+        }
+        if let failure { reply.error(text: failure) } else { reply.error(error) }
+        // A script whose first write was refused has at most published.
+        guard let reason = failure ?? savepoint.refusal else { return }
+        if savepoint.owner == .script { savepoint.rollBack() } else { savepoint.failure = reason }
+    }
+}
