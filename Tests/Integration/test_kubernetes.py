@@ -97,11 +97,11 @@ def test_chart_refuses_wrong_values(tools, values, named):
 def test_hold_reaches_the_nodes_of_every_shard(tools, tmp_path):
     tools(f"cp -r {KUSTOMIZE}/. .; ./shards 3 >shards.yaml")
     append("kustomization.yaml", HOLD, tmp_path)
-    for text in (tools("kubectl kustomize ."), render(tools, "--set shards=3,holdVersion=6")):
+    for text in (tools("kubectl kustomize ."), render(tools, "--set shards=3,holdVersion=7")):
         nodes = [
             one["spec"]["template"]["spec"]["containers"][0] for (kind, _), one in objects(text).items() if kind == "StatefulSet"
         ]
-        assert [node["name"] for node in nodes if {"name": "KVD_HOLD_VERSION", "value": "6"} in node["env"]] == ["kvd"] * 3
+        assert [node["name"] for node in nodes if {"name": "KVD_HOLD_VERSION", "value": "7"} in node["env"]] == ["kvd"] * 3
 
 
 def test_guide_prints_the_certificates_for_kustomize(tools):
@@ -541,7 +541,7 @@ def deploy_release(kubernetes, commit, patches):
 def test_new_manifests_apply_over_a_release_without_locking_anyone_out(kubernetes, release):
     # The current programs have the cluster version of 0.5.0 only if they are held from the start.
     is_held = release == "0.5.0"
-    deploy_release(kubernetes, RELEASES[release], HOLD if is_held else "")
+    deploy_release(kubernetes, RELEASES[release], HOLD.replace('"7"', '"6"') if is_held else "")
     pods = kubernetes.kubelet.pods
     assert "manifests of an earlier release" in kubernetes.shell(guide("Restore a backup"), code=1)
     with Writer(kubernetes):

@@ -2,6 +2,7 @@
 
 import contextlib
 import functools
+import itertools
 import random
 import shutil
 
@@ -15,14 +16,15 @@ from workloads.generated import GeneratedClient
 from workloads.node_clients import in_background
 from workloads.random_writes import sequence
 
-# The previous release, and its cluster version.
-PREVIOUS, HELD = "303c14ab", 6
+# The releases that a hold can return to, by cluster version.
+HOLDABLE = {6: "303c14ab", 7: "541c7637"}
+PREVIOUS = max(HOLDABLE)
 # A command of each family.
 FAMILIES = {"set", "hset", "hexpire", "rpush", "sadd", "zadd", "xadd", "setbit", "pfadd", "geoadd", "expire", "eval", "exec"}
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("release", "shards"), [("1b3f98f", 1), ("fcf4dfe2", 1), ("fcf4dfe2", 3), ("303c14ab", 1), ("303c14ab", 3)])
+@pytest.mark.parametrize(("release", "shards"), [("1b3f98f", 1), *itertools.product(["fcf4dfe2", *HOLDABLE.values()], [1, 3])])
 def test_rolling_upgrade_with_a_rollback_loses_nothing(new_cluster, new_network, release, shards):
     old = programs_of(release)
     cluster = new_cluster(shards=shards, network=new_network(3 * shards))
@@ -43,10 +45,10 @@ def findings(cluster):
 
 
 class HeldUpgrade:
-    """A cluster of the previous release under load, whose nodes change their release."""
+    """A cluster of an earlier release under load, whose nodes change their release."""
 
-    def __init__(self, cluster, seed):
-        self.cluster, self.moves = cluster, 0
+    def __init__(self, cluster, held, seed):
+        self.cluster, self.held, self.moves = cluster, held, 0
         self.generated = GeneratedClient(cluster, seed)
         self.tellers, self.clients = [], []
 
@@ -115,7 +117,7 @@ class HeldUpgrade:
             if place < 2 and len(shards) > 1:
                 self.move_slots()
             self.work()
-            assert figures(self.cluster, "cluster_version") == {HELD}
+            assert figures(self.cluster, "cluster_version") == {self.held}
         # The other release must read a state file, and the log after it.
         for shard in shards:
             assert self.cluster.members(shard)[0].ask("SAVE") == "OK"
@@ -131,19 +133,20 @@ class HeldUpgrade:
 
 @pytest.mark.full
 @pytest.mark.parametrize("shards", [1, 3])
-def test_held_upgrade_goes_back_and_forward_and_loses_nothing(new_cluster, seed, shards):
-    old = programs_of(PREVIOUS)
+@pytest.mark.parametrize("held", HOLDABLE)
+def test_held_upgrade_goes_back_and_forward_and_loses_nothing(new_cluster, seed, held, shards):
+    old = programs_of(HOLDABLE[held])
     cluster = new_cluster(shards=shards, options=["--digest-check-seconds", 1])
     for node in cluster:
-        # The previous release ignores the variable.
-        node.programs, node.environment = old, {"KVD_HOLD_VERSION": str(HELD)}
-    upgrade = HeldUpgrade(cluster.start(), seed)
-    until("all shards have their version", lambda: figures(cluster, "cluster_version") == {HELD})
+        # The variable has no effect on the earlier release.
+        node.programs, node.environment = old, {"KVD_HOLD_VERSION": str(held)}
+    upgrade = HeldUpgrade(cluster.start(), held, seed)
+    until("all shards have their version", lambda: figures(cluster, "cluster_version") == {held})
     with upgrade.load():
         upgrade.work()
         assert "upgrade it first" in cluster.kvctl("upgrade", "finalize", code=1).stderr
         upgrade.roll(BIN)
-        assert figures(cluster, "held_cluster_version") == {HELD}
+        assert figures(cluster, "held_cluster_version") == {held}
         assert "upgrade-held" in findings(cluster) and "hold-missing" not in findings(cluster)
         upgrade.roll(old)
         cluster[2].environment = {}
@@ -151,7 +154,7 @@ def test_held_upgrade_goes_back_and_forward_and_loses_nothing(new_cluster, seed,
         assert findings(cluster)["hold-missing"]["nodes"] == [2]
 
         version = cluster.kvctl("upgrade", "finalize", "--json").json()["clusterVersion"]
-        assert version > HELD
+        assert version > held
         until("all nodes have the new version", lambda: figures(cluster, "cluster_version") == {version})
         assert not {"upgrade-held", "hold-missing"} & findings(cluster).keys()
         upgrade.restart([cluster[1]], BIN)
@@ -160,8 +163,9 @@ def test_held_upgrade_goes_back_and_forward_and_loses_nothing(new_cluster, seed,
 
 
 @pytest.mark.full
-def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_previous_release(new_cluster, tmp_path):
-    old = programs_of(PREVIOUS, ("kvd", "kvctl"))
+@pytest.mark.parametrize("held", HOLDABLE)
+def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_earlier_release(new_cluster, tmp_path, held):
+    old = programs_of(HOLDABLE[held], ("kvd", "kvctl"))
     cluster = new_cluster(programs=old, spare=1).up()
 
     def restart(programs, *options):
@@ -171,14 +175,15 @@ def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_previous_release
         cluster.up(*options).wait_until_ready()
         assert cluster[1].ask("GET", "count") == str(count)
 
-    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {HELD})
-    restart(BIN, "--hold-version", HELD)
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {held})
+    restart(BIN, "--hold-version", held)
     restart(BIN)
     cluster.kvctl("cluster", "add")
-    assert "the cluster is held at version 6 [upgrade-held]" in cluster.kvctl("status").stdout
+    assert f"the cluster is held at version {held} [upgrade-held]" in cluster.kvctl("status").stdout
     assert "hold-missing" not in findings(cluster)
-    assert {node["heldClusterVersion"] for node in cluster.status().values()} == {HELD}
-    assert "kvctl upgrade finalize" in cluster.kvctl("kv.top", code=None).output
+    assert {node["heldClusterVersion"] for node in cluster.status().values()} == {held}
+    if held == 6:
+        assert "kvctl upgrade finalize" in cluster.kvctl("kv.top", code=None).output
 
     for name, programs in [("old", old), ("new", BIN)]:
         cluster.programs = programs
@@ -186,27 +191,28 @@ def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_previous_release
     for name, programs in [("old", old), ("new", old), ("new", BIN)]:
         copy = new_cluster(nodes=1, programs=programs)
         report = copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, tmp_path / name)
-        assert ("--hold-version 6" in report.stdout) == (programs == BIN)
+        assert (f"--hold-version {held}" in report.stdout) == (programs == BIN)
         copy.programs = old
         assert copy.up()[1].ask("GET", "count") == "2"
         copy.down()
 
     restart(old)
-    restart(BIN, "--hold-version", HELD)
+    restart(BIN, "--hold-version", held)
     cluster.kvctl("cluster", "stop", 3)
     assert "node 3 is not connected" in cluster.kvctl("upgrade", "finalize", code=1).stderr
     cluster.start()
     version = cluster.kvctl("upgrade", "finalize", "--json").json()["clusterVersion"]
     until("all nodes have the new version", lambda: figures(cluster, "cluster_version") == {version})
-    assert version > HELD and "holdVersion" not in cluster.file
+    assert version > held and "holdVersion" not in cluster.file
 
 
 @pytest.mark.full
 @pytest.mark.parametrize("shards", [1, 2])
-def test_previous_release_restores_and_continues_the_schedule_of_a_held_cluster(new_cluster, tmp_path, shards):
-    old, backups = programs_of(PREVIOUS, ("kvd", "kvctl")), tmp_path / "backups"
-    cluster = new_cluster(nodes=1, shards=shards).up("--hold-version", HELD)
-    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {HELD})
+@pytest.mark.parametrize("held", HOLDABLE)
+def test_earlier_release_restores_and_continues_the_schedule_of_a_held_cluster(new_cluster, tmp_path, held, shards):
+    old, backups = programs_of(HOLDABLE[held], ("kvd", "kvctl")), tmp_path / "backups"
+    cluster = new_cluster(nodes=1, shards=shards).up("--hold-version", held)
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {held})
     written = []
 
     def write():
@@ -237,12 +243,15 @@ def test_previous_release_restores_and_continues_the_schedule_of_a_held_cluster(
         with schedule(programs):
             write()
         check_restore(old)
-    assert len(list(backups.glob("2*"))) == 2 and not list(backups.rglob("*.zst"))
+    assert len(list(backups.glob("2*"))) == 2
+    # Release 0.5.0 reads no compressed files.
+    assert bool(list(backups.rglob("*.zst"))) == (held > 6)
 
+    archives = ".log-*" if held == 6 else "0-log-*"
     with schedule(BIN, every="1s"):
         write()
         cluster.kvctl("upgrade", "finalize")
-        until("all backups are compressed", lambda: write() or len(list(backups.glob(".log-*/*.zst"))) >= shards)
+        until("all backups are compressed", lambda: write() or len(list(backups.glob(archives + "/*.zst"))) >= shards)
         until("a snapshot is compressed", lambda: list(backups.glob("2*/state-1.zst")))
     check_restore(BIN)
 
@@ -250,13 +259,13 @@ def test_previous_release_restores_and_continues_the_schedule_of_a_held_cluster(
 def test_local_cluster_takes_its_hold_from_the_variable_and_says_when_it_is_too_late(new_cluster):
     cluster = new_cluster(nodes=1)
     start = ["cluster", "up", "--detach", "--nodes", 1, *cluster.port_options]
-    cluster.kvctl(*start, env={"KVD_HOLD_VERSION": str(HELD)})
-    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {HELD})
+    cluster.kvctl(*start, env={"KVD_HOLD_VERSION": str(PREVIOUS)})
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {PREVIOUS})
     cluster.down()
-    assert "not held" not in cluster.kvctl(*start, "--hold-version", HELD).output
+    assert "not held" not in cluster.kvctl(*start, "--hold-version", PREVIOUS).output
     cluster.kvctl("upgrade", "finalize")
     cluster.down()
-    assert "the cluster is not held" in cluster.kvctl(*start, "--hold-version", HELD).stderr
+    assert "the cluster is not held" in cluster.kvctl(*start, "--hold-version", PREVIOUS).stderr
 
 
 def contents(node):
@@ -266,7 +275,7 @@ def contents(node):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2", "303c14ab"])
+@pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2", *HOLDABLE.values()])
 def test_old_log_replays_to_the_same_data(new_cluster, tmp_path, rounds, seed, release):
     """Today's kvd opens an old node's data twice: before SAVE it must replay the log, and after SAVE it loads the old result."""
     draw = random.Random(seed)

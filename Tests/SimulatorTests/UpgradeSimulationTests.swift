@@ -1,5 +1,6 @@
 import Base
 import Database
+import Node
 import Testing
 
 @testable import Simulator
@@ -10,6 +11,7 @@ import Testing
         expectEqual(
             KnownFormats.previousRelease.version.rawValue, ClusterVersion.newest.rawValue - 1,
             "add the formats of the last release to KnownFormats.previousRelease")
+        expectEqual(Int(KnownFormats.oldestRelease.version.rawValue), Release.holdableVersions.lowerBound)
     }
 
     @Test(arguments: ["frame 3", "internal command 96", "system key 21", "message", "the parameter cluster-version"])
@@ -44,12 +46,14 @@ import Testing
         #expect(isFound)
     }
 
-    @Test(.long) func shardsRunAtDifferentVersions() {
-        let drawn = (1...100).lazy.map { RunOptions.sharded(seed: $0, duration: .milliseconds(800)) }.filter(\.mixesReleases)
+    @Test(.long, arguments: [KnownFormats.oldestRelease.version, KnownFormats.previousRelease.version])
+    func shardsRunAtDifferentVersions(earlier: ClusterVersion) {
+        let drawn = (1...300).lazy.map { RunOptions.sharded(seed: $0, duration: .milliseconds(800)) }.filter(\.mixesReleases)
         let isFound = drawn.contains { options in
+            if options.earlierRelease.version != earlier { return false }
             let report = options.run()
             #expect(report.violation == nil, "\(report.summary)")
-            return Set(report.statistics.versions) == [KnownFormats.previousRelease.version, .newest]
+            return Set(report.statistics.versions) == [earlier, .newest]
         }
         #expect(isFound)
     }

@@ -4,7 +4,7 @@ import Database
 import Node
 import RESP
 
-/// Rejects what the previous release could not read. A node of that release runs today's code, which would accept it.
+/// Rejects what the run's earlier release could not read. A node of that release runs today's code, which would accept it.
 /// During a hold, every node may go back to that release, so the log and the state of all nodes are checked.
 final class FormatChecker: Component {
     /// The position in one direction of a peer link.
@@ -13,7 +13,7 @@ final class FormatChecker: Component {
         var payloadBytesLeft: Int = 0
     }
 
-    var known: KnownFormats = .previousRelease
+    lazy var known: KnownFormats = options.earlierRelease
     private var streams: [Int: Stream] = [:]
     /// By shard. Its replicas have the same entries and states, so each is checked once.
     private var checkedEntries: [ShardID: (term: Term, index: LogIndex)] = [:]

@@ -3,7 +3,7 @@ import Database
 /// What a release can read, as the numbers and names that it stores and sends. It is written down a second time, and without the
 /// product's enums, so that a new case is unknown to the previous release without any change here.
 struct KnownFormats {
-    let version: ClusterVersion
+    private(set) var version: ClusterVersion
     /// The most arguments after each code. A release ignores an internal command that has more.
     var internalCommands: [UInt8: Int]
     /// The values of the first argument, for the internal commands in which it selects a message.
@@ -15,8 +15,21 @@ struct KnownFormats {
     /// The names in a state file's header.
     var parameters: Set<String>
 
-    /// Release 0.5.0. Change it only together with `ClusterVersion.newest`.
-    static let previousRelease: KnownFormats = KnownFormats(
+    /// Release 0.6.0. Change it only together with `ClusterVersion.newest`.
+    static let previousRelease: KnownFormats = {
+        var formats: KnownFormats = oldestRelease
+        formats.version = .seventh
+        formats.internalCommands.merge([21: 1, 33: 1, 34: 0, 35: .max, 195: 2, 202: 5, 224: .max, 225: 1, 240: 0]) { $1 }
+        formats.messageKinds.merge([199: codes(20...24), 200: codes(8...8, 12...12), 201: codes(36...42)]) { $0.union($1) }
+        formats.systemKeys.formUnion(codes(18...19, 31...31, 40...41, 44...46))
+        formats.frames.formUnion(codes(54...54, 57...59))
+        formats.parameters.formUnion(["once-window-seconds", "once-max-replies", "stream-idmp-duration", "stream-idmp-maxsize"])
+        formats.parameters.formUnion((0..<16).map { "version-barrier-\($0)" })
+        return formats
+    }()
+
+    /// Release 0.5.0, the oldest that a hold can return to.
+    static let oldestRelease: KnownFormats = KnownFormats(
         version: .sixth,
         internalCommands: [
             1: 2, 16: .max, 17: 2, 18: 4, 19: 0, 20: 0, 32: 2, 48: .max, 49: 1, 64: 2, 65: 3, 66: 1, 79: 1, 80: 3, 81: 2, 82: 1,
@@ -40,4 +53,9 @@ struct KnownFormats {
         ])
 
     private static func codes(_ ranges: ClosedRange<UInt8>...) -> Set<UInt8> { Set(ranges.joined()) }
+}
+
+extension RunOptions {
+    /// The release that nodes are upgraded from, if the run mixes releases.
+    var earlierRelease: KnownFormats { seed % 11 < 7 ? .previousRelease : .oldestRelease }
 }

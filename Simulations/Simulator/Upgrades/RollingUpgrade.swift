@@ -3,7 +3,7 @@ import Commands
 import Database
 import Node
 
-/// Decides which release each node starts with. The previous release is today's code without the newest cluster version.
+/// Decides which release each node starts with. The previous release is today's code, limited to an earlier cluster version.
 final class RollingUpgrade: Component {
     /// What happens to the founders of one shard.
     private enum Plan {
@@ -14,7 +14,8 @@ final class RollingUpgrade: Component {
 
     /// The names are fixed, so that a new release number does not change the trace hash of every seed.
     private static let current: Release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)
-    private static let previous: Release = Release(name: "0.0.9", semantics: Array(current.semantics.dropLast()))
+    private lazy var previous: Release = Release(
+        name: "0.0.9", semantics: Array(Self.current.semantics.prefix(Int(options.earlierRelease.version.rawValue))))
 
     private let network: SimulatedNetwork
     private let activeFaults: ActiveFaults
@@ -41,8 +42,8 @@ final class RollingUpgrade: Component {
     }
 
     func release(of machine: Machine) -> Release {
-        var release: Release = machine.isUpgraded ? Self.current : Self.previous
-        if hasHold && machine.isUpgraded { release.heldVersion = KnownFormats.previousRelease.version }
+        var release: Release = machine.isUpgraded ? Self.current : previous
+        if hasHold && machine.isUpgraded { release.heldVersion = options.earlierRelease.version }
         return release
     }
 

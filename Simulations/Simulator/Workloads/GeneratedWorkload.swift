@@ -7,10 +7,8 @@ import Node
 final class GeneratedWorkload: Component {
     /// The number of commands that have requested a state file.
     private(set) var savesAsked = 0
-    private static let newestAsUnknown: [String] = CommandTable.standard.commands.filter { $0.definition.version == .newest }.map
-    {
-        "ERR unknown command '\($0.name)'"
-    }
+    private static let newerAsUnknown: [String] = CommandTable.standard.commands
+        .filter { $0.definition.version > KnownFormats.oldestRelease.version }.map { "ERR unknown command '\($0.name)'" }
 
     func sendGenerated(_ client: Client, _ buffer: ByteBuffer) {
         // Reload from a fresh state file, or (NOSAVE) from the newest state file and the log after it.
@@ -60,8 +58,8 @@ final class GeneratedWorkload: Component {
     func checkGeneratedReply(_ reply: Reply, _ words: [[UInt8]]) throws(Violation) {
         note("generated: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if world.isRefusal(reply) { return }
-        // A node may forward a command of the newest version to a shard that has not reached it.
-        if reply.isError("ERR unknown command") && !(options.isSharded && Self.newestAsUnknown.contains(where: reply.isError)) {
+        // A node may forward a command of a newer version to a shard that has not reached it.
+        if reply.isError("ERR unknown command") && !(options.isSharded && Self.newerAsUnknown.contains(where: reply.isError)) {
             throw Violation(.reply, "a generated command is answered with \(reply)")
         }
         world.statistics.drawn += 1
