@@ -81,6 +81,9 @@ private enum Model {
             case 5:
                 for index in stride(from: position, to: end, by: 40) { elements[index] = .number(7) }
                 return "set \(path)[\(position):\(end):40] 7"
+            case 6:
+                for index in stride(from: position, to: end, by: 7).reversed() { elements.remove(at: index) }
+                return "del \(path)[\(position):\(end):7]"
             default: return elements[position].change(at: "\(path)[\(position)]", &random)
             }
         case .object(var members) where !members.isEmpty && choice > 0:
@@ -95,6 +98,15 @@ private enum Model {
                 members.swapAt(position, members.count - 1)
                 members.removeLast()
                 return "del \(member)"
+            case 5:
+                let added: [(name: String, value: Model)] = [
+                    ("n\(random.next())", .number(1)), ("o\(random.next())", .number(2)),
+                ]
+                let removed: [(name: String, value: Model)] = [(members[position].name, .null)]
+                let patch: Model = .object(removed + added + (position > 0 ? [(members[0].name, .null)] : []))
+                merge(patch)
+                if case .object(let merged) = self { members = merged }
+                return "merge \(path) \(patch.text)"
             default: return members[position].value.change(at: member, &random)
             }
         case .number(let number) where choice < 6:
@@ -118,15 +130,17 @@ private enum Model {
         for seed in 5...16 { try run(seed: UInt64(seed), size: seed % 3 == 0 ? 6000 : 200, changes: 200) }
     }
 
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func aCopyFollowsRandomChanges(seed: UInt64) throws {
-        try copyWhileChanging(seed: seed)
+    @Test(arguments: 1...6 as ClosedRange<UInt64>, [false, true]) func aCopyFollowsRandomChanges(seed: UInt64, realigns: Bool)
+        throws
+    {
+        try copyWhileChanging(seed: seed, realigns: realigns)
     }
 
     @Test(.long, arguments: 7...60 as ClosedRange<UInt64>) func manyCopiesFollowRandomChanges(seed: UInt64) throws {
-        try copyWhileChanging(seed: seed)
+        try copyWhileChanging(seed: seed, realigns: seed % 4 != 0)
     }
 
-    private func copyWhileChanging(seed: UInt64) throws {
+    private func copyWhileChanging(seed: UInt64, realigns: Bool) throws {
         var random: RandomGenerator = RandomGenerator(seed: seed)
         var model: Model = .array([Model(size: 300, &random), Model(size: 300, &random), Model(size: 300, &random)])
         var document: JSONDocument = try parse(model.text)
@@ -139,7 +153,7 @@ private enum Model {
         }
         func splices(from old: JSONDocument, to new: JSONDocument) -> [[UInt8]] {
             var all: [[UInt8]] = []
-            _ = old.forEachSplice(to: new) { splice in
+            _ = old.forEachSplice(to: new, realigns: realigns) { splice in
                 all.append(encodedBytes(splice.append))
                 return true
             }
@@ -153,9 +167,10 @@ private enum Model {
                 cursor = cursor.encoded.withView(JSONCopyCursor.init)
             }
             let old: JSONDocument = document
-            if step < 50 { try document.run(model.change(at: "$", &random)) }
+            // JSON.MSET makes several changes at once.
+            for _ in 0..<(step >= 50 ? 0 : step % 5 == 4 ? 4 : 1) { try document.run(model.change(at: "$", &random)) }
             var needed: [[UInt8]] = []
-            let isFollowed: Bool = old.forEachSplice(to: document) { change in
+            let isFollowed: Bool = old.forEachSplice(to: document, realigns: realigns) { change in
                 if let splice = isDone ? change : cursor.follow(change) { needed.append(encodedBytes(splice.append)) }
                 return true
             }
@@ -163,6 +178,7 @@ private enum Model {
             if isFollowed || old.sharesContent(with: document) {
                 try needed.forEach(apply)
             } else {
+                #expect(!realigns || old.compactEncoding != nil || document.compactEncoding != nil, "step \(step)")
                 (cursor, isDone) = (JSONCopyCursor(.empty), false)
             }
             if isDone { try #require(copy.encoding == document.encoding, "step \(step)") }
@@ -177,11 +193,15 @@ private enum Model {
 
     @Test(arguments: [
         "add $.map.k700 1", "set $.map.new 1", "del $.map.k3", "insert $.list 5 1", "pop $.list 0", "trim $.list 9 -1",
-        "strappend $.text \"é\"", "set $.list[0:2000:500] 7",
+        "strappend $.text \"é\"", "set $.list[0:2000:500] 7", #"merge $.map {"k3":null,"new":1}"#,
+        #"merge $.map {"k9":null,"k3":null,"a":1,"b":2}"#, "trim $.list 9 -9", "del $.list[5,900,1500]",
+        "del $.list[?(@<3||@>1990)]",
+        "del $..[4]", "trim $.bits 901 -1",
     ])
     func aSmallChangeHasSmallSplices(command: String) throws {
         let (map, text): (String, String) = (list(2000) { "\"k\($0)\":\($0)" }, String(repeating: "€", count: 5000))
-        let old: JSONDocument = try parse("{\"map\":{\(map)},\"list\":[\(list(2000) { "\($0)" })],\"text\":\"\(text)\"}")
+        let (numbers, bits): (String, String) = (list(2000) { "\($0)" }, list(2000) { "\($0.nonzeroBitCount % 2)" })
+        let old: JSONDocument = try parse(#"{"map":{\#(map)},"list":[\#(numbers)],"bits":[\#(bits)],"text":"\#(text)"}"#)
         var (new, copy, cursor): (JSONDocument, JSONDocument, JSONCopyCursor) = (old, JSONDocument(), JSONCopyCursor(.empty))
         let output: ByteBuffer = ByteBuffer()
         while cursor.appendNext(of: old, bytesMax: 1000, to: output, admits: { _ in true }) == true {
@@ -191,7 +211,7 @@ private enum Model {
         }
         try new.run(command)
         var splices: [[UInt8]] = []
-        let isFollowed: Bool = old.forEachSplice(to: new) { splice in
+        let isFollowed: Bool = old.forEachSplice(to: new, realigns: true) { splice in
             splices.append(encodedBytes(splice.append))
             return true
         }

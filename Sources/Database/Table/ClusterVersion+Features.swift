@@ -183,4 +183,6 @@ extension ClusterVersion {
 
     /// A script or transaction that a limit stops is rolled back (`Savepoint`).
     @inlinable package static var savepoints: Self { eighth }
+    /// A moving JSON document is not sent again when members change their position, or an array changes its length in several places.
+    @inlinable package static var realignedSplices: Self { eighth }
 }

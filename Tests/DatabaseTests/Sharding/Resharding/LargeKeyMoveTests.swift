@@ -130,6 +130,9 @@ import Testing
         "xack x g# @ @ @", "xclaim x g# c# 0 @ @ force", "xautoclaim x g# c# 0 @ count 3", "xackdel x g# delref ids 1 @",
         "xnack x g# fail ids 3 @ @ @ force", "xreadgroup group g# c# claim #0 count 2 streams x >", "xadd x idmp p# % * a #",
         "xadd x idmp p# # * a #", "xidmprecord x p% % @", "xcfgset x idmp-maxsize 1# idmp-duration 1",
+        "getex s px 9000%", "getex s persist", "hgetex h px 1%# fields 1 %", "hincrbyfloat h f# 0.5", "hsetnx h % $",
+        "smove t t m%",
+        "zmpop 1 z min count 2", "zremrangebyscore z % 3#", "geoadd z # # m%", "lmpop 1 l right count 2", "xdelex x ids 1 @",
         "eval redis.call('hset',KEYS[1],%,#)redis.call('lpop',KEYS[2]) 2 h l",
     ]
     private static let filling: [String] = [
@@ -247,6 +250,24 @@ import Testing
         if !shrinks { expectEqual(move.keyCount, 2, "no key is sent twice") }
     }
 
+    /// Version 7 must keep sending the document again, as release 0.6.0 does. Its shards can apply the splices of version 8.
+    @Test(arguments: [7, 8] as [UInt64], [2, 30])
+    mutating func aMergeThatRemovesAndAddsMembersTravelsAsEdits(version: UInt64, stepsBefore: Int) throws {
+        source = Replicas(1, version: version)
+        let members: String = (0..<900).map { "\"m\($0)\":\($0)" }.joined(separator: ",")
+        source.apply([Self.item(.command, Documents.restoring("j", "{\(members)}"))])
+        source.apply([Self.item(.command, LogDriver.words("setrange ballast 90000 x"), database: 1)])
+        begin()
+        for _ in 0..<stepsBefore { source.apply([step()]) }
+        for number in 0..<10 {
+            source.run("json.merge j $ {\"m\(number)\":null,\"n\(number)\":1}")
+            source.apply([step()])
+            try source.reload()
+        }
+        try finish()
+        expectEqual(move.keyCount == 2, version == 8, "whether each key is sent once")
+    }
+
     @Test(arguments: [60, 1 << 20]) mutating func aShardOfVersion6TakesNoDocument(whole: Int) throws {
         target = Replicas(0, version: 6)
         source.apply([Self.item(.command, Documents.restoring("j", Documents.records(20)))])
@@ -280,7 +301,7 @@ import Testing
         try finish()
     }
 
-    /// In version 6 the replicas diverge.
+    /// In version 6 the replicas diverge, unless a leader rewrites the message (`HeldMoveTests`).
     @Test(arguments: [6, 7] as [UInt64], [(false, false), (false, true), (true, false), (true, true)])
     mutating func editAndChangeOfTTLCountAlikeWhereverTheStringIsReallocated(version: UInt64, how: (view: Bool, persist: Bool))
         throws

@@ -26,16 +26,18 @@ final class EditJournal: ValueJournal {
     /// Whether this replica has seen the key change. It only guides the leader's pace.
     private(set) var isBusy: Bool = false
     private let batch: Batch
+    private unowned let execution: Execution
     private var isInBatch: Bool = false
     private var edits: ByteBuffer?
     /// Whether the consumer group that is being changed is the cursor's.
     private var isInCursorGroup: Bool = false
 
-    init(_ name: KeyName, _ cursor: ValueCursor, version: UInt64, _ batch: Batch) {
+    init(_ name: KeyName, _ cursor: ValueCursor, version: UInt64, _ batch: Batch, _ execution: Execution) {
         self.name = name
         self.cursor = cursor
         self.version = version
         self.batch = batch
+        self.execution = execution
     }
 
     func noteChange() {
@@ -136,7 +138,7 @@ final class EditJournal: ValueJournal {
     func replaced(_ old: JSONDocument, by new: JSONDocument) {
         if !admits(bytes: 0) { return }
         var position: JSONCopyCursor = cursor.group.withView(JSONCopyCursor.init)
-        let isComplete: Bool = old.forEachSplice(to: new) { change in
+        let isComplete: Bool = old.forEachSplice(to: new, realigns: execution.clusterVersion >= .realignedSplices) { change in
             guard let splice = isDone ? change : position.follow(change) else { return true }
             if admits(bytes: splice.weight) { ByteBuffer.bytes(splice.append).withView { record(ValueEdit(.put, $0)) } }
             return !isBroken

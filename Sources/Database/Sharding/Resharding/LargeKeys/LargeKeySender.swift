@@ -219,7 +219,7 @@ final class LargeKeySender {
     @discardableResult
     private func index(_ name: KeyName, _ cursor: ValueCursor, _ execution: Execution) -> EditJournal {
         let entry: StoredKey? = entry(name, execution)
-        let journal: EditJournal = EditJournal(name, cursor, version: entry?.version ?? 0, batch)
+        let journal: EditJournal = EditJournal(name, cursor, version: entry?.version ?? 0, batch, execution)
         if cursor.isAttached, let entry, !entry.isString, entry.collection.coding.supportsJournal {
             entry.collection.journal = journal
         }
