@@ -36,8 +36,6 @@ final class AllocationHistory {
                 }
                 if entry.isString { strings.append(entry.key.array) } else { copies.append(entry.collection.copy()) }
             }
-            // The frozen rules of older versions do depend on the capacity of an arriving string.
-            if state.clusterVersion < .stableKeyVersions { strings.removeAll { $0.withView(keyspace.hides) } }
             for key in strings { key.withView { keyspace.reallocateString($0, spareBytes: random.choice(of: [0, 0, 24, 300])) } }
         }
     }

@@ -50,10 +50,6 @@ final class MovingKeyApplication: Application {
             state.forEachEntry(Self.database) { if move.slots.contains(state.slot(of: $0.key.array)) { entries.append($0) } }
         }
         progress[machine.shard] = (move.id, move.phase, batches + 1)
-        // By the frozen rules of older versions, the target's replicas diverge if a string is edited and its TTL changes.
-        if world.leader(of: move.peer)?.node?.machine.clusterVersion ?? .first < .stableKeyVersions {
-            entries.removeAll { $0.isString }
-        }
         if entries.isEmpty { return }
         let entry: StoredKey = client.random.choice(of: entries)
         let neighbour: String? = (0..<8).map { "neighbour\($0)" }.first {

@@ -55,7 +55,11 @@ final class GuestHost: NodeComponent {
         guard isMessages || batch.header.owner == node.id else { return false }
         // Once a batch is dropped, all later ones must be dropped too, until the guest attaches again and resends them.
         if node.attachment == nil { return true }
-        entries.add(batch)
+        if isMessages, replica.clusterVersion < .stableKeyVersions, let items = ExpiryFirstEdits.rewrite(batch.items) {
+            batch.replacingItems(with: items) { entries.add($0) }
+        } else {
+            entries.add(batch)
+        }
         if isMessages {
             senders.removeAll { $0.node === node }
             senders.append((node, batch.lastNumber))

@@ -86,13 +86,15 @@ final class OutboxSender: NodeComponent {
             state.sentThrough += 1
             items.append(replica.machine.execution.message(state.sentThrough, to: session.shard))
         }
+        let isOld: Bool = session.leaderStatus?.role.clusterVersion ?? .first < .stableKeyVersions
+        let sent: ByteBuffer = (isOld ? ExpiryFirstEdits.rewrite(items.view) : nil) ?? items
         links.sendCounted(.proposals, on: attachment.link) { output in
             output.append(integer: attachment.term.rawValue)
             CommandBatch.appendBatchHeader(
                 owner: context.id.shard.sender, incarnation: Incarnation(replica.machine.shard?.record.generation ?? 1),
                 first: previous + 1,
-                count: Int(state.sentThrough - previous), byteCount: items.count, to: output)
-            output.append(items.view)
+                count: Int(state.sentThrough - previous), byteCount: sent.count, to: output)
+            output.append(sent.view)
         }
         items.removeAll()
     }
