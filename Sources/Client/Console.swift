@@ -3,6 +3,15 @@ import Glibc
 
 /// An error for the operator: what happened, and what to do next.
 package struct Failure: Error, Equatable, Sendable {
+    /// The failures of a request to a shard that callers treat differently.
+    package enum Cause: Sendable {
+        /// The shard's release or cluster version lacks the command.
+        case unsupported
+        /// Any other reply with the code `ERR`.
+        case refused
+        case noLeader
+    }
+
     /// One or more sentences; the first begins in lower case or with a name.
     package var message: String
     /// 1 if the operation failed, 64 for a usage error.
@@ -11,12 +20,14 @@ package struct Failure: Error, Equatable, Sendable {
     package var isClosed: Bool
     /// The server did not reply in time, but may still reply.
     package var isTimeout: Bool
+    package var cause: Cause?
 
-    package init(_ message: String, exitCode: Int32 = 1, isClosed: Bool = false, isTimeout: Bool = false) {
+    package init(_ message: String, exitCode: Int32 = 1, isClosed: Bool = false, isTimeout: Bool = false, cause: Cause? = nil) {
         self.message = message
         self.exitCode = exitCode
         self.isClosed = isClosed
         self.isTimeout = isTimeout
+        self.cause = cause
     }
 
     /// A usage error.

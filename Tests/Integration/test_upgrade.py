@@ -3,6 +3,7 @@
 import contextlib
 import functools
 import itertools
+import json
 import random
 import shutil
 
@@ -266,6 +267,59 @@ def test_local_cluster_takes_its_hold_from_the_variable_and_says_when_it_is_too_
     cluster.kvctl("upgrade", "finalize")
     cluster.down()
     assert "the cluster is not held" in cluster.kvctl(*start, "--hold-version", PREVIOUS).stderr
+
+
+@pytest.mark.parametrize(
+    "command", ["cluster start 1", "cluster add", "cluster add-shard", "shard replace --empty 1"], ids=lambda text: text.replace(" ", "-")
+)
+def test_every_command_that_starts_a_node_takes_the_hold_from_the_variable(new_cluster, command):
+    cluster = new_cluster(nodes=1, shards=2 if "replace" in command else 1, spare=1).up("--hold-version", PREVIOUS)
+    until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {PREVIOUS})
+    # The file of a cluster that an earlier release has started.
+    (cluster.directory / "cluster.json").write_text(json.dumps({key: value for key, value in cluster.file.items() if key != "holdVersion"}))
+    if command.endswith("1"):
+        cluster.kvctl("cluster", "stop", 1 if "start" in command else 10001)
+    assert "KVD_HOLD_VERSION" in cluster.kvctl(*command.split(), env={"KVD_HOLD_VERSION": "x"}, code=64).stderr
+    cluster.kvctl(*command.split(), env={"KVD_HOLD_VERSION": str(PREVIOUS)})
+    assert cluster.file["holdVersion"] == PREVIOUS
+    until("every node is held", lambda: {node.get("heldClusterVersion") for node in cluster.status().values()} == {PREVIOUS})
+    assert "hold-missing" not in findings(cluster)
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("new_shard", [0, 1], ids=["source", "target"])
+def test_one_new_leader_keeps_replicas_of_version_6_equal_in_a_move(new_cluster, new_shard):
+    """Only the restarted replica must reallocate the string that grows and gets a TTL."""
+    cluster = new_cluster(shards=2, options=["--digest-check-seconds", 1])
+    for node in cluster:
+        node.programs, node.environment = programs_of(HOLDABLE[6]), {"KVD_HOLD_VERSION": "6"}
+    leader, restarted = cluster.members(new_shard)[0], cluster.members(1)[2]
+    leader.programs = BIN
+    cluster.start()
+    until("all shards have their version", lambda: figures(cluster, "cluster_version") == {6})
+    until(f"{leader} leads", lambda: cluster.kvctl("transfer-leader", "--to", leader.id, code=None).code == 0)
+    source = cluster[1]
+    for text in ("x" * 400_000, "x"):
+        source.ask("APPEND", "{b}log", text)
+    with source.connect() as connection:
+        # It is copied second, and keeps the move open.
+        connection.ask_all([("SELECT", 1), ("SETRANGE", "{b}ballast", 30_000_000, "x")])
+    source.ask("KV.SHARD", "MOVE", 3300, 1, "RATE", 300_000)
+
+    def received():
+        status = restarted.ask("KV.SHARD", "STATUS")
+        return status[status.index("move-bytes") + 1]
+
+    until("the string has arrived", lambda: received() > 600_000)
+    assert restarted.ask("SAVE") == "OK"
+    assert restarted.stop() == 0
+    cluster.start()
+    source.ask("EVAL", "redis.call('APPEND', KEYS[1], ARGV[1]) redis.call('EXPIRE', KEYS[1], 3600)", 1, "{b}log", "x" * 20_000)
+    goal = received() + 600_000
+    until("the edits have arrived", lambda: received() > goal)
+    index = int(restarted.info("coracle")["raft_commit_index"])
+    until("the digests are compared", lambda: int(restarted.info("coracle")["digest_checked_index"]) >= index)
+    assert figures(cluster, "digest_mismatches") == figures(cluster, "digest_conflict") == {0}
 
 
 def contents(node):

@@ -12,7 +12,7 @@ enum ClusterResize {
         try directory.file().requireUnsharded(for: "cluster add", use: "member add --shard")
         let lock = try directory.lock()
         defer { close(lock) }
-        var cluster = try directory.file()
+        var cluster = try directory.file().withHoldOfEnvironment()
         var service = MemberService(of: cluster)
         let (client, peer) = try freeAddresses(cluster)
         let id = try service.add("\(peer)")

@@ -18,7 +18,8 @@ enum ClusterShardResize {
             throw Failure("the cluster has \(counted(count, "shard")), but its cluster.json lists \(shard); \(advice)")
         }
         // Find free ports before the cluster changes for good.
-        let grown: ClusterFile = before.isLastShardPending ? before : try grown(before, in: directory, values)
+        let grown: ClusterFile = try (before.isLastShardPending ? before : grown(before, in: directory, values))
+            .withHoldOfEnvironment()
         let resize: ShardResize = ShardResize(service: service, values: values)
         let (isNew, nodes): (Bool, [ClusterFile.Node]) = (try resize.check(shard), grown.nodes(in: shard))
         if isNew { try resize.checkSize(adding: nodes.count) }

@@ -135,7 +135,8 @@ enum ClusterCommands {
         _ = try directory.file()
         let lock = try directory.lock()
         defer { close(lock) }
-        let cluster = try directory.file()
+        let found: ClusterFile = try directory.file()
+        let cluster: ClusterFile = try found.withHoldOfEnvironment()
         let node = try node(values, cluster)
         if let (_, process) = try directory.running([node]).first {
             throw Failure("node \(node.id) is already \(process.state.rawValue) (pid \(process.id))")
@@ -144,6 +145,7 @@ enum ClusterCommands {
             "stop the program that uses it, or move the cluster to other ports: '\(directory.tool) cluster down', then '\(directory.tool) cluster up \($0) PORT'"
         }
         try cluster.requireFreeListeners(of: node)
+        if cluster != found { try directory.write(cluster) }
         let process = try directory.start(node, in: cluster, server: try ClusterDirectory.serverPath())
         var patience: Patience = Patience(seconds: values[Tool.wait])
         var bar: ProgressBar = ProgressBar("node \(node.id)", isWanted: true)

@@ -24,9 +24,13 @@ enum UpgradeCommand {
                 declares: [Tool.wait], action: .finalizeUpgrade)
         ])
 
-    /// The hold for a local cluster. Its nodes don't get the `KVD_` variables, but ignoring this one could not be undone.
     static func requestedHold(_ values: Values) throws(Failure) -> Int? {
         if let given = values[ifGiven: holdVersion] { return given }
+        return try holdInEnvironment()
+    }
+
+    /// The nodes of a local cluster don't get the `KVD_` variables, but ignoring this one could not be undone.
+    static func holdInEnvironment() throws(Failure) -> Int? {
         guard let text = getenv("KVD_HOLD_VERSION").map({ String(cString: $0) }), !text.isEmpty else { return nil }
         let range: ClosedRange<Int> = Release.holdableVersions
         guard let version = Int(text), range.contains(version) else {
@@ -42,8 +46,9 @@ enum UpgradeCommand {
         _ = try service.wait(orFail: problem) { () throws(Failure) -> Bool? in
             // A leader that fails may take the request with it, so it is repeated.
             do throws(Failure) { try service.ask(.first, ["CONFIG", "SET", "cluster-version", "\(version)"]) } catch {
-                // All members are upgraded, but shard 0 may not know yet that another shard has removed an old one.
-                if !error.message.hasSuffix("upgrade it first") { throw error }
+                if error.cause != .refused { throw error }
+                // If all members are still ready, shard 0 does not know yet that another shard has removed an old one.
+                _ = try commonVersion(service)
                 problem = error.message
                 return nil
             }
@@ -83,5 +88,14 @@ enum UpgradeCommand {
         guard let held = cluster.holdVersion, held < version else { return }
         cluster.holdVersion = nil
         try directory.write(cluster)
+    }
+}
+
+extension ClusterFile {
+    /// Every command that starts a node stores this first.
+    func withHoldOfEnvironment() throws(Failure) -> ClusterFile {
+        var cluster: ClusterFile = self
+        cluster.holdVersion = try UpgradeCommand.holdInEnvironment() ?? holdVersion
+        return cluster
     }
 }

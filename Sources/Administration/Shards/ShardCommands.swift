@@ -69,7 +69,7 @@ enum ShardCommands {
         let runner: MoveRunner = MoveRunner(try ShardService(values), values)
         let all: [ShardProgress]
         do throws(Failure) { all = try runner.settled() } catch {
-            if !error.message.contains("no reachable leader") { throw error }
+            if error.cause != .noLeader { throw error }
             throw Failure(
                 "\(error.message)\nRebalancing needs all shards. 'kvctl shard move' moves slots between the healthy ones, and "
                     + "'kvctl shard replace' rebuilds a lost one")

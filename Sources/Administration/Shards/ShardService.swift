@@ -19,7 +19,8 @@ final class ShardService {
     private var leaders: [ShardID: (id: Int, connection: Connection)] = [:]
 
     private static let replyTimeout: Nanoseconds = .milliseconds(5000)
-    private static let unsupported: Failure = Failure("the cluster's release can't move slots; upgrade all nodes first")
+    private static let unsupported: Failure = Failure(
+        "the cluster's release can't move slots; upgrade all nodes first", cause: .unsupported)
 
     init(_ values: Values, patience: Nanoseconds? = nil) throws(Failure) {
         cluster = try ClusterFile.chosen(values)
@@ -87,7 +88,9 @@ final class ShardService {
 
     static func refusal(_ error: String, by shard: ShardID) -> Failure {
         if error.hasPrefix("ERR unknown command") { return unsupported }
-        return Failure("shard \(shard): \(error.hasPrefix("ERR ") ? String(error.dropFirst(4)) : error)")
+        guard error.hasPrefix("ERR ") else { return Failure("shard \(shard): \(error)") }
+        let cause: Failure.Cause = error.hasPrefix("ERR unknown subcommand") ? .unsupported : .refused
+        return Failure("shard \(shard): \(error.dropFirst(4))", cause: cause)
     }
 
     func progress(of shard: ShardID) throws(Failure) -> ShardProgress {
@@ -118,7 +121,7 @@ final class ShardService {
     /// Nil if the shard's release or cluster version lacks the command.
     func askIfSupported(_ shard: ShardID, _ words: [String]) throws(Failure) -> Reply? {
         do throws(Failure) { return try ask(shard, words) } catch {
-            if error == ShardService.unsupported || error.message.contains("unknown subcommand") { return nil }
+            if error.cause == .unsupported { return nil }
             throw error
         }
     }
@@ -132,14 +135,16 @@ final class ShardService {
     }
 
     /// Calls `look` until it returns a value, for at most `patience` after any node has last advanced in loading its data.
-    func wait<Value>(orFail message: @autoclosure () -> String, _ look: () throws(Failure) -> Value?) throws(Failure) -> Value {
+    func wait<Value>(orFail message: @autoclosure () -> String, cause: Failure.Cause? = nil, _ look: () throws(Failure) -> Value?)
+        throws(Failure) -> Value
+    {
         var limit: Patience = Patience(patience)
         while true {
             if let value = try look() { return value }
             let isExhausted: Bool = limit.isExhausted {
                 waitsForLoading ? cluster.nodes.compactMap { NodeStatus.loadingProgress(at: $0.client) } : []
             }
-            if isExhausted { throw Failure(message()) }
+            if isExhausted { throw Failure(message(), cause: cause) }
             poll(nil, 0, 50)
         }
     }
@@ -151,7 +156,8 @@ final class ShardService {
         leaders[shard] = nil
         var problem: String = "no node of it is known"
         let seconds: UInt64 = patience.rawValue / 1_000_000_000
-        return try wait(orFail: "shard \(shard) had no reachable leader for \(seconds) s (\(problem)); see 'kvctl status'") {
+        var message: String { "shard \(shard) had no reachable leader for \(seconds) s (\(problem)); see 'kvctl status'" }
+        return try wait(orFail: message, cause: .noLeader) {
             () throws(Failure) -> Connection? in
             for node in cluster.nodes(in: shard) where node.client != NodeStatus.unknownAddress {
                 do throws(Failure) {

@@ -53,7 +53,7 @@ struct LostShard {
         do throws(Failure) {
             return try service.ask(other, bytes: [Array("KV.SHARD".utf8), Array(subcommand.utf8), argument])
         } catch {
-            if !error.message.contains("unknown subcommand") { throw error }
+            if error.cause != .unsupported { throw error }
             throw Failure("shard \(other) does not have cluster version 6, which this needs; upgrade all of its nodes first")
         }
     }

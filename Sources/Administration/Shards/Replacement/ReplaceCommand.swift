@@ -72,6 +72,8 @@ struct ReplaceCommand {
         if !isLocal && target == nil && !values[Self.dryRun] {
             throw .usage("with --server, name a directory for the new nodes with --into")
         }
+        // An invalid value must stop the command before it changes anything.
+        if isLocal { _ = try UpgradeCommand.holdInEnvironment() }
         self.values = values
         service = try ShardService(values)
         directory = ClusterDirectory(target ?? values[Tool.data])
@@ -111,7 +113,7 @@ struct ReplaceCommand {
     private func requireDown() throws(Failure) {
         let leader: Int?
         do throws(Failure) { leader = try lost.leader() } catch {
-            if !error.message.contains("no reachable leader") { throw error }
+            if error.cause != .noLeader { throw error }
             throw Failure("\(error.message)\nAll other shards must serve. If one of them is lost too, name it with --also-lost")
         }
         guard let leader else { return }
@@ -206,7 +208,7 @@ struct ReplaceCommand {
 
     /// The old directories keep their names, and `cluster.json` switches to the new ones at once.
     private func start(from files: ReplacementFiles) throws(Failure) -> [String] {
-        var cluster: ClusterFile = try directory.file()
+        var cluster: ClusterFile = try directory.file().withHoldOfEnvironment()
         for index in cluster.nodes.indices where cluster.shard(ofNode: cluster.nodes[index].id) == shard {
             let id: Int = cluster.nodes[index].id
             var (name, number): (String, Int) = ("node-\(id)", 1)
