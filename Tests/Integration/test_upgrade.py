@@ -288,11 +288,12 @@ def test_every_command_that_starts_a_node_takes_the_hold_from_the_variable(new_c
 
 @pytest.mark.full
 @pytest.mark.parametrize("new_shard", [0, 1], ids=["source", "target"])
-def test_one_new_leader_keeps_replicas_of_version_6_equal_in_a_move(new_cluster, new_shard):
+@pytest.mark.parametrize("release", HOLDABLE.values())
+def test_one_new_leader_keeps_replicas_of_version_6_equal_in_a_move(new_cluster, release, new_shard):
     """Only the restarted replica must reallocate the string that grows and gets a TTL."""
     cluster = new_cluster(shards=2, options=["--digest-check-seconds", 1])
     for node in cluster:
-        node.programs, node.environment = programs_of(HOLDABLE[6]), {"KVD_HOLD_VERSION": "6"}
+        node.programs, node.environment = programs_of(release), {"KVD_HOLD_VERSION": "6"}
     leader, restarted = cluster.members(new_shard)[0], cluster.members(1)[2]
     leader.programs = BIN
     cluster.start()

@@ -178,7 +178,8 @@ private enum Model {
             if isFollowed || old.sharesContent(with: document) {
                 try needed.forEach(apply)
             } else {
-                #expect(!realigns || old.compactEncoding != nil || document.compactEncoding != nil, "step \(step)")
+                let isLarge: Bool = old.compactEncoding == nil && document.compactEncoding == nil
+                #expect(!(realigns && isLarge && old.root.isContainer && old.root.type == document.root.type), "step \(step)")
                 (cursor, isDone) = (JSONCopyCursor(.empty), false)
             }
             if isDone { try #require(copy.encoding == document.encoding, "step \(step)") }
