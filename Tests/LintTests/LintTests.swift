@@ -75,7 +75,10 @@ import Testing
         (#"\bas!"#, "use a checked cast"),
         (#"-Ounchecked"#, "checks stay on"),
         (#"^\s*(open|public)\s+(final\s+)?(class|struct|enum|protocol|func|var|let|init|extension)"#, "use `package`"),
-        (#"(<|>|[<>]=) (ClusterVersion)?\.(second|third|fourth|fifth|sixth|seventh|eighth)\b"#, "name the cluster version's feature"),
+        (
+            #"(<|>|[<>]=) (ClusterVersion)?\.(second|third|fourth|fifth|sixth|seventh|eighth)\b"#,
+            "name the cluster version's feature"
+        ),
     ]
 
     /// The codes by which clients decide whether to retry. A literal would bypass the error's declaration, and so its row in
