@@ -313,8 +313,10 @@ final class ClientTable: NodeComponent {
 
     func waitForCapacity(_ id: ConnectionID) { waitingForCapacity.append(id) }
 
-    func capacityIsFree() {
+    /// - Parameter isScarce: the first client may use all of it each time, so the clients take turns.
+    func capacityIsFree(isScarce: Bool = false) {
         if waitingForCapacity.isEmpty { return }
+        if isScarce { waitingForCapacity.append(waitingForCapacity.removeFirst()) }
         resumable.append(contentsOf: waitingForCapacity)
         waitingForCapacity.removeAll(keepingCapacity: true)
     }

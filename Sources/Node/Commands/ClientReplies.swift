@@ -141,7 +141,7 @@ final class ClientReplies: ReplySink {
     }
 
     func proposalQueueShrank() {
-        if proposer.queue.bytes <= context.options.limits.proposalBytesMax / 2 { clients.capacityIsFree() }
+        if proposer.hasRoomForWaitingClients { clients.capacityIsFree(isScarce: proposer.isQueueLimited) }
     }
 
     // MARK: suspended scripts

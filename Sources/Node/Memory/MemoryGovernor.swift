@@ -11,6 +11,12 @@ struct MemoryGovernor {
     /// The part of the reserve that they never take. The minimums for replies, a script's overdraft and the log cache don't shrink
     /// with the node.
     private static let keptReserveBytes: Int = 6 << 20
+    /// The bytes of a command may be charged about half this often (`MemoryBudget.overheadBytes`), and there are two windows.
+    private static let windowDivisor: Int = 32
+    /// Keeps a store that stays at its limit from committing one command at a time.
+    private static let windowBytesMin: Int = 8 << 10
+    /// With this much budget left, no write waits for the next one.
+    private static let ampleBytes: Int = 64 << 20
 
     private var pool: EvictionPool = EvictionPool()
     /// The size of the data before the last round and that round's limit, if it chose at least half as many keys.
@@ -37,14 +43,10 @@ struct MemoryGovernor {
     ///
     /// - Parameter data: `StateMachine.dataBytes`.
     func budget(for machine: StateMachine, data: Int, limitingNode: (node: NodeID, report: MemoryReport)?) -> MemoryBudget? {
-        let (current, parameters) = (machine.execution.budget, machine.execution.memory)
+        let current: MemoryBudget = machine.execution.budget
         var wanted = MemoryBudget()
         wanted.charged = current.charged
-        if (1..<MemoryBudget.unlimited / 2).contains(parameters.limit),
-            let evictable = EvictionPool.evictableBytes(in: machine.execution)
-        {
-            wanted.maxmemoryCeiling = current.charged + parameters.limit - max(0, data - machine.systemBytes - evictable)
-        }
+        if let free = MemoryGovernor.bytesBelowMaxmemory(machine, data: data) { wanted.maxmemoryCeiling = current.charged + free }
         if let (node, report) = limitingNode {
             // System keys live in the reserve, so that they take nothing from the keys. Staged values are about to become keys.
             let spare: Int = max(0, report.reserveBytes - MemoryGovernor.keptReserveBytes)
@@ -70,6 +72,36 @@ struct MemoryGovernor {
             machine.clusterVersion >= .wholeReplies && current.nodeRemaining <= 0
             && wanted.nodeRemaining - current.nodeRemaining > max(512 << 10, wanted.nodeLimitBytes / 128)
         return isCurrentClose && !isOvercharged ? nil : wanted
+    }
+
+    /// What the keys that can't be evicted leave of `maxmemory`; nil for no limit.
+    private static func bytesBelowMaxmemory(_ machine: StateMachine, data: Int) -> Int? {
+        let limit: Int = machine.execution.memory.limit
+        guard (1..<MemoryBudget.unlimited / 2).contains(limit), let evictable = EvictionPool.evictableBytes(in: machine.execution)
+        else { return nil }
+        return limit - max(0, data - machine.systemBytes - evictable)
+    }
+
+    /// How many bytes of commands may be unapplied, of the leader's clients and of all others; nil for any number.
+    ///
+    /// A write is charged even if its key can be evicted, and only the next budget gives that back. So writes wait, rather than
+    /// use up the current budget and be refused.
+    ///
+    /// - Parameter isRoundOpen: whether a decision is unapplied or still to be made. Only then may the window be 0.
+    func writeWindow(for machine: StateMachine, limitingNode: MemoryReport?, isRoundOpen: Bool) -> Int? {
+        let (budget, parameters): (MemoryBudget, MemoryParameters) = (machine.execution.budget, machine.execution.memory)
+        if !parameters.evicts { return nil }
+        var remaining: Int = budget.maxmemoryRemaining
+        if isRoundOpen && remaining < MemoryGovernor.ampleBytes {
+            let free: Int = MemoryGovernor.bytesBelowMaxmemory(machine, data: machine.dataBytes) ?? MemoryBudget.unlimited
+            if free > 0 && remaining < free - free / 4 { return 0 }
+        }
+        // Eviction then starts shortly below the node ceiling.
+        if evictionTarget(of: machine, limitingNode: limitingNode) < parameters.limit {
+            remaining = min(remaining, budget.nodeRemaining)
+        }
+        if remaining <= 0 || remaining == MemoryBudget.unlimited { return nil }
+        return max(MemoryGovernor.windowBytesMin, remaining / MemoryGovernor.windowDivisor)
     }
 
     /// Appends the keys to evict, if the keys are over `maxmemory` or close to what the nodes can hold.

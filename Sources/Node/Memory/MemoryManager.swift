@@ -13,6 +13,8 @@ final class MemoryManager: NodeComponent {
     private let transport: PeerTransport
     private let replica: Replica
     private let proposer: Proposer
+    private let entries: EntryBuilder
+    private let scripts: ScriptSupervisor
     private let accountLimit: AccountLimit
     private let clients: ClientTable
     private let shardComponents: ShardComponents
@@ -50,6 +52,8 @@ final class MemoryManager: NodeComponent {
         transport = replication.transport
         replica = replication.replica
         proposer = replication.proposer
+        entries = replication.entries
+        scripts = replication.scripts
         accountLimit = replication.accountLimit
         self.clients = clients.table
         shardComponents = sharding
@@ -221,9 +225,27 @@ final class MemoryManager: NodeComponent {
         return isLow ? usageText : ""
     }
 
-    /// On the leader: proposes a new budget and evictions if the applied state requires them.
     func beforeProposing() {
-        guard replica.raft.role == .leader else { return }
+        if replica.raft.role == .leader { govern() }
+        if entries.writeWindow != nil || replica.machine.execution.memory.evicts { paceWrites() }
+    }
+
+    /// Makes writes wait that the budget would refuse although keys can be evicted.
+    private func paceWrites() {
+        let machine: StateMachine = replica.machine
+        // SCRIPT KILL must not wait behind writes that wait for the script.
+        let isPacing: Bool = replica.raft.role == .leader && !context.lifecycle.isStopping && !scripts.refusesWaitingReads
+        let isRoundOpen: Bool = governedAt != machine.appliedIndex || proposer.queue.appliedThrough < governor.proposedThrough
+        let window: Int? =
+            isPacing ? governor.writeWindow(for: machine, limitingNode: limitingNode?.report, isRoundOpen: isRoundOpen) : nil
+        if window == entries.writeWindow { return }
+        entries.writeWindow = window
+        proposer.limitQueue(to: window)
+        if proposer.hasRoomForWaitingClients { clients.capacityIsFree(isScarce: proposer.isQueueLimited) }
+    }
+
+    /// On the leader: proposes a new budget and evictions if the applied state requires them.
+    private func govern() {
         let machine: StateMachine = replica.machine
         guard governedAt != machine.appliedIndex, replica.canServe, machine.clusterVersion >= .memoryBudget, !machine.isSuspended,
             proposer.queue.appliedThrough >= governor.proposedThrough, !context.lifecycle.isStopping

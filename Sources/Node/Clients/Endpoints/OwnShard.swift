@@ -69,7 +69,7 @@ final class OwnShard: ShardEndpoint {
         isQueueFull || bytes > context.options.limits.unfragmentedBytesMax && large.isBusy
     }
 
-    @inline(__always) private var isQueueFull: Bool { proposer.queue.bytes > context.options.limits.proposalBytesMax }
+    @inline(__always) private var isQueueFull: Bool { proposer.queue.bytes > proposer.queueBytesMax }
 
     func admit(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Admission {
         if bypassesLog(request, of: connection) {

@@ -23,10 +23,14 @@ final class EntryBuilder: NodeComponent {
     private var payloadSince: Instant = Instant(nanoseconds: 0)
     /// Batches that did not fit into the next entry, in order.
     private var waitingBatches: RingBuffer<(owner: NodeID, batch: BatchBuffer.Slice)> = RingBuffer()
+    /// `MemoryGovernor.writeWindow`, the other nodes' batches beyond it, and the size of their unapplied batches within it.
+    var writeWindow: Int?
+    private var held: HeldBatches = HeldBatches()
+    private var forwardedBytes: Int = 0
     /// Uncommitted entries of this term that hold commands of other nodes.
     private var proposedFor: RingBuffer<(index: LogIndex, node: NodeID)> = RingBuffer()
     /// Entries that are proposed and not yet applied.
-    private var proposedAt: RingBuffer<(index: LogIndex, instant: Instant)> = RingBuffer()
+    private var proposedAt: RingBuffer<(index: LogIndex, instant: Instant, forwardedBytes: Int)> = RingBuffer()
     /// For each node, its highest command number in an entry of this term.
     private(set) var proposedThrough: [(node: NodeID, incarnation: Incarnation, number: UInt64)] = []
     private var expiry: ExpiryTimer = ExpiryTimer()
@@ -57,6 +61,7 @@ final class EntryBuilder: NodeComponent {
         proposedFor.removeAll()
         expiry = ExpiryTimer()
         proposedAt.removeAll()
+        forwardedBytes = 0
     }
 
     private func dropBatches() {
@@ -64,6 +69,8 @@ final class EntryBuilder: NodeComponent {
         forwarded.removeAll()
         payloadOwners.removeAll()
         waitingBatches.removeAll()
+        held = HeldBatches()
+        forwardedBytes = (0..<proposedAt.count).reduce(0) { $0 + proposedAt[$1].forwardedBytes }
         delay = CommitDelay()
     }
 
@@ -103,6 +110,13 @@ final class EntryBuilder: NodeComponent {
         } else {
             proposedThrough.append((peer, header.incarnation, last))
         }
+        if held.isEmpty && batch.count <= windowRemaining { accept(batch, from: peer) } else { held.append(received) }
+    }
+
+    private var windowRemaining: Int { (writeWindow ?? .max) - forwardedBytes }
+
+    private func accept(_ batch: ByteView, from peer: NodeID) {
+        forwardedBytes += batch.count
         delay.add(batch: batch)
         if waitingBatches.isEmpty && fits(batch.count) { return addForwarded(batch, from: peer) }
         waitingBatches.append((peer, forwarded.detachedCopy(of: batch)))
@@ -163,6 +177,7 @@ final class EntryBuilder: NodeComponent {
         // Reset this first: a former leader that stayed held back would request turns forever.
         isHeldBack = false
         guard isLeading else { return }
+        while !held.isEmpty && windowRemaining > 0 { held.takeNext(bytes: windowRemaining) { accept($0, from: $1) } }
         if payloadBytes == 0 && (isExpiryDue || wantsEmptyEntry) { beginPayload() }
         wantsEmptyEntry = false
         if delay.awaitsWindow && !replica.isWindowFull {
@@ -192,7 +207,7 @@ final class EntryBuilder: NodeComponent {
     private var delayEnd: Instant? { waitingBatches.isEmpty ? delay.end(after: context.now.instant) : nil }
 
     /// Whether no entry is being built, and no other node waits for a commit.
-    var isIdle: Bool { payloadBytes == 0 && proposedFor.isEmpty }
+    var isIdle: Bool { payloadBytes == 0 && proposedFor.isEmpty && held.isEmpty }
 
     /// Whether the entry that was held back can be proposed now.
     var canRelease: Bool { isHeldBack && !shouldKeepBatching }
@@ -203,6 +218,7 @@ final class EntryBuilder: NodeComponent {
         let mark: WallTime? = context.causalClock.mark(forEntryAt: stamp, of: replica.machine)
         let bytes: Int = payloadBytes + (mark == nil ? 0 : CommandBatch.batchHeaderBytes)
         let seed: UInt64 = context.random.next()
+        let forwardedPart: Int = forwarded.batchBytes
         switch replica.propose(byteCount: bytes, { buildPayload(time: stamp, mark: mark, seed: seed) }) {
         case .appended(let index, _):
             lastStamp = stamp
@@ -212,7 +228,7 @@ final class EntryBuilder: NodeComponent {
             for node in payloadOwners { proposedFor.append((index, node)) }
             payloadOwners.clear()
             context.statistics.queueTime.record(context.now.instant - payloadSince)
-            proposedAt.append((index, context.now.instant))
+            proposedAt.append((index, context.now.instant, forwardedPart))
             context.statistics.entriesProposed += 1
             context.statistics.entryBytesProposed += UInt64(bytes)
             return true
@@ -239,6 +255,7 @@ final class EntryBuilder: NodeComponent {
     func applied(through index: LogIndex) {
         while let oldest = proposedAt.first, oldest.index <= index {
             context.statistics.replicationTime.record(context.now.instant - oldest.instant)
+            forwardedBytes -= oldest.forwardedBytes
             _ = proposedAt.popFirst()
         }
         expiry.applied(through: index)
@@ -246,7 +263,10 @@ final class EntryBuilder: NodeComponent {
 
     func stateFileInstalled(through index: LogIndex) {
         expiry = ExpiryTimer()
-        while let oldest = proposedAt.first, oldest.index <= index { _ = proposedAt.popFirst() }
+        while let oldest = proposedAt.first, oldest.index <= index {
+            forwardedBytes -= oldest.forwardedBytes
+            _ = proposedAt.popFirst()
+        }
     }
 
     // MARK: expiry (docs/design.md, 4.7)
@@ -264,7 +284,7 @@ final class EntryBuilder: NodeComponent {
     }
 
     var leak: String? {
-        !waitingBatches.isEmpty
+        !waitingBatches.isEmpty || !held.isEmpty
             ? "waiting batches" : !proposedAt.isEmpty || !proposedFor.isEmpty ? "notes on proposed entries" : nil
     }
 }

@@ -19,6 +19,8 @@ final class Proposer: NodeComponent {
     /// When an applied entry last ended with a command of another node's client (`LargeCommands`).
     var remoteWriteAt: Instant?
     private var confirmations: DeferredConfirmations = DeferredConfirmations()
+    /// Clients' commands wait while the queue has more bytes.
+    private(set) var queueBytesMax: Int
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ entries: EntryBuilder) {
         self.context = context
@@ -26,7 +28,14 @@ final class Proposer: NodeComponent {
         self.replica = replica
         self.entries = entries
         queue = ProposalQueue(owner: context.id, incarnation: context.incarnation, buffer: entries.ownBuffer)
+        queueBytesMax = context.options.limits.proposalBytesMax
     }
+
+    /// - Parameter window: `MemoryGovernor.writeWindow`.
+    func limitQueue(to window: Int?) { queueBytesMax = min(context.options.limits.proposalBytesMax, (window ?? .max) - 1) }
+
+    var isQueueLimited: Bool { queueBytesMax < context.options.limits.proposalBytesMax }
+    var hasRoomForWaitingClients: Bool { queue.bytes <= min(queueBytesMax, context.options.limits.proposalBytesMax / 2) }
 
     /// The number of the command that was added last.
     var lastNumber: UInt64 { queue.nextNumber - 1 }
