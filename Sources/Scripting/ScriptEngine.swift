@@ -72,6 +72,8 @@ final class ScriptEngine {
     private var database = 0
     private var wasAbandoned: Bool = false
     private var changesAtStart: UInt64 = 0
+    /// The states of Lua's generator and of the one for commands.
+    private var randomAtStart: (lua: UInt64, commands: UInt64) = (0, 0)
     /// The number of runs started.
     private(set) var runCount: UInt64 = 0
     /// The instructions that each garbage collection step takes from the slice.
@@ -216,9 +218,14 @@ final class ScriptEngine {
         limits.pausesMatches = execution.clusterVersion >= .lenientScripts
         limits.packsOneNaN = execution.clusterVersion >= .portableNaN
         engine.limits = limits
-        engine.begin(seed: execution.random.next(), globals: globals)
+        engine.begin(seed: execution.takeScriptSeed(), globals: globals)
         host.begin(isReadOnly: isReadOnly || execution.isRead, isTentative: execution.isRead && !isReadOnly)
-        if !execution.isRead { execution.scripting.quota.scriptBegins(execution.clusterVersion) }
+        randomAtStart = (engine.randomState, execution.random.state)
+        if !execution.isRead {
+            execution.scripting.quota.scriptBegins(execution.clusterVersion)
+        } else if host.isTentative || execution.polls.isScriptRunning {
+            execution.beginTentativeRun()
+        }
         execution.origin.scriptBegins()
     }
 
@@ -294,12 +301,48 @@ final class ScriptEngine {
                 execution.bounceScript(to: slot)
             } else if host.needsLog {
                 return abandon(execution)
+            } else if host.isTentative {
+                if !finishTentative(progress, execution) { return abandon(execution) }
             } else {
-                if !isRead { execution.noteLoggedScript(changesAtStart: changesAtStart, instructions: engine.instructionsUsed) }
+                if !isRead {
+                    execution.noteLoggedScript(
+                        changesAtStart: changesAtStart, instructions: engine.instructionsUsed,
+                        hasDrawn: hasDrawn(execution) && !host.isReadOnly)
+                }
                 finish(progress)
             }
             return end(execution)
         }
+    }
+
+    /// Whether the run has used random numbers.
+    @inline(__always)
+    private func hasDrawn(_ execution: Execution) -> Bool { (engine.randomState, execution.random.state) != randomAtStart }
+
+    /// Replies for a script that may write, but has run as a read. Returns false if the run must be discarded.
+    ///
+    /// A draw that leads to a write is discarded, and the log draws again. So the other draws must be discarded too.
+    @inline(never)
+    private func finishTentative(_ progress: Engine.Progress, _ execution: Execution) -> Bool {
+        let hasTime: Bool = execution.origin.clock.hasScriptTime
+        if !execution.polls.isScriptRunning {
+            let needsLog: Bool =
+                (hasTime || hasDrawn(execution)) && !host.hasInspectedNode && label.withView { execution.scriptMayCallWrite($0) }
+            if needsLog { return false }
+        } else if hasDrawn(execution) {
+            return false
+        } else if hasTime {
+            let client: ReplyWriter = reply
+            let agreed: ByteView? = execution.polls.timeProbe.take(version: client.version) { probe in
+                reply = probe
+                finish(progress)
+            }
+            reply = client
+            if let agreed { client.preformatted(agreed) }
+            return agreed != nil
+        }
+        finish(progress)
+        return true
     }
 
     /// A poll goes through the log instead, where it can't hold up this node's entries and then turn out to write.
@@ -313,6 +356,7 @@ final class ScriptEngine {
     private func abandon(_ execution: Execution) {
         wasAbandoned = true
         execution.polls.isAbandoned = execution.polls.isScriptRunning
+        execution.endTentativeRun(isDiscarded: true)
         end(execution)
     }
 
@@ -321,6 +365,7 @@ final class ScriptEngine {
         host.end()
         engine.end()
         execution.commitScript()
+        if execution.isRead { execution.endTentativeRun(isDiscarded: false) }
         execution.select(database)
     }
 

@@ -11,11 +11,13 @@ final class ScriptHost {
     /// The protocol of the replies that the script gets (`redis.setresp`).
     private(set) var version = RESPVersion.two
     /// Whether the script may only read.
-    private var isReadOnly = false
+    private(set) var isReadOnly = false
     /// `isTentative`: the script may write, but runs as a read first. `needsLog`: it then tried to write, so it must run again
     /// through the log.
-    private var isTentative: Bool = false
+    private(set) var isTentative: Bool = false
     private(set) var needsLog: Bool = false
+    /// Whether the script has called a node-specific command, which would fail in the log.
+    private(set) var hasInspectedNode: Bool = false
     /// Set if the script has ended at its first key, and must start again in the shard of this slot.
     private(set) var neededSlot: Int?
     private(set) var isRunning = false
@@ -74,6 +76,7 @@ final class ScriptHost {
         self.isReadOnly = isReadOnly
         self.isTentative = isTentative
         needsLog = false
+        hasInspectedNode = false
         neededSlot = nil
     }
 
@@ -253,6 +256,7 @@ final class ScriptHost {
             }
             // INFO takes about as long as this many instructions.
             commandCost = 50_000
+            hasInspectedNode = true
         }
         return count(command, .succeeded)
     }
@@ -280,6 +284,7 @@ final class ScriptHost {
                 return isPoll && isTentative ? poll(command, execution) : rejectWrite(command)
             }
             if isPoll && !execution.suitsPoll(command, arguments) { return abandonPoll() }
+            if command.isNodeSpecific { hasInspectedNode = true }
         }
         let (hadWritten, changes): (Bool, UInt64) = (hasWritten, execution.changes)
         defer {
@@ -303,21 +308,28 @@ final class ScriptHost {
             writers.two.error(text: ErrorText.replyTooLarge(limit: execution.budget.workBytes, wasExecuted: isWrite))
         }
         if execution.noteScriptCall(command, replyBytes: reply.count) { hasFreedMemory = true }
-        commandCost = 120
-        // Redis flags some commands `fast` although their work grows with the data (DIGEST). They count that work themselves.
-        let hasCounted: Bool = work == .argumentsAndReply && execution.scriptMeter.work > 0
-        if !command.flags.contains(.fast) || reply.count > 256 || hasCounted { count(work, of: command, execution) }
+        charge(work, of: command, execution)
         execution.deliveries.called(
             command, arguments.views, database: database, hasFailed: !reply.isEmpty && reply.view[0] == UInt8(ascii: "-"),
             by: execution.isRead ? nil : execution.origin.item.owner)
         return nil
     }
 
+    @inline(__always)
+    private func charge(_ work: CommandWork, of command: Command, _ execution: Execution) {
+        commandCost = 120
+        // Redis flags some commands `fast` although their work grows with the data (DIGEST). They count that work themselves.
+        let hasCounted: Bool = work == .argumentsAndReply && execution.scriptMeter.work > 0
+        if !command.flags.contains(.fast) || reply.count > 256 || hasCounted { count(work, of: command, execution) }
+    }
+
     /// Answers a write of a script that is a poll, if the write changes nothing.
     @inline(never)
     private func poll(_ command: Command, _ execution: Execution) -> StaticString? {
+        let work: CommandWork = command.work
+        execution.scripting.meter.work = work == .argumentsAndReply ? 0 : work.before(command, arguments, execution)
         guard execution.poll(command, arguments.views, reply: writer) else { return abandonPoll() }
-        commandCost = 120
+        charge(work, of: command, execution)
         execution.deliveries.called(command, arguments.views, database: execution.database, hasFailed: false, by: nil)
         return nil
     }

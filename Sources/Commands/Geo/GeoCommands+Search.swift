@@ -111,6 +111,7 @@ extension GeoCommands {
         var search = form
         let key = execution.arguments[form.sourceAt]
         var source: SortedSetValue?
+        execution.countLoggedRead(key)
         switch execution.isRead
             ? execution.read(SortedSetValue.self, at: key) : execution.write(SortedSetValue.self, at: key)
         {

@@ -260,6 +260,7 @@ extension SortedSetCommands {
 
     /// Looks up a key. Returns nil after replying WRONGTYPE.
     private static func source(_ execution: Execution, _ key: ByteView, _ owners: inout [CollectionValue]) -> Source? {
+        execution.countLoggedRead(key)
         guard let entry = execution.isRead ? execution.lookupRead(key) : execution.lookupWrite(key) else {
             if !execution.isRead { execution.noteMiss(key) }
             return Source(content: .none)

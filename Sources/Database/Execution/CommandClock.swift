@@ -18,6 +18,9 @@ package struct CommandClock {
     /// The name of `nextInLog` in a serialized state.
     static let serializedName: StaticString = "next-command-time"
 
+    /// Whether the running script has called TIME.
+    package var hasScriptTime: Bool { scriptTime != nil }
+
     /// A script keeps one time from its start to its end.
     mutating func scriptBegins() { scriptTime = nil }
 

@@ -62,6 +62,7 @@ extension Execution {
     func settle() {
         if waiters.hasReady { serveWaiters() }
         if changeTracker.observers.contains(.watches) { storeBrokenWatches() }
+        if changeTracker.observers.contains(.lookups) { countLookups() }
     }
 
     @inline(never)

@@ -141,16 +141,42 @@ import Structures
         return entry
     }
 
-    /// Looks up a key that is about to be changed. Removes it if it has expired.
+    /// Looks up a key that is about to be changed. Removes it if it has expired. This is an access even if no change follows.
     @inline(__always)
     package func lookupWrite(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }) else { return nil }
-        if !entry.mayExpire || isStillAlive(entry) { return entry }
-        removeIfExpired(key, in: keyspace)
-        return nil
+        guard isAlive(entry) else {
+            removeIfExpired(key, in: keyspace)
+            return nil
+        }
+        if origin.tracksAccess {
+            if memory.policy.isLFU { noteLookup(entry) } else { entry.usage = KeyUsage.second(observedTime) }
+        }
+        return entry
     }
 
-    /// As `lookupWrite(_:)`, in another database.
+    /// Under an LFU policy a change counts by itself, so a write's lookup counts only if the key has stayed the same.
+    @inline(never)
+    func noteLookup(_ entry: StoredKey) {
+        if usage.hasManyLookups { countLookups() }
+        usage.noteLookup(EvictedKey(database: database, hash: keyspace.hashOf(entry.key), version: entry.version))
+        changeTracker.set(.lookups, isActive: true)
+    }
+
+    /// Call at the end of a log item or a poll.
+    @inline(never)
+    func countLookups() {
+        usage.countLookups(self)
+        changeTracker.set(.lookups, isActive: false)
+    }
+
+    /// Counts the hit or miss of a key that a command in the log only reads, but looks up as for a write.
+    package func countLoggedRead(_ key: ByteView) {
+        if isRead { return }
+        if peek(key) == nil { statistics.misses &+= 1 } else { statistics.hits &+= 1 }
+    }
+
+    /// As `lookupWrite(_:)`, in another database and without the access.
     package func lookupWrite(_ key: ByteView, in keyspace: Keyspace) -> StoredKey? {
         guard let entry = keyspace.find(key) else { return nil }
         if isAlive(entry) { return entry }
@@ -161,6 +187,7 @@ import Structures
     /// Looks up a source key of a command that may run as a read, or through the log because it stores its result.
     package func lookupSource(_ key: ByteView) -> StoredKey? {
         if isRead { return lookupRead(key) }
+        countLoggedRead(key)
         if let entry = lookupWrite(key) { return entry }
         notify(.missed, "keymiss", key)
         return nil

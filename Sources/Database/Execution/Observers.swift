@@ -1,6 +1,6 @@
 /// The consumers of key changes (`Execution.noteChange`). Each sets and clears only its own bit.
 struct Observers: OptionSet {
-    let rawValue: UInt8
+    let rawValue: UInt16
 
     /// Blocked commands.
     static let waiters = Observers(rawValue: 1)
@@ -18,4 +18,6 @@ struct Observers: OptionSet {
     static let gathering: Observers = Observers(rawValue: 64)
     /// `caches` also gets changes to consumer groups, for `kvctl export --follow`. Not replicated.
     static let groups = Observers(rawValue: 128)
+    /// `KeyUsage` has lookups to count when the item ends. Not replicated.
+    static let lookups: Observers = Observers(rawValue: 256)
 }

@@ -19,10 +19,19 @@ package final class KeyUsage {
     private static let readBytes: Int = 13
     /// The size limit of the read queue. When it is full, further reads are not reported until `takeReads` empties it.
     package static let queueBytesMax: Int = 8192 * readBytes
+    /// More lookups than this are counted before their item ends.
+    private static let lookupsMax: Int = 32
+    /// A discarded run leaves the counts beyond this many.
+    private static let undoneCountsMax: Int = 8192
 
     private var parameters: MemoryParameters = MemoryParameters()
     private let reads: ByteBuffer = ByteBuffer(capacity: 16)
     private var random: RandomGenerator = RandomGenerator(seed: 0)
+    /// The keys that the running item's writes have looked up (`Execution.noteLookup`).
+    private var lookups: [EvictedKey] = []
+    /// While a script runs that may be discarded: the size of `reads` before it, and the keys that it has counted.
+    private var readBytesBeforeRun: Int?
+    private var countsOfRun: [(key: EvictedKey, usage: UInt32)] = []
 
     func follow(_ parameters: MemoryParameters) { self.parameters = parameters }
 
@@ -56,6 +65,10 @@ package final class KeyUsage {
             parameters.policy.isLFU
             ? counted(entry.usage, minute: KeyUsage.minute(time), random: random.next()) : KeyUsage.second(time)
         if usage == entry.usage { return }
+        if readBytesBeforeRun != nil && countsOfRun.count < KeyUsage.undoneCountsMax {
+            let key: EvictedKey = EvictedKey(database: database, hash: hash(entry.key, seed: seed), version: entry.version)
+            countsOfRun.append((key, entry.usage))
+        }
         entry.usage = usage
         if !isLocal || !isTracked || reads.count >= KeyUsage.queueBytesMax { return }
         reads.append(byte: UInt8(database))
@@ -97,6 +110,34 @@ package final class KeyUsage {
         } else if let idleSeconds {
             entry.usage = (KeyUsage.second(time) &- UInt32(min(idleSeconds, 0xFF_FEFF))) & 0xFF_FFFF
         }
+    }
+
+    // MARK: writes that change nothing
+
+    var hasManyLookups: Bool { lookups.count >= KeyUsage.lookupsMax }
+
+    func noteLookup(_ key: EvictedKey) { if !lookups.contains(key) { lookups.append(key) } }
+
+    /// Counts the keys that still have the version of their lookup.
+    func countLookups(_ execution: Execution) {
+        while let key = lookups.popLast() {
+            guard let entry = key.find(in: execution) else { continue }
+            countRead(entry, in: key.database, seed: execution.seed, at: execution.observedTime, isLocal: execution.isRead)
+        }
+    }
+
+    // MARK: runs that may be discarded
+
+    func beginTentativeRun() { readBytesBeforeRun = reads.count }
+
+    /// - Parameter isDiscarded: the script will run again, and count its keys then.
+    func endTentativeRun(isDiscarded: Bool, _ execution: Execution) {
+        guard let readBytes = readBytesBeforeRun.take() else { return }
+        if isDiscarded {
+            for (key, usage) in countsOfRun.reversed() { key.find(in: execution)?.usage = usage }
+            reads.truncate(to: min(readBytes, reads.count))
+        }
+        countsOfRun.removeAll(keepingCapacity: true)
     }
 
     // MARK: reads on other nodes

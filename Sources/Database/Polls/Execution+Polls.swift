@@ -17,8 +17,11 @@ package struct PollState {
     package var isAbandoned: Bool = false
     /// Whether any key expires by the time of that script, although the log has not removed it.
     var hasDueKeys: Bool = false
-    /// Set when a script in the log has changed nothing, apart from its own place in the script cache.
-    var wasScriptIdle: Bool = false
+    /// Whether the last script in the log could have been a poll. Its own place in the script cache may have changed.
+    var wasScriptIdle: Bool?
+    package let timeProbe: TimeProbe = TimeProbe()
+    /// Set while a script runs that may be discarded.
+    fileprivate var statisticsBeforeRun: DatabaseStatistics?
 }
 
 extension Execution {
@@ -40,11 +43,14 @@ extension Execution {
         }
     }
 
-    /// Looks up a key for a poll. Like a write's lookup, it counts neither a hit nor an access.
+    /// Looks up a key for a poll. Like a write's lookup, it counts an access but no hit.
     package func polled(_ key: ByteView) -> Polled<StoredKey> {
         guard let entry = keyspace.find(key) else { return .absent }
-        return entry.mayExpire && entry.firstExpiryTime <= observedTime.milliseconds || !isAlive(entry)
-            ? .needsLog : .value(entry)
+        if entry.mayExpire && entry.firstExpiryTime <= observedTime.milliseconds || !isAlive(entry) { return .needsLog }
+        if origin.tracksAccess {
+            if memory.policy.isLFU { noteLookup(entry) } else { trackAccess(entry) }
+        }
+        return .value(entry)
     }
 
     /// Opens the collection at a key for a poll, which must not change it.
@@ -81,17 +87,37 @@ extension Execution {
             && !(polls.hasDueKeys && mayObserveExpiry(inner, commandArguments, database: database, after: now, by: observedTime))
     }
 
+    /// Call before a script runs as a read, if it may turn out to need the log.
+    package func beginTentativeRun() {
+        polls.statisticsBeforeRun = statistics
+        usage.beginTentativeRun()
+    }
+
+    /// - Parameter isDiscarded: the run's statistics and accesses are undone.
+    @inline(never)
+    package func endTentativeRun(isDiscarded: Bool) {
+        guard let before = polls.statisticsBeforeRun.take() else { return }
+        countLookups()
+        usage.endTentativeRun(isDiscarded: isDiscarded, self)
+        if isDiscarded { statistics = before }
+    }
+
+    /// Whether the source of a cached script calls a write, or a command whose name it computes.
+    package func scriptMayCallWrite(_ digits: ByteView) -> Bool {
+        SHA1.hash(digits: digits).flatMap { script($0) }.map { ScriptCallFinder.mayWrite($0, table) } ?? true
+    }
+
     /// Call when a script has finished in the log.
     @inline(__always)
-    package func noteLoggedScript(changesAtStart: UInt64, instructions: Int) {
-        let hasChanged: Bool = changes != changesAtStart || instructions > Execution.pollInstructionsMax
+    package func noteLoggedScript(changesAtStart: UInt64, instructions: Int, hasDrawn: Bool) {
+        let hasChanged: Bool = changes != changesAtStart || instructions > Execution.pollInstructionsMax || hasDrawn
+        polls.wasScriptIdle = !hasChanged
         if !hasChanged || polls.predictor.knowsScripts { teachPredictor(hasChanged: hasChanged) }
     }
 
     @inline(never)
     private func teachPredictor(hasChanged: Bool) {
         guard item.kind == .command, !isOnceRunning else { return }
-        polls.wasScriptIdle = !hasChanged
         if !deliveries.isLocal(item.client) { return }
         let key: PollPredictor.Key = PollPredictor.Key(script: arguments)
         if hasChanged { polls.predictor.noteChanged(key) } else { polls.predictor.noteUnchanged(key) }

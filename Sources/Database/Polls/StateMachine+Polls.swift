@@ -61,6 +61,7 @@ extension StateMachine {
         begin(poll: command, arguments, context, tracksAccess: tracksAccess, reply: reply)
         execution.runTimed { check(command.poll?($0) == true, "a poll has the same outcome in the same state") }
         execution.endCommand()
+        execution.countLookups()
     }
 
     private func begin(
@@ -80,14 +81,19 @@ extension StateMachine {
 
     /// Tries a script as a poll. Returns false if it needs the log; it has then left no reply, event, report or count.
     ///
-    /// - Parameter read: runs the script with `StateMachine.read`.
+    /// - Parameter read: runs the script with `StateMachine.read`. It is called twice for a `TimeProbe`.
     package func pollScript(_ command: Command, _ arguments: Arguments, _ context: PollContext, _ read: () -> Void) -> Bool {
         execution.origin.beginRead(logTime: time, readTime: context.time, user: context.user, connection: 0, tracksAccess: false)
         guard !execution.budget.isExhausted, isPermitted(command, arguments), leavesScriptCache(command, arguments) else {
             return false
         }
-        let (changes, charged, statistics) = (execution.changes, execution.budget.charged, execution.statistics)
         execution.polls.hasDueKeys = nextExpiryTime.map { $0 <= context.time } ?? false
+        execution.polls.timeProbe.reset()
+        return tryScript(read) || execution.polls.timeProbe.hasFirstReply && tryScript(read)
+    }
+
+    private func tryScript(_ read: () -> Void) -> Bool {
+        let (changes, charged): (UInt64, Int) = (execution.changes, execution.budget.charged)
         execution.polls.isScriptRunning = true
         read()
         execution.polls.isScriptRunning = false
@@ -95,7 +101,6 @@ extension StateMachine {
         check(!isSuspended, "a poll ends in its turn")
         if !exchange(&execution.polls.isAbandoned, with: false) { return true }
         check(takeAbandonedScript(), "an abandoned poll has not replied")
-        execution.statistics = statistics
         return false
     }
 

@@ -23,14 +23,20 @@ package enum ScriptCallFinder {
 
     /// False only if each `call` in the source is followed by the quoted name of a command that a full shard accepts. Unlike
     /// `routingFlags`, this decides a vote, so a change needs a new `ClusterVersion`.
-    static func mayAddData(_ source: ByteView, _ table: CommandTable) -> Bool {
+    static func mayAddData(_ source: ByteView, _ table: CommandTable) -> Bool { mayCall(source, table) { $0.addsData } }
+
+    static func mayWrite(_ source: ByteView, _ table: CommandTable) -> Bool {
+        mayCall(source, table) { $0.flags.contains(.write) || $0.flags.contains(.mayReplicate) }
+    }
+
+    private static func mayCall(_ source: ByteView, _ table: CommandTable, where test: (Command) -> Bool) -> Bool {
         var offset: Int = 0
         while let found = source.firstIndex(of: UInt8(ascii: "c"), from: offset) {
             offset = found + 1
             guard found + 4 < source.count, source.slice(found, 4).equalsIgnoringCase("call") else { continue }
             offset = found + 5
             guard source[found + 4] == UInt8(ascii: "("), let name = literal(source, &offset), let command = table.find(name),
-                !command.addsData, !command.subcommands.contains(where: \.addsData)
+                !test(command), !command.subcommands.contains(where: test)
             else { return true }
         }
         return false

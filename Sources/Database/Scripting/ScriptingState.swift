@@ -10,6 +10,8 @@ import Base
     @usableFromInline package var meter: ScriptMeter = ScriptMeter()
     package var quota: ScriptQuota = ScriptQuota()
     var memory: ScriptMemory = ScriptMemory()
+    /// From `InternalCommand.scriptSeed`. It is valid only in its entry, so no state file needs it.
+    var nextSeed: (entry: LogIndex, client: ClientReference, seed: UInt64)?
     @usableFromInline var suspension: Suspension = Suspension()
     /// At cluster version 7: set while a script runs with little free memory.
     var undo: ScriptUndo?
@@ -23,6 +25,17 @@ extension Execution {
     @inlinable package var scriptMeter: ScriptMeter {
         @inline(__always) _read { yield scripting.meter }
         @inline(__always) _modify { yield &scripting.meter }
+    }
+
+    /// The seed of `math.random` for the script that is about to run.
+    @inline(__always)
+    package func takeScriptSeed() -> UInt64 {
+        guard !isRead, let next = scripting.nextSeed.take(), next.entry == origin.entryIndex, next.client == item.client else {
+            return random.next()
+        }
+        // As for a read with this seed.
+        var generator: RandomGenerator = RandomGenerator(seed: next.seed)
+        return generator.next()
     }
 
     /// Whether a script is suspended, and with it the command that runs it.

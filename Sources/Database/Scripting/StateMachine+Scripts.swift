@@ -64,6 +64,15 @@ extension StateMachine {
         command.kind == .eval ? SHA1.hash(arguments[1]) : command.kind == .evalSHA ? SHA1.hash(digits: arguments[1]) : nil
     }
 
+    /// The source of the script or library that a command runs; nil if it is unknown.
+    package func scriptSource(_ command: Command, _ arguments: Arguments) -> ByteView? {
+        switch command.kind {
+        case .evalSHA: SHA1.hash(digits: arguments[1]).flatMap { execution.script($0) }
+        case .functionCall: execution.preparedRunner().source(ofFunction: arguments[1], execution)
+        default: arguments[1]
+        }
+    }
+
     /// The routing flags of the command's script or function; nil if it is unknown.
     private func flags(_ command: Command, _ arguments: Arguments) -> ScriptFlags? {
         if command.flags.contains(.readonly) { return .noWrites }

@@ -52,6 +52,9 @@ package enum InternalCommand: UInt8, Sendable {
     /// The sender is about to run a cached script as a read, which postpones its eviction. Argument: its hash in hexadecimal. Since
     /// cluster version 5.
     case scriptUsed = 82
+    /// Seeds `math.random` for a connection's next script in this entry. Arguments: the connection's id and the seed (UInt64
+    /// each). Since cluster version 8.
+    case scriptSeed = 83
     /// Raises the cluster version, once all members support it. Since version 3, a second argument of 1 means that the cluster is
     /// new and starts in protected mode.
     case clusterVersion = 96
@@ -214,6 +217,10 @@ extension StateMachine {
             // In a shard, the first may be waiting for a lock, and block later.
             if numbers.count == 1 && clusterVersion >= .pipelinedPops && (shard != nil || isWaiting(client(numbers[0]))) {
                 execution.indexes.bounces.add(client(numbers[0]), execution)
+            }
+        case .scriptSeed:
+            if numbers.count == 2 && clusterVersion >= .scriptSeeds {
+                execution.scripting.nextSeed = (execution.origin.entryIndex, client(numbers[0]), numbers[1])
             }
         case .relayQuery: answerRelayQuery(numbers)
         case .ruleStep where numbers.count == 2:

@@ -158,6 +158,8 @@ extension ClusterVersion {
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A leader answers a guest's write as a read if it changes nothing (`GuestReadOptions.poll`).
     @inlinable package static var forwardedPolls: Self { seventh }
+    /// A script without declared keys draws the same random numbers in each shard (`InternalCommand.scriptSeed`).
+    @inlinable package static var scriptSeeds: Self { eighth }
     /// A transaction across shards sends large values in fragments.
     @inlinable package static var fragmentedValues: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.

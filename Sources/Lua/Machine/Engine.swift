@@ -89,6 +89,9 @@ package final class Engine {
         set { machine.state.pointee.clock = newValue }
     }
 
+    /// It changes when the run calls `math.random` or `math.randomseed`.
+    package var randomState: UInt64 { machine.state.pointee.random.state }
+
     /// The object that native functions get as `call.host`.
     package var host: AnyObject? {
         get { machine.state.pointee.host }

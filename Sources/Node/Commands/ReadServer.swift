@@ -78,6 +78,8 @@ final class ReadServer: NodeComponent {
         own = clients.own
     }
 
+    private var seeds: ScriptSeeds { ScriptSeeds(context: context, replica: replica) }
+
     // MARK: serving
 
     /// Serves the reads of a confirmed batch until one is suspended.
@@ -164,7 +166,8 @@ final class ReadServer: NodeComponent {
     ) {
         if !prepareScript(command, connection, database: database, of: batch) { return }
         let start: Int = beginReply(connection)
-        run(command, arguments, for: connection, database: database, of: batch, machine)
+        let seed: UInt64? = seeds.isNeeded(command, arguments) ? seeds.seed(of: connection, ahead: 0) : nil
+        run(command, arguments, for: connection, database: database, of: batch, machine, seed: seed)
         if machine.isSuspended { return suspend(connection, command, database: database, of: batch) }
         finish(connection, command, database: database, since: batch.since, from: start, machine)
     }
@@ -179,13 +182,13 @@ final class ReadServer: NodeComponent {
     @inline(__always)
     private func run(
         _ command: Command, _ arguments: Arguments, for connection: ClientConnection, database: Int, of batch: ReadQueue.Batch,
-        _ machine: StateMachine, inTransaction: Bool = false
+        _ machine: StateMachine, inTransaction: Bool = false, seed: UInt64? = nil
     ) {
         context.statistics.reads += 1
         if connection.tracking != nil { tracker.noteRead(command, arguments, by: connection) }
         machine.read(
             command, arguments: arguments, database: database, readTime: batch.wall,
-            random: context.random.next(), reply: connection.writer, user: connection.login.user,
+            random: seed ?? context.random.next(), reply: connection.writer, user: connection.login.user,
             connection: connection.id.rawValue, tracksAccess: !connection.isNoTouch, context: inTransaction ? .multi : .toplevel)
     }
 
@@ -464,6 +467,11 @@ final class ReadServer: NodeComponent {
     private func propose(_ kind: CommandBatch.ItemKind, for connection: ClientConnection, database: Int) {
         var item: CommandBatch.Item = connection.item(kind)
         item.database = database
+        if kind == .command, context.topology.isSharded, case .command(let command) = replica.table.resolve(arguments),
+            seeds.isNeeded(command, arguments)
+        {
+            seeds.propose(for: connection, ahead: connection.requests.count(before: .read), to: own)
+        }
         own.write(item, arguments, of: connection, from: .read)
         holdReads(of: connection)
     }

@@ -286,11 +286,15 @@ final class Coordinator {
         gathering.largeValuesName = transaction.allowsFragments ? transaction.name : nil
         gathering.include(transaction.fetchedKeys(execution), standIns: transaction.standIns)
         let random: RandomGenerator? = replaceRandomGenerator(for: transaction, execution)
+        let (hits, misses): (UInt64, UInt64) = (execution.statistics.hits, execution.statistics.misses)
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
             [self, elements, unowned execution] outcome in
             if let random { execution.random = random }
             switch outcome {
-            case .needsKeys(let keys): fetch(keys, andAgainFrom: senders, for: transaction, execution)
+            case .needsKeys(let keys):
+                execution.statistics.hits = hits
+                execution.statistics.misses = misses
+                fetch(keys, andAgainFrom: senders, for: transaction, execution)
             case .executed(let replies, let changes): commit(transaction, elements, replies: replies, changes: changes, execution)
             case .prepared(let prepared, let receivers): send(prepared, to: receivers, for: transaction, execution)
             case .refused(let error): abort(transaction, error, execution)

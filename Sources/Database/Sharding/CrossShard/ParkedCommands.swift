@@ -77,10 +77,10 @@ final class ParkedCommands {
     /// The connection whose order the item must keep; nil for none.
     private static func client(of item: StateMachine.Item, _ arguments: Arguments) -> ClientReference? {
         if item.connection != 0 { return item.client }
-        // These remove what the connection's earlier commands have stored.
+        // These remove what the connection's earlier commands have stored, or belong to its next command.
         guard item.kind == .internalCommand, arguments.count > 1, arguments[0].count == 1, arguments[1].count == 8,
             let name = InternalCommand(rawValue: arguments[0][0]),
-            [.clientDisconnected, .unwatched, .clientResumed].contains(name)
+            [.scriptSeed, .clientDisconnected, .unwatched, .clientResumed].contains(name)
         else { return nil }
         return ClientReference(
             owner: item.owner, incarnation: item.incarnation, connection: arguments[1].integer(at: 0, as: UInt64.self))

@@ -271,6 +271,8 @@ final class Participant {
                     return share.gatheredKeys[position].withView { key in
                         // The home's time may be earlier, and must not bring expired data back.
                         guard let entry = execution.removingExpiredData(of: key, in: keyspace) else { return true }
+                        // The home's commands use only a copy, and may leave it unchanged.
+                        if share.tracksAccess { execution.trackAccess(entry) }
                         if need.kind == .standIn {
                             ShippedValues.appendStandIn(key, for: entry, database: database, to: buffer)
                             return buffer.count <= limit

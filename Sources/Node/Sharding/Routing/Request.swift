@@ -15,6 +15,8 @@ struct Request {
     var bounced: StoredRequest?
     /// It must not bypass the log even if it only reads.
     var needsLog: Bool = false
+    /// See `ScriptSeeds`.
+    var needsSeed: Bool = false
     /// `DeferredCommands` has taken its local commands out.
     var hasDeferredCommands: Bool = false
 

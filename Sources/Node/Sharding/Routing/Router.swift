@@ -21,6 +21,7 @@ final class Router {
     private let watches: ShardWatches
     private let localWatches: LocalWatches
     private let sources: ScriptSources
+    private let seeds: ScriptSeeds
     private let interests: RemoteInterests
     private let monitors: MonitorFeed
     private let deferred: DeferredCommands
@@ -33,6 +34,7 @@ final class Router {
     ) {
         self.context = context
         space = replication.space
+        seeds = ScriptSeeds(context: context, replica: replication.replica)
         recorder = clients.recorder
         blocked = clients.blocked
         localWatches = clients.localWatches
@@ -105,6 +107,12 @@ final class Router {
         request.needsLog = !route.scripts.isEmpty && sources.isSupplyingOwnShard
         // Another shard reports the calls of a script only from its log.
         if monitors.isActive && request.command.runsScript && shard !== own { request.needsLog = true }
+        if route.isGuess {
+            let (command, arguments): (Command, Arguments) = (request.command, request.arguments)
+            request.needsSeed = seeds.isNeeded(command, arguments) { sources.source(for: command, arguments[1]) }
+            // A forwarded poll carries no seed.
+            if request.needsSeed && shard !== own { request.needsLog = true }
+        }
         let position: UInt64 = connection.requests.nextPosition
         let outcome: Dispatch = try send(request, to: shard, of: connection, subscribes: route.subscribes)
         if outcome == .taken && connection.tracking != nil && shard !== own {
@@ -137,6 +145,9 @@ final class Router {
         }
         if !request.isNew { shard.noteState(of: connection) }
         if subscribes || command.changesSubscriptions { shard.noteSubscriber(connection) }
+        if request.needsSeed {
+            seeds.propose(for: connection, ahead: connection.requests.count(before: request.stage), to: shard)
+        }
         return shard.write(request, of: connection, then: nil)
     }
 
