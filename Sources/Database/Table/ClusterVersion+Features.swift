@@ -158,8 +158,6 @@ extension ClusterVersion {
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
     /// A leader answers a guest's write as a read if it changes nothing (`GuestReadOptions.poll`).
     @inlinable package static var forwardedPolls: Self { seventh }
-    /// A script without declared keys draws the same random numbers in each shard (`InternalCommand.scriptSeed`).
-    @inlinable package static var scriptSeeds: Self { eighth }
     /// A transaction across shards sends large values in fragments.
     @inlinable package static var fragmentedValues: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
@@ -183,6 +181,8 @@ extension ClusterVersion {
 
     // MARK: Version 8
 
+    /// A script without declared keys draws the same random numbers in each shard (`InternalCommand.scriptSeed`).
+    @inlinable package static var scriptSeeds: Self { eighth }
     /// A script or transaction that a limit stops is rolled back (`Savepoint`).
     @inlinable package static var savepoints: Self { eighth }
     /// A moving JSON document is not sent again when members change their position, or an array changes its length in several places.
