@@ -71,11 +71,11 @@ import Testing
 
     @Test func aRollbackTakesBackTheRepliesAroundASuspendedScript() throws {
         console.expect("CONFIG SET script-max-instructions 10000 => +OK\nSET k v => +OK")
-        try start("MULTI\r\nINCR n\r\nSELECT 1\r\nEVAL 'redis.call(\"SET\", \"k\", 1) while true do end' 0\r\nPING\r\nEXEC")
+        try start("INCR sent\r\nMULTI\r\nINCR n\r\nSELECT 1\r\nEVAL 'redis.call(\"SET\", \"k\", 1) while true do end' 0\r\nPING\r\nEXEC")
         console.expect(
             """
             wait 100
-            => …-EXECABORT…its writes were undone…
+            => :1 +OK +QUEUED +QUEUED +QUEUED +QUEUED -EXECABORT…its writes were undone…
             MGET k n => [v nil]
             SELECT 1\r\nDBSIZE => +OK :0
             """)
