@@ -136,8 +136,9 @@ final class World {
     private lazy var refusals: [String] =
         (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
         + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : [])
-        // Shards raise their versions one by one, and a node learns of that later.
-        + (options.isSharded ? [ErrorText.upgradeNeeded, ErrorText.upgradeHeld(at: options.earlierRelease.version)] : [])
+        // During an upgrade, shards raise their versions one by one, and a node learns of that later.
+        + (options.isSharded && options.mixesReleases
+            ? [ErrorText.upgradeNeeded, ErrorText.upgradeHeld(at: options.earlierRelease.version)] : [])
         + (options.addsShard ? ["TRYAGAIN the cluster has just"] : []))
         .flatMap { [$0, "EXECABORT Transaction discarded because of: " + $0] }
 

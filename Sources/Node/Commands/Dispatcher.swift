@@ -322,6 +322,7 @@ final class Dispatcher {
     /// An unknown command or subcommand, or a wrong number of arguments.
     private func dispatchMalformed(_ resolution: CommandResolution, _ connection: ClientConnection, rest: Int) -> Dispatch {
         if connection.login.needsAccessCheck, let outcome = admit(resolution, connection, rest: rest) { return outcome }
+        if !connection.login.isAccepted, let outcome = awaitCurrentVersion(for: connection, rest: rest) { return outcome }
         if connection.flow.isSlowReader { return .mustWaitForClientRead }
         if isReplyQueueFull(connection) { return .mustWait }
         if case .unknownCommand = resolution, httpFilter.closes(connection, forCommand: arguments[0]) { return .taken }
@@ -338,6 +339,15 @@ final class Dispatcher {
             return responder.reply(to: connection, error: error)
         }
         return responder.reply(to: connection) { replica.table.replyError(resolution, arguments, $0) }
+    }
+
+    /// A node that has just started has an old cluster version until it has caught up, which only a login waits for. The operator's
+    /// local commands don't wait, because they must answer without a quorum.
+    private func awaitCurrentVersion(for connection: ClientConnection, rest: Int) -> Dispatch? {
+        guard let command = upgrader.laterCommand(in: arguments)?.command,
+            command.scope != .local || command.containerKind == .cluster
+        else { return nil }
+        return admission.awaitCurrentState(command, arguments, from: connection, rest: rest)
     }
 
     private func refuseOversized(_ connection: ClientConnection, _ bytes: Int) -> Dispatch {

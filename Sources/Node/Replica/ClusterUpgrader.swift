@@ -7,6 +7,9 @@ import RESP
 ///
 /// While a node holds the version, it goes no further until the operator finalizes the upgrade (docs/decisions/0092-holding-an-upgrade.md).
 final class ClusterUpgrader {
+    /// How long the leader of a new shard waits for a member that is not connected.
+    private static let founderWaitMax: Nanoseconds = .milliseconds(1_000)
+
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
@@ -37,6 +40,23 @@ final class ClusterUpgrader {
         return releases.compactMap(\.heldVersion).filter { $0 >= reached && $0 < own.newest }.min()
     }
 
+    /// Whether this is a new shard that has yet to leave its first version. It must not serve, because it would refuse newer commands.
+    var awaitsFirstRaise: Bool {
+        guard replica.clusterVersion == .shards, replica.machine.shard?.knowsAllShards == false else { return false }
+        return context.options.release.newest > .shards
+            && replica.raft.peerIDs.allSatisfy { transport[$0]?.release?.newest ?? .newest > .shards }
+    }
+
+    /// The version that a member is known to support; nil if the leader must wait for it.
+    private func supportedVersion(of peer: NodeID) -> ClusterVersion? {
+        let known: ClusterVersion? = transport[peer]?.release?.newest
+        if transport.openLink(to: peer) != nil { return known }
+        guard awaitsFirstRaise, context.now.instant - replica.leadsSince >= ClusterUpgrader.founderWaitMax else { return nil }
+        // A member that fails at the first election must not keep the shard from serving. It may return with the previous release.
+        let previous: ClusterVersion = ClusterVersion(rawValue: context.options.release.newest.rawValue - 1)
+        return min(known ?? .newest, max(previous, .sixth))
+    }
+
     func raiseVersionIfSupported() {
         let (raft, machine) = (replica.raft, replica.machine)
         guard raft.canServe, !raft.isChanging, !machine.isSuspended else { return }
@@ -48,8 +68,8 @@ final class ClusterUpgrader {
         if machine.isBlank && machine.appliedTerm == raft.term { hasLedBlankCluster = true }
         var newest: ClusterVersion = context.options.release.newest
         for peer in raft.peerIDs {
-            guard transport.openLink(to: peer) != nil, let release = transport[peer]?.release else { return }
-            newest = min(newest, release.newest)
+            guard let supported = supportedVersion(of: peer) else { return }
+            newest = min(newest, supported)
         }
         newest = min(newest, heldVersion ?? newest)
         if newest <= machine.clusterVersion || proposed == (newest, raft.term) { return }
@@ -97,10 +117,16 @@ final class ClusterUpgrader {
 
     /// The same for a request that the active version's table does not resolve.
     func refusal(ofUnknown arguments: Arguments) -> String? {
+        laterCommand(in: arguments).flatMap { refusal(ofFeatureOf: $0.version) }
+    }
+
+    /// The request's command and its first cluster version, if this release has it and the active version does not.
+    func laterCommand(in arguments: Arguments) -> (command: Command, version: ClusterVersion)? {
         let table: CommandTable = context.options.commands
         guard let outer = table.find(arguments[0]) else { return nil }
         let inner: Command? = arguments.count > 1 ? table.find(arguments[1], in: outer) : nil
-        return refusal(ofFeatureOf: max(outer.definition.version, inner?.definition.version ?? .first))
+        let version: ClusterVersion = max(outer.definition.version, inner?.definition.version ?? .first)
+        return version > replica.clusterVersion ? (inner ?? outer, version) : nil
     }
 
     /// A shard's first version is the first that has shards. Every node that accepts `--shards` supports it.

@@ -113,6 +113,9 @@ final class ShardSession {
     /// The cluster version that the shard is known to have reached.
     var clusterVersion: ClusterVersion { max(lastVersion, leaderStatus?.role.clusterVersion ?? .shards) }
 
+    /// The error for a request that needs a later `clusterVersion`, if that is low only because no leader has reported it yet.
+    var unknownVersionError: String? { links[shard].term == .zero ? noLeaderError : nil }
+
     /// A shard's version never decreases, so a failover must not bring the older limits back.
     private var lastVersion: ClusterVersion = .shards
 

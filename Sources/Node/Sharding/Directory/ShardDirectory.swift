@@ -193,7 +193,7 @@ final class ShardDirectory: NodeComponent {
         current.status = record?.status ?? .member
         current.serves = replica.leader != nil && !replica.isRefusingCommands && !context.lifecycle.isStopping
         guard let record, replica.raft.role == .leader, replica.canServe, !replica.isRefusingCommands,
-            replica.appliedIndex >= replica.raft.termStart, !rollbacks.isInDoubt
+            replica.appliedIndex >= replica.raft.termStart, !rollbacks.isInDoubt, !upgrader.awaitsFirstRaise
         else { return current }
         (current.leads, current.settingsVersion, current.refusedWrites) = (true, record.settingsVersion, space.refused)
         current.quorumReplicas = replica.raft.configuration.voters.count / 2

@@ -112,6 +112,7 @@ final class ClusterWideCommands: NodeComponent {
         }
         for parameter in parameters {
             guard let older = shards.sessions.first(where: { $0.clusterVersion < parameter.version }) else { continue }
+            if let error = older.unknownVersionError { return error }
             return "ERR '\(parameter.name)' needs cluster version \(parameter.version), which shard \(older.shard) has not "
                 + "reported; nothing was changed"
         }

@@ -88,7 +88,9 @@ final class CrossShardCommands {
             return suggestingRule(in: error, for: StoredRequest(request, from: shards.own.shard))
         }
         let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
-        if bytes > limits.bytesMax && commonVersion(of: all) < .transactionOptions { return limits.refusal(ofLarge: "arguments") }
+        if bytes > limits.bytesMax && commonVersion(of: all) < .transactionOptions && unknownVersionError(of: all) == nil {
+            return limits.refusal(ofLarge: "arguments")
+        }
         // A `TransactionRequest` has two arguments of its own, and a MULTI block a third.
         if request.arguments.count - (request.isBlock ? 1 : 0) > CommandBatch.argumentsMax - 3 {
             return ErrorText.needsOneShard("a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
@@ -126,7 +128,9 @@ final class CrossShardCommands {
             return transact(command, request, scripts: scripts, isOldFormat: true, for: connection)
         }
         // An older shard would fail its part alone, or get values that it can't store.
-        if plan.version > max(.shards, commonVersion(of: plan.shards)) { return refuse(request, ErrorText.upgradeNeeded, of: id) }
+        if plan.version > max(.shards, commonVersion(of: plan.shards)) {
+            return refuse(request, unknownVersionError(of: plan.shards) ?? ErrorText.upgradeNeeded, of: id)
+        }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
         let takesFragments: Bool = hasOptions && commonVersion(of: plan.shards) >= .fragmentedValues
@@ -245,5 +249,9 @@ final class CrossShardCommands {
 
     private func commonVersion(of all: [ShardID]) -> ClusterVersion {
         all.reduce(replica.clusterVersion) { min($0, shards.session(of: $1)?.clusterVersion ?? $0) }
+    }
+
+    private func unknownVersionError(of all: [ShardID]) -> String? {
+        all.compactMap { shards.session(of: $0)?.unknownVersionError }.first
     }
 }
