@@ -20,9 +20,7 @@ final class ChannelApplication: Application {
         var received: [String] = []
         /// A gap has interrupted it, and another `Subscription` continues it.
         var isInterrupted: Bool = false
-        var client: Int?
-        /// `Machine.generation` of its node.
-        var generation: UInt64?
+        let client: Int
     }
 
     private static let plainChannel: String = "plain"
@@ -65,8 +63,7 @@ final class ChannelApplication: Application {
                 if reply.texts != [words[0].lowercased(), words[1]] { throw unexpected(reply, to: words[0]) }
                 subscriptions.append(
                     Subscription(
-                        channel: words[1], link: link, since: numbers.count, lag: lag(of: link), client: client.index,
-                        generation: link.machines[1].map { machines[$0].generation }))
+                        channel: words[1], link: link, since: numbers.count, lag: lag(of: link), client: client.index))
             }
         }
     }
@@ -114,23 +111,26 @@ final class ChannelApplication: Application {
         else { return false }
         let last: Subscription = subscriptions[place]
         if !options.movesSlots || !last.channel.hasPrefix("local") {
-            return (last.received.isEmpty || mayReplayLate(place)) && world.skippedTime.rawValue + world.jumpedMicroseconds > 0
+            return last.received.isEmpty ? world.skippedTime.rawValue + world.jumpedMicroseconds > 0 : mayHaveDroppedReplay(place)
         }
-        guard last.received.allSatisfy({ numbers[$0] ?? 0 < last.since }) else { return mayReplayLate(place) }
+        guard last.received.allSatisfy({ numbers[$0] ?? 0 < last.since }) else { return mayHaveDroppedReplay(place) }
         subscriptions[place].isInterrupted = true
-        subscriptions.append(Subscription(channel: last.channel, link: last.link, since: last.since, lag: last.lag))
+        subscriptions.append(
+            Subscription(channel: last.channel, link: last.link, since: last.since, lag: last.lag, client: last.client))
         return true
     }
 
-    /// If the node of a named client's previous subscription has crashed, its departure may be logged after the new subscription.
-    /// The replay, and so its gap, then follows newer messages.
-    private func mayReplayLate(_ place: Int) -> Bool {
+    /// A replay that would follow newer messages becomes a gap message. That needs an earlier connection of the name, and it excuses
+    /// nothing: the subscription's own messages must still be complete and in order.
+    private func mayHaveDroppedReplay(_ place: Int) -> Bool {
         let current: Subscription = subscriptions[place]
-        guard current.link.isNamed, current.client != nil,
-            let previous = subscriptions[..<place].last(where: { $0.client == current.client && $0.channel == current.channel }),
-            let machine = previous.link.machines[1]
-        else { return false }
-        return machines[machine].node == nil || machines[machine].generation != previous.generation
+        let hasMessages: Bool = subscriptions.contains {
+            $0.link === current.link && $0.channel == current.channel && !$0.received.isEmpty
+        }
+        return current.link.isNamed && hasMessages
+            && subscriptions.contains { earlier in
+                earlier.client == current.client && earlier.link.isNamed && earlier.link.number < current.link.number
+            }
     }
 
     /// A node that installs a state file sends the missed messages from the history. If time has jumped, they may have expired.
@@ -140,7 +140,8 @@ final class ChannelApplication: Application {
         let (last, now): (Subscription, Lag) = (subscriptions[place], lag(of: subscriptions[place].link))
         guard now.installs > last.lag.installs, now.jumps > last.lag.jumps else { return false }
         subscriptions[place].isInterrupted = true
-        subscriptions.append(Subscription(channel: last.channel, link: last.link, since: numbers.count, lag: last.lag))
+        subscriptions.append(
+            Subscription(channel: last.channel, link: last.link, since: numbers.count, lag: last.lag, client: last.client))
         return true
     }
 
@@ -155,18 +156,8 @@ final class ChannelApplication: Application {
         let all: [String] = isPlain ? plainMessages : world.finalList(subscription.channel)
         // A plain PUBLISH with an unknown outcome may be executed at any time.
         let acknowledged: Set<String> = isPlain ? Set(all) : []
-        var received: [String] = subscription.received.filter { !isPlain || acknowledged.contains($0) }
-        if subscription.link.isNamed { received = withReplayFirst(received, of: all) }
+        let received: [String] = subscription.received.filter { !isPlain || acknowledged.contains($0) }
         return (received, all.drop { $0 != received.first && numbers[$0] ?? 0 < subscription.since })
-    }
-
-    /// A named client that subscribes before its departure is logged gets its replay after newer messages
-    /// (docs/internals/pubsub.md). The replay must still be in one piece, and lead up to them.
-    private func withReplayFirst(_ received: [String], of all: [String]) -> [String] {
-        let earlier: Set<String> = Set(all.prefix { $0 != received.first })
-        let newer: ArraySlice<String> = received.prefix { !earlier.contains($0) }
-        let replay: ArraySlice<String> = received.dropFirst(newer.count).prefix { earlier.contains($0) }
-        return Array(replay + newer + received.dropFirst(newer.count + replay.count))
     }
 
     override var missing: String? {

@@ -122,7 +122,7 @@ enum PubSubCommands {
         var missed: [MissedMessages] = []
         for index in 1..<arguments.count {
             if execution.addSubscription(kind, arguments[index], client),
-                let one = execution.resumeSubscription(kind, arguments[index], client)
+                let one = execution.resumeByName(kind, arguments[index], client)
             {
                 missed.append(one)
             }

@@ -50,8 +50,8 @@ struct ShardChannelHost {
     /// - Parameter start: the client has all messages up to this sequence number, whatever is stored for its name.
     private func subscribe(_ client: ClientReference, to channel: ByteView, after start: UInt64?) -> MissedMessages? {
         if !execution.addSubscription(.shard, channel, client) { return nil }
-        let byName: MissedMessages? = execution.resumeSubscription(.shard, channel, client)
-        guard let start else { return byName }
+        guard let start else { return execution.resumeByName(.shard, channel, client) }
+        _ = execution.resumeSubscription(.shard, channel, client)
         let named: NamedSubscribers = execution.indexes.namedSubscribers
         if named.name(of: client) != nil { named.setCompleteSince(.shard, channel, client, start, execution) }
         return MissedMessages(kind: .shard, topic: channel.array, after: start)

@@ -67,6 +67,17 @@ package struct SubscriptionEvent {
         case relaysApplied = 7
         /// The feed has had all messages up to the sequence number `number`.
         case position = 8
+
+        // The order of a named subscriber's messages. A node that ignores these delivers a late replay after newer messages.
+
+        /// A late replay may come, and would precede the messages after the sequence number `number`.
+        case replayExpected = 9
+        /// No further late replay is expected.
+        case replaySettled = 10
+        /// The messages up to `replayEnds` include a replay for the subscription with the `key` `number`. `bytes` is the gap
+        /// message that replaces it if the client has had a newer message.
+        case replayBegins = 11
+        case replayEnds = 12
     }
 
     package let kind: Kind
@@ -76,6 +87,9 @@ package struct SubscriptionEvent {
 }
 
 extension SubscriptionEvent {
+    /// Identifies a subscription among those of one client.
+    package static func key(_ kind: TopicKind, _ topic: ByteView) -> UInt64 { hash(topic, seed: UInt64(kind.rawValue)) }
+
     package init?(_ encoded: ByteView) {
         var reader: ByteReader = ByteReader(encoded)
         guard let kind = reader.integer(UInt8.self).flatMap(Kind.init), let number = reader.integer(UInt64.self),

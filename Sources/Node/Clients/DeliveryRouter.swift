@@ -96,6 +96,8 @@ final class DeliveryRouter {
         if all.isEmpty { return }
         if replica.machine.isHistoryEnabled {
             for connection in all {
+                // The skipped entries may have settled its replay.
+                subscribers.releaseHold(of: connection, from: nil)
                 replica.machine.sendMissed(to: context.reference(to: connection), after: sequence)
                 deliver()
             }

@@ -163,7 +163,8 @@ import Testing
         machine.takeDeliveries()
         machine.settings = LocalSettings(owner: NodeID(2), incarnation: Incarnation(1))
         execution.indexes.namedSubscribers.clientDisconnected(first, after: last, execution)
-        #expect(execution.indexes.namedSubscribers.departureCount == 1 && execution.deliveries.list.count == 1)
+        let messages: Int = execution.deliveries.list.count { if case .message = $0 { true } else { false } }
+        #expect(execution.indexes.namedSubscribers.departureCount == 1 && messages == 1)
     }
 
     /// A client reconnects before its old node notices, and disconnects again while that node is unreachable. The next connection

@@ -130,7 +130,7 @@ extension LogDriver {
         let deliveries: Deliveries = execution.deliveries
         defer { deliveries.removeAll() }
         func view(_ range: Range<Int>) -> ByteView { deliveries.bytes.view.slice(range.lowerBound, range.count) }
-        return deliveries.list.map { delivery -> String in
+        return deliveries.list.compactMap { delivery -> String? in
             switch delivery {
             case .reply(let connection, let range, _): return "reply to \(connection): \(LogDriver.lines(view(range).array))"
             case .claimed(let connection, let isValid): return "claim of \(connection): \(isValid)"
@@ -150,6 +150,10 @@ extension LogDriver {
             case .denied(let index):
                 let (denial, _, context, connection) = deliveries.denials[index]
                 return "denied \(denial.noun) \(denial.object.text) to \(denial.user.text) at \(connection) in \(context)"
+            // `MessageOrderTests` covers these through their effect.
+            case .subscriptionEvent(_, let range)
+            where [.replayExpected, .replaySettled, .replayBegins, .replayEnds].contains(SubscriptionEvent(view(range))?.kind):
+                return nil
             default: return "\(delivery)"
             }
         }

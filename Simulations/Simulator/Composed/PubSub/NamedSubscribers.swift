@@ -1,8 +1,8 @@
 import Base
 import ReferenceModel
 
-/// Subscribers that resume by name on any node. Each must get every message since its first subscription, possibly late or twice,
-/// unless it receives a gap notice.
+/// Subscribers that resume by name on any node. Each must get every message since its first subscription, possibly twice,
+/// unless it receives a gap notice. Each connection must get its messages in order.
 final class NamedSubscribers: Component {
     private struct State {
         var topic: Topic
@@ -21,6 +21,9 @@ final class NamedSubscribers: Component {
         var links: [Link] = []
         /// A connection has ended in a way that may cause duplicates (docs/internals/pubsub.md).
         var mayGetDuplicates: Bool = false
+        /// For the connection that got the last message: the highest number that its first message can have, and the lowest that
+        /// its last one can have. Texts may repeat.
+        var order: (link: Link?, first: Int, last: Int)?
     }
 
     /// How long the cluster keeps a departure, in milliseconds.
@@ -97,13 +100,16 @@ final class NamedSubscribers: Component {
         world.statistics.messages += 1
         let published: [Message] = timeline.pushLog.messages.filter { state.topic.covers($0.channel) }
         if texts[1] == Push.gapChannel {
-            let lost: [Int] = published.filter { !model.pubSub.history.holds($0) }.map(\.number)
+            // A replay for an earlier connection is dropped if this one has had a newer message.
+            let first: Int = state.order.flatMap { $0.link === client.link && state.links.count > 1 ? $0.first : nil } ?? .min
+            let lost: [Int] = published.filter { !model.pubSub.history.holds($0) || $0.number < first }.map(\.number)
             state.lost.formUnion(lost)
             if !lost.isEmpty || model.pubSub.history.wasOff { return true }
             throw Violation(.channel, "client \(client.index) gets \(received), but the history has all its messages")
         }
         state.received[text, default: 0] += 1
-        let count: Int = published.count { $0.text == text && $0.channel.name == texts[texts.count - 2] }
+        let numbers: [Int] = published.filter { $0.text == text && $0.channel.name == texts[texts.count - 2] }.map(\.number)
+        let count: Int = numbers.count
         // Without faults a connection usually ends with QUIT, which causes no duplicates.
         // A connection that subscribes while the history is off has no name, and leaves an older departure in place.
         let isExact: Bool =
@@ -111,6 +117,12 @@ final class NamedSubscribers: Component {
         if count == 0 || isExact && state.received[text, default: 0] > count {
             throw Violation(.channel, "client \(client.index) gets \(received) more often than it was published")
         }
+        let order: (link: Link?, first: Int, last: Int) =
+            state.order.flatMap { $0.link === client.link ? $0 : nil } ?? (client.link, numbers[count - 1], .min)
+        guard let number = numbers.first(where: { $0 > order.last }) else {
+            throw Violation(.channel, "client \(client.index) gets \(received) after a newer message, or twice on one connection")
+        }
+        state.order = (order.link, order.first, number)
         return true
     }
 

@@ -11,6 +11,8 @@ package struct MissedMessages {
     var through = UInt64.max
     /// Whether to send a gap message if part of the range was trimmed.
     var reportsGap = true
+    /// The range follows from another connection's position, so this one may have had newer messages.
+    var isByName: Bool = false
 }
 
 extension Execution {
@@ -41,6 +43,8 @@ extension Execution {
         for one in found[..<first] { hasGap[one.index] = true }
         var firsts = [UInt64?](repeating: nil, count: missed.count)
         for one in found[first...].reversed() { firsts[one.index] = one.sequence }
+        let isAnnounced: Bool = announceReplays(missed, found[first...], to: client)
+        defer { if isAnnounced { deliveries.notify(client, of: SubscriptionEvent(kind: .replayEnds, number: 0)) } }
         for (index, one) in missed.enumerated() where hasGap[index] && one.reportsGap {
             let next = firsts[index].flatMap { historyMessage($0)?.offset }
             one.topic.withView { topic in
@@ -64,26 +68,56 @@ extension Execution {
         }
     }
 
+    /// Only the client's node knows whether a replay by name is still in order. Returns false if there is none.
+    private func announceReplays(_ missed: [MissedMessages], _ found: ArraySlice<FoundMessage>, to client: ClientReference)
+        -> Bool
+    {
+        var lasts: [UInt64?] = missed.map { _ in nil }
+        for one in found where missed[one.index].isByName { lasts[one.index] = one.sequence }
+        for (one, last) in zip(missed, lasts) {
+            guard let offset = last.flatMap(historyMessage)?.offset else { continue }
+            one.topic.withView { topic in
+                let gap: [UInt8] = ByteBuffer.bytes {
+                    writeGap(topic, next: one.kind == .pattern ? 0 : offset + 1, to: ReplyWriter($0, version: .two))
+                }
+                deliveries.notify(
+                    client, of: SubscriptionEvent(kind: .replayBegins, number: SubscriptionEvent.key(one.kind, topic), bytes: gap)
+                )
+            }
+        }
+        return lasts.contains { $0 != nil }
+    }
+
+    /// The sequence number of the last message for a channel or pattern; 0 if the history knows none.
+    func lastSequence(_ kind: TopicKind, _ topic: ByteView) -> UInt64 {
+        histories(kind, topic).reduce(0) { max($0, $1.lastSequence) }
+    }
+
+    private func histories(_ kind: TopicKind, _ topic: ByteView) -> [ChannelHistory] {
+        kind == .pattern
+            ? pubSub.history.channels(.channel) { globMatch(topic, $0) } : pubSub.history.find(kind, topic).map { [$0] } ?? []
+    }
+
     /// The offset of the next message of a channel.
     package func nextOffset(_ kind: TopicKind, _ name: ByteView) -> UInt64 {
         (pubSub.history.find(kind, name)?.lastOffset ?? pubSub.history.evictedThrough) + 1
     }
 
     private func sendGap(_ name: ByteView, next: UInt64, to client: ClientReference) {
+        deliveries.send(to: client) { writeGap(name, next: next, to: $0) }
+    }
+
+    private func writeGap(_ name: ByteView, next: UInt64, to writer: ReplyWriter) {
         let text = ByteBuffer(capacity: 64)
         text.append(text: String(next))
         text.append(byte: UInt8(ascii: " "))
         text.append(name)
-        deliveries.send(to: client) { $0.message("message", ByteView(Execution.gapChannel), text.view) }
+        withExtendedLifetime(text) { writer.message("message", ByteView(Execution.gapChannel), text.view) }
     }
 
     /// Collects the missed messages that are still in the history. Returns true if others were trimmed.
     private func collect(_ missed: MissedMessages, _ index: Int, _ found: inout [FoundMessage]) -> Bool {
-        let channels = missed.topic.withView { topic in
-            missed.kind == .pattern
-                ? pubSub.history.channels(.channel) { globMatch(topic, $0) }
-                : pubSub.history.find(missed.kind, topic).map { [$0] } ?? []
-        }
+        let channels: [ChannelHistory] = missed.topic.withView { histories(missed.kind, $0) }
         var hasGap = pubSub.history.evictedThrough > missed.after && (missed.kind == .pattern || channels.isEmpty)
         for channel in channels where channel.lastSequence > missed.after {
             if channel.hasNoMessages { hasGap = true }
@@ -133,18 +167,24 @@ extension StateMachine {
     /// and stay here if the script is dropped.
     package var drainedSequence: UInt64 { execution.deliveries.sequenceBeforeMessages ?? changes }
 
-    /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions. It starts earlier if the
-    /// entries after `changes` include a replay for the client.
+    /// Replays the messages with sequence numbers after `changes`, for all of a client's subscriptions. If the entries after `changes`
+    /// include a late replay for the client, that comes first.
     package func sendMissed(to client: ClientReference, after changes: UInt64) {
         var missed: [MissedMessages] = []
+        var replays: [MissedMessages] = []
         for kind in TopicKind.allCases {
             for name in execution.pubSub.subscriptions.names(of: client, kind) {
                 let member: NamedSubscriptions.Member? = name.withView {
                     execution.indexes.namedSubscribers.member(kind, $0, client, execution)
                 }
-                missed.append(MissedMessages(kind: kind, topic: name, after: member?.position(having: changes) ?? changes))
+                let position: UInt64 = member?.position(having: changes) ?? changes
+                if position < changes {
+                    replays.append(MissedMessages(kind: kind, topic: name, after: position, through: changes, isByName: true))
+                }
+                missed.append(MissedMessages(kind: kind, topic: name, after: max(position, changes)))
             }
         }
+        execution.send(replays, to: client)
         execution.send(missed, to: client)
     }
 

@@ -8,8 +8,8 @@ import Base
 ///
 /// The new client may subscribe before the cluster knows that the old connection is gone. So each subscription of a named client
 /// stores the sequence number after which it gets every message. If the old connection turns out to have failed before that, the
-/// messages in between are sent late. If a connection fails before it gets its replay, the next client resumes from the same
-/// position.
+/// messages in between are a *late replay*, for which the client's node holds newer ones back (`Predecessors`). If a connection
+/// fails before it gets its replay, the next client resumes from the same position.
 ///
 /// Concurrent clients that share a name don't succeed each other: no departure is stored while another client of that name is
 /// subscribed.
@@ -19,6 +19,7 @@ final class NamedSubscribers {
     private var index: NamedSubscriptions = NamedSubscriptions()
     private(set) var progress: [NodeID: DeliveryProgress] = [:]
     private(set) var departureCount: Int = 0
+    private var predecessors: Predecessors = Predecessors()
 
     func name(of client: ClientReference) -> [UInt8]? { names.name(of: client) }
 
@@ -44,9 +45,13 @@ final class NamedSubscribers {
 
     /// Changes a client's name in the indexes; nil removes it.
     private func indexName(_ name: [UInt8]?, of client: ClientReference, _ execution: Execution) {
+        let earlier: UInt64? = names.number(of: client)
         for member in members(of: client, execution) { index.remove(member) }
         if let name { names.set(name, of: client) } else { names.remove(client) }
         for member in members(of: client, execution) { index.insert(member) }
+        guard let earlier else { return }
+        if name == nil { predecessors.remove(client, name: earlier) }
+        settle(name: earlier, execution)
     }
 
     private func members(of client: ClientReference, _ execution: Execution) -> [NamedSubscriptions.Member] {
@@ -104,6 +109,8 @@ final class NamedSubscribers {
 
     /// Applies a node's progress report: its clients have received all messages up to `sequence`.
     func nodeDelivered(_ owner: NodeID, _ incarnation: Incarnation, _ sequence: UInt64, _ execution: Execution) {
+        // The node is alive, and has logged the departures that it knows of.
+        for name in predecessors.names { settle(name: name, reportedBy: owner, execution) }
         guard !execution.historyLimits.isOff, var nodeProgress = progress[owner], nodeProgress.incarnation == incarnation,
             nodeProgress.sequence < sequence
         else {
@@ -129,6 +136,7 @@ final class NamedSubscribers {
         where client.incarnation == incarnation {
             leave(client, after: nodeProgress.sequence, isGone: false, execution)
         }
+        for name in predecessors.names { settle(name: name, execution) }
     }
 
     /// Notes that a node is reachable again.
@@ -200,7 +208,9 @@ final class NamedSubscribers {
         }
         let later = others.compactMap { index.first(in: $0, after: sequence, beside: own) }
         guard let late = later.min(by: { $0.since < $1.since }) else { return }
-        execution.send([MissedMessages(kind: kind, topic: topic.array, after: sequence, through: late.since)], to: late.client)
+        execution.send(
+            [MissedMessages(kind: kind, topic: topic.array, after: sequence, through: late.since, isByName: true)],
+            to: late.client)
         setCompleteSince(kind, topic, late.client, sequence, execution)
     }
 
@@ -248,14 +258,42 @@ final class NamedSubscribers {
         guard execution.historyLimits.resumes, let name = names.name(of: client) else { return nil }
         if let sequence = takeDeparture(kind, topic, name, execution) {
             setCompleteSince(kind, topic, client, sequence, execution)
-            return MissedMessages(kind: kind, topic: topic.array, after: sequence)
+            return MissedMessages(kind: kind, topic: topic.array, after: sequence, isByName: true)
         }
         let others = member(kind, topic, client, execution).map { index.cohorts(beside: $0) } ?? []
         guard others.allSatisfy({ deliveredIfUnreachable($0, execution) != nil }),
             let sequence = deliveredByUnreachable(others, execution)
         else { return nil }
         setCompleteSince(kind, topic, client, sequence, execution)
-        return MissedMessages(kind: kind, topic: topic.array, after: sequence)
+        return MissedMessages(kind: kind, topic: topic.array, after: sequence, isByName: true)
+    }
+
+    /// For a client that has subscribed and got no replay: tells its node if one may follow, because another subscriber of its name
+    /// is not known to have the latest message.
+    fileprivate func expectLateReplay(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference, _ execution: Execution) {
+        guard execution.historyLimits.resumes, let name = names.name(of: client),
+            (2...Predecessors.connectionsOfNameMax).contains(names.count(of: name)),
+            execution.deliveries.isLocal(client) || execution.deliveries.isGuest(client.owner),
+            let own = member(kind, topic, client, execution)
+        else { return }
+        let others: [NamedSubscriptions.Cohort] = index.cohorts(beside: own).filter {
+            deliveredIfUnreachable($0, execution) == nil
+        }
+        let last: UInt64 = others.isEmpty ? 0 : execution.lastSequence(kind, topic)
+        for cohort in others where last > max(progress[cohort.owner]?.sequence ?? 0, index.first(in: cohort)?.since ?? 0) {
+            predecessors.add(cohort, of: client)
+            execution.deliveries.notify(client, of: SubscriptionEvent(kind: .replayExpected, number: execution.changes))
+        }
+    }
+
+    /// Notifies the subscribers of a name whose predecessors have all left, become unreachable or proved to be connected.
+    private func settle(name: UInt64, reportedBy node: NodeID? = nil, _ execution: Execution) {
+        let settled: [ClientReference] = predecessors.settle(name: name) { cohort, successor in
+            // On its own node, the successor is a member of the cohort too. Those after it have nothing that it lacks.
+            let oldest: ClientReference = index.first(in: cohort)?.client ?? successor
+            return oldest == successor || cohort.owner == node || deliveredIfUnreachable(cohort, execution) != nil
+        }
+        for client in settled { execution.deliveries.notify(client, of: SubscriptionEvent(kind: .replaySettled, number: 0)) }
     }
 
     /// Stores the sequence number after which a client gets every message and, if that requires a replay, the current sequence
@@ -332,6 +370,7 @@ final class NamedSubscribers {
     // MARK: rebuilding the indexes of a loaded state
 
     func loadNames(_ execution: Execution) {
+        predecessors = Predecessors()
         names = SubscriberNames()
         index = NamedSubscriptions()
         execution.forEachSystemKey(.subscriberName) { key, name, _ in
@@ -361,6 +400,13 @@ extension Execution {
     /// The messages to replay to a client that has just subscribed (`NamedSubscribers`); nil if there are none.
     package func resumeSubscription(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
         indexes.namedSubscribers.resume(kind, topic, client, self)
+    }
+
+    /// The same for a subscriber that may also get a late replay.
+    package func resumeByName(_ kind: TopicKind, _ topic: ByteView, _ client: ClientReference) -> MissedMessages? {
+        if let missed = resumeSubscription(kind, topic, client) { return missed }
+        indexes.namedSubscribers.expectLateReplay(kind, topic, client, self)
+        return nil
     }
 
     /// For a subscriber that counts offsets: a replay for an earlier connection of its name would make its count too high.

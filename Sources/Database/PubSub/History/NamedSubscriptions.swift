@@ -72,6 +72,11 @@ struct NamedSubscriptions {
         return found
     }
 
+    /// The cohort's member with the lowest `since`.
+    func first(in cohort: Cohort) -> Member? {
+        members.first(skipping: { $0.cohort < cohort }).flatMap { $0.cohort == cohort ? $0 : nil }
+    }
+
     /// The cohort's member with the lowest `since` above `sequence`, excluding `member`.
     func first(in cohort: Cohort, after sequence: UInt64, beside member: Member) -> Member? {
         var found = members.first(skipping: { $0.cohort < cohort || $0.cohort == cohort && $0.since <= sequence })

@@ -12,6 +12,9 @@ struct SubscriberNames {
     /// The number of a client's name (`NamedSubscriptions`).
     func number(of client: ClientReference) -> UInt64? { names[client].flatMap { uses[$0]?.number } }
 
+    /// The number of clients that have this name.
+    func count(of name: [UInt8]) -> Int { uses[name]?.count ?? 0 }
+
     mutating func set(_ name: [UInt8], of client: ClientReference) {
         remove(client)
         names[client] = name

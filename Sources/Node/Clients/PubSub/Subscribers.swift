@@ -19,6 +19,15 @@ struct SubscriberState {
     private(set) var openThrough: UInt64 = .max
     /// When its unsent messages began to exceed the soft output limit.
     fileprivate(set) var slowSince: Instant?
+    /// Set once it has had a name in any shard.
+    var order: MessageOrder?
+    /// False once it has begun to end a subscription, because no held message may follow that reply.
+    fileprivate(set) var mayHoldMessages: Bool = true
+
+    /// Call before a command that changes subscriptions is sent or queued.
+    mutating func noteChange(by command: Command) {
+        if command.changesSubscriptions && command.access == .plain { mayHoldMessages = false }
+    }
 
     mutating func stopReceiving(after position: UInt64) { openThrough = min(openThrough, position) }
 }
@@ -42,6 +51,9 @@ final class Subscribers: NodeComponent {
     private var reportedAt: Instant = Instant(nanoseconds: 0)
     /// A closed subscriber whose departure waits for the last fragment of its large command.
     private var departing: ClientConnection?
+    /// The connections that may have a `MessageOrder.Hold`, and when the first of those ends.
+    private var holding: [ClientConnection] = []
+    private var holdDeadline: Instant = .never
 
     init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ gate: ReplyGate) {
         self.context = context
@@ -97,6 +109,7 @@ final class Subscribers: NodeComponent {
         if connection.listener == .sentinel || DefaultClientNames.contains(connection.name) { return }
         connection.subscriber.registeredName = connection.name
         if connection.subscriber.receipts == nil { connection.subscriber.receipts = MessageReceipts() }
+        if connection.subscriber.order == nil { connection.subscriber.order = MessageOrder() }
         let bytes = ByteBuffer(capacity: 64)
         bytes.append(byte: InternalCommand.subscriberNamed.rawValue)
         bytes.append(integer: connection.id.rawValue)
@@ -108,6 +121,7 @@ final class Subscribers: NodeComponent {
 
     /// For RESET: removes the connection from the state machine. Messages that are applied before the removal are not delivered.
     func reset(_ connection: ClientConnection) {
+        if connection.maySubscribe { endHolds(of: connection) }
         connection.sentinelSubscriptions = SentinelSubscriptions()
         connection.routing?.disconnect(connection, mayResume: false)
         if !connection.hasReplicatedState { return }
@@ -132,6 +146,7 @@ final class Subscribers: NodeComponent {
     /// Writes a message, given in RESP2 form, to a client.
     func push(_ message: ByteView, to number: UInt64) {
         guard let connection = clients.recipient(number), !isMuted(connection) else { return }
+        if let order = connection.subscriber.order { return push(message, to: connection, in: order, from: nil) }
         pushUnmuted(message, to: connection)
     }
 
@@ -145,7 +160,10 @@ final class Subscribers: NodeComponent {
     func pushUnmuted(_ message: ByteView, to connection: ClientConnection) {
         if connection.listener == .cluster && isEventOfOtherShard(message) { return }
         let start: Int = connection.output.count
-        if start == 0 || connection.subscriber.sentThrough == nil { connection.subscriber.sentThrough = sequenceBeforeTurn }
+        let held: UInt64 = connection.subscriber.order?.heldAfter(in: nil) ?? .max
+        if start == 0 || connection.subscriber.sentThrough == nil {
+            connection.subscriber.sentThrough = min(sequenceBeforeTurn, held)
+        }
         if !clients.hasMemory(for: message.count, in: connection, wasExecuted: false) {
             return closeForMemory(connection, messageBytes: message.count)
         }
@@ -154,8 +172,7 @@ final class Subscribers: NodeComponent {
             pushedThrough = replica.changes
             connection.subscriber.receipts?.note(
                 end: connection.output.passed + connection.output.count, turn: context.statistics.turns,
-                before: sequenceBeforeTurn,
-                through: deliveredThrough)
+                before: min(sequenceBeforeTurn, held), through: min(deliveredThrough, held))
         }
         if connection.version == .three { connection.output.overwrite(at: start, integer: UInt8(ascii: ">")) }
         clients.didReply(connection)
@@ -213,6 +230,90 @@ final class Subscribers: NodeComponent {
         for connection in subscribers { clients.close(connection, .afterOutput) }
     }
 
+    // MARK: the order of a named subscriber's messages
+
+    /// Writes, holds or drops a message.
+    @inline(never)
+    func push(_ message: ByteView, to connection: ClientConnection, in order: MessageOrder, from source: GuestSubscribers?) {
+        if let refused = order.refused {
+            if !refused.isEmpty, let key = MessageOrder.key(of: message), refused.contains(key) { return }
+        } else if let hold = order.hold(for: source) {
+            if hold.append(message) {
+                if let source { source.noteHeldMessage() } else { pushedThrough = replica.changes }
+                return
+            }
+            release(hold, of: connection)
+        }
+        write(message, to: connection, from: source)
+    }
+
+    private func write(_ message: ByteView, to connection: ClientConnection, from source: GuestSubscribers?) {
+        let recipient: ClientConnection? = clients.recipient(connection.id.rawValue)
+        if recipient != nil { pushUnmuted(message, to: connection) }
+        source?.noteMessage(bytes: message.count, for: connection.id.rawValue, recipient)
+        connection.subscriber.order?.noteWritten(message) {
+            let counts: SubscriptionCounts = counts(of: connection)
+            return counts.channels + counts.patterns + counts.shards
+        }
+    }
+
+    /// Applies an event about a replay.
+    func take(_ event: SubscriptionEvent, for connection: ClientConnection, from source: GuestSubscribers?, isCurrent: Bool) {
+        guard let order = connection.subscriber.order else { return }
+        switch event.kind {
+        case .replayBegins:
+            if order.beginReplay(of: event.number) || !isCurrent { return }
+            event.bytes.withView { write($0, to: connection, from: source) }
+        case .replayEnds: order.endReplay()
+        case .replayExpected:
+            guard connection.subscriber.mayHoldMessages, order.hold(for: source) == nil else { return }
+            // By then the cluster has noticed a node that hangs, also in another shard.
+            let deadline: Instant = context.now.instant + context.options.linkSilenceMax + .milliseconds(4_000)
+            if order.activeHolds.isEmpty { holding.append(connection) }
+            order.beginHold(for: source, after: event.number, until: deadline, context)
+            holdDeadline = min(holdDeadline, deadline)
+        default: releaseHold(of: connection, from: source)
+        }
+    }
+
+    func releaseHold(of connection: ClientConnection, from source: GuestSubscribers?) {
+        if let hold = connection.subscriber.order?.hold(for: source) { release(hold, of: connection) }
+    }
+
+    /// Call before the reply to QUIT or RESET.
+    func endHolds(of connection: ClientConnection) {
+        connection.subscriber.mayHoldMessages = false
+        for hold in connection.subscriber.order?.activeHolds ?? [] { release(hold, of: connection) }
+    }
+
+    /// The hold of a closing connection stays, because it limits the position from which the next one resumes.
+    private func release(_ hold: MessageOrder.Hold, of connection: ClientConnection) {
+        var start: Int = 0
+        for end in hold.ends where !connection.isClosing {
+            write(hold.bytes.view.slice(start, end - start), to: connection, from: hold.source)
+            start = end
+        }
+        hold.end(at: connection.isClosing ? nil : context.now.instant)
+    }
+
+    /// It runs before this turn's commands leave, and so before the reply to any that ends a subscription.
+    @inline(never)
+    private func releaseDueHolds() {
+        holdDeadline = .never
+        for connection in exchange(&holding, with: []) where clients.open(connection.id.rawValue) != nil {
+            var deadline: Instant = .never
+            for hold in connection.subscriber.order?.activeHolds ?? [] {
+                if hold.deadline <= context.now.instant || !connection.subscriber.mayHoldMessages {
+                    release(hold, of: connection)
+                } else {
+                    deadline = min(deadline, hold.deadline)
+                }
+            }
+            if deadline != .never { holding.append(connection) }
+            holdDeadline = min(holdDeadline, deadline)
+        }
+    }
+
     // MARK: positions for resuming
 
     /// Notes which messages a subscriber has received at an orderly close, so that the next subscriber with the same name does
@@ -223,12 +324,14 @@ final class Subscribers: NodeComponent {
         if connection.flow.isAbandoned { return }
         for session in otherShards(of: connection) { session.subscribers.noteOrderlyClose(connection, received: bytes) }
         guard let receipts = connection.subscriber.receipts else { return }
-        connection.subscriber.receivedThrough = receipts.position(received: bytes, delivered: replica.machine.drainedSequence)
+        connection.subscriber.receivedThrough = receipts.position(
+            received: bytes,
+            delivered: min(replica.machine.drainedSequence, connection.subscriber.order?.heldAfter(in: nil) ?? .max))
     }
 
     /// Keeps the position of a connection that has just closed, until `reportClosed` is called.
     func deferReport(of closed: ClientConnection) {
-        closed.subscriber.stopReceiving(after: marks.changes(.milliseconds(50), before: context.now.instant))
+        closed.subscriber.stopReceiving(after: settledPosition(of: closed))
         for session in otherShards(of: closed) { session.subscribers.noteGone(closed) }
         departing = closed
     }
@@ -249,12 +352,18 @@ final class Subscribers: NodeComponent {
         for session in otherShards(of: connection) { session.subscribers.noteGone(connection) }
     }
 
+    /// After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node noticed.
+    private func settledPosition(of connection: ClientConnection) -> UInt64 {
+        min(marks.changes(.milliseconds(50), before: context.now.instant), uncertainAfter(connection))
+    }
+
+    private func uncertainAfter(_ connection: ClientConnection) -> UInt64 {
+        connection.subscriber.order?.uncertainAfter(in: nil, at: context.now.instant) ?? .max
+    }
+
     private func position(of closed: ClientConnection) -> UInt64 {
-        // After a broken connection, it is unknown which messages arrived: the client may have gone shortly before this node
-        // noticed.
         var position: UInt64 =
-            closed.subscriber.receivedThrough
-            ?? min(closed.subscriber.openThrough, marks.changes(.milliseconds(50), before: context.now.instant))
+            closed.subscriber.receivedThrough ?? min(closed.subscriber.openThrough, settledPosition(of: closed))
         if !closed.output.isEmpty || closed.flow.hasLostOutput {
             let sent: UInt64? =
                 closed.flow.hasLostOutput
@@ -264,9 +373,14 @@ final class Subscribers: NodeComponent {
         return position
     }
 
-    func beforeProposing() { reportProgress(atOnce: false) }
+    func beforeProposing() {
+        if holdDeadline != .never { releaseDueHolds() }
+        reportProgress(atOnce: false)
+    }
 
-    var activeDeadline: Instant {
+    var activeDeadline: Instant { min(reportDue, holdDeadline) }
+
+    private var reportDue: Instant {
         pushedThrough > reportedThrough && !context.lifecycle.hasEndedIncarnation
             ? reportedAt + Subscribers.reportInterval : .never
     }
@@ -275,7 +389,7 @@ final class Subscribers: NodeComponent {
     @inline(__always)
     func reportProgress(atOnce: Bool) {
         if atOnce { reportedAt = Instant(nanoseconds: 0) }
-        if activeDeadline <= context.now.instant { proposeProgress() }
+        if reportDue <= context.now.instant { proposeProgress() }
     }
 
     private func proposeProgress() {
@@ -283,13 +397,16 @@ final class Subscribers: NodeComponent {
         var position: UInt64 = marks.changes(.milliseconds(50), before: context.now.instant)
         var connections: [ClientConnection] = clients.all
         if let departing { connections.append(departing) }
+        var held: UInt64 = .max
         for connection in connections where !connection.subscriber.registeredName.isEmpty {
+            held = min(held, uncertainAfter(connection))
             position = min(position, connection.subscriber.openThrough)
             if !connection.output.isEmpty, let left = connection.subscriber.sentThrough { position = min(position, left) }
         }
         if position <= reportedThrough { return }
-        reportedThrough = position
-        proposer.propose(.subscribersCaughtUp, position)
+        // A hold may keep the position where it was. The report is still needed, because it ends holds.
+        reportedThrough = max(reportedThrough, min(position, held))
+        proposer.propose(.subscribersCaughtUp, reportedThrough)
     }
 
     /// If the peer has crashed, its subscribers will reconnect to the other nodes at once and need a position to resume from.

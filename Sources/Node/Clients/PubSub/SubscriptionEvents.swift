@@ -49,6 +49,12 @@ final class SubscriptionEvents {
             if event.count < ShardID.countMax { relays.noteApplied(through: event.number, of: ShardID(event.count)) }
         case .position: shards.session(of: shard)?.subscribers.advance(to: event.number)
         case .moved: if let connection { takeMove(event, for: connection, from: shard) }
+        case .replayExpected, .replaySettled, .replayBegins, .replayEnds:
+            guard let connection else { return }
+            let session: ShardSession? = shards.session(of: shard)
+            let isCurrent: Bool =
+                session.map { connection.routing?.isSubscribed(in: $0) == true } ?? !subscribers.isMuted(connection)
+            subscribers.take(event, for: connection, from: session?.subscribers, isCurrent: isCurrent)
         case .done, .notOwner, .refused: if let connection { takeAnswer(event, for: connection, from: shard) }
         }
     }
@@ -89,6 +95,8 @@ final class SubscriptionEvents {
     }
 
     private func takeMove(_ event: SubscriptionEvent, for connection: ClientConnection, from shard: ShardID) {
+        // The target's messages must follow those of the source.
+        subscribers.releaseHold(of: connection, from: shards.session(of: shard)?.subscribers)
         // A Cluster client subscribes again by itself, unless it has used a pinned channel and this node does that.
         if connection.listener == .cluster && connection.routing?.channels == nil {
             let message: ByteBuffer = ByteBuffer(capacity: 64)

@@ -117,6 +117,7 @@ struct ConnectionCommands: LocalCommandFamily {
     }
 
     private func quit() {
+        subscribers.endHolds(of: connection)
         connection.writer.ok()
         subscribers.noteOrderlyClose(connection, received: .max)
         clients.closeAfterReply(connection)

@@ -162,7 +162,10 @@ final class Transactions: NodeComponent {
             if command.scope == .local && context.traits.local(command) != .select { transaction.hasLocalCommand = true }
             if space.mayGrow(command, arguments) { transaction.mayGrow = true }
             if context.traits.local(command) == .debugSleep { pause.queueSleep(arguments, in: transaction) }
-            if command.changesSubscriptions { own.noteSubscriber(connection) }
+            if command.changesSubscriptions {
+                connection.subscriber.noteChange(by: command)
+                own.noteSubscriber(connection)
+            }
             queuedBytes += arguments.byteCount
         }
         recorder.noteSeen(command, from: connection)

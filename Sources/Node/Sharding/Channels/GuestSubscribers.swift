@@ -41,6 +41,7 @@ final class GuestSubscribers {
         if connection.name == subscribers[id]?.name ?? [] { return false }
         if subscribers[id] == nil { subscribers[id] = Subscriber(id) }
         subscribers[id]?.name = connection.name
+        if connection.subscriber.order == nil { connection.subscriber.order = MessageOrder() }
         return true
     }
 
@@ -52,6 +53,7 @@ final class GuestSubscribers {
     func noteMessage(bytes: Int, for number: UInt64, _ connection: ClientConnection?) {
         guard !subscribers.isEmpty, let subscriber = subscribers[number] else { return }
         hasPushed = true
+        let position: UInt64 = min(position, connection?.subscriber.order?.heldAfter(in: self) ?? .max)
         guard let connection, !connection.flow.hasLostOutput else {
             subscriber.completeThrough = min(subscriber.completeThrough, position)
             return
@@ -61,6 +63,8 @@ final class GuestSubscribers {
             end: connection.output.passed + connection.output.count, turn: context.statistics.turns, before: position,
             through: position)
     }
+
+    func noteHeldMessage() { hasPushed = true }
 
     func advance(to new: UInt64) {
         position = max(position, new)
@@ -80,7 +84,8 @@ final class GuestSubscribers {
     /// - Parameter bytes: how much of the output the client has received, or is going to.
     func noteOrderlyClose(_ connection: ClientConnection, received bytes: Int) {
         guard let subscriber = subscribers[connection.id.rawValue] else { return }
-        subscriber.receivedThrough = subscriber.receipts.position(received: bytes, delivered: position)
+        let held: UInt64 = connection.subscriber.order?.heldAfter(in: self) ?? .max
+        subscriber.receivedThrough = subscriber.receipts.position(received: bytes, delivered: min(position, held))
     }
 
     /// Fixes the position of a connection whose client is gone, while the shard can't be told yet.
@@ -96,7 +101,8 @@ final class GuestSubscribers {
     }
 
     private func position(of subscriber: Subscriber, _ closed: ClientConnection) -> UInt64 {
-        let known: UInt64 = min(subscriber.completeThrough, subscriber.receivedThrough ?? settledPosition)
+        let known: UInt64 = min(
+            subscriber.completeThrough, subscriber.receivedThrough ?? min(settledPosition, uncertainAfter(closed)))
         if closed.output.isEmpty && !closed.flow.hasLostOutput { return known }
         let sent: UInt64? =
             closed.flow.hasLostOutput ? nil : subscriber.receipts.position(received: closed.output.passed, delivered: known)
@@ -105,6 +111,10 @@ final class GuestSubscribers {
 
     /// A client may have gone shortly before this node notices.
     private var settledPosition: UInt64 { marks.changes(.milliseconds(50), before: context.now.instant) }
+
+    private func uncertainAfter(_ connection: ClientConnection) -> UInt64 {
+        connection.subscriber.order?.uncertainAfter(in: self, at: context.now.instant) ?? .max
+    }
 
     // MARK: progress, for the case that this node crashes
 
@@ -121,8 +131,10 @@ final class GuestSubscribers {
             return min(progress, subscriber.completeThrough, hasUnsent ? subscriber.sentThrough ?? .max : .max)
         }
         if progress <= reportedThrough || subscribers.isEmpty { return nil }
-        reportedThrough = progress
-        return progress
+        // A hold may keep the position where it was. The report is still needed, because it ends holds.
+        let held: UInt64 = subscribers.values.reduce(.max) { min($0, clients[$1.connection].map(uncertainAfter) ?? .max) }
+        reportedThrough = max(reportedThrough, min(progress, held))
+        return reportedThrough
     }
 }
 

@@ -41,6 +41,7 @@ final class SubscriptionRequests: NodeComponent {
         let subscribes: Bool = command.kind == .shardSubscribe
         let names: [[UInt8]] = arguments.count > 1 ? (1..<arguments.count).map { arguments[$0].array } : channels.names
         connection.maySubscribe = true
+        connection.subscriber.noteChange(by: command)
         channels.change = ShardChannels.Change(
             subscribes: subscribes, unconfirmed: names[...],
             error: subscribes

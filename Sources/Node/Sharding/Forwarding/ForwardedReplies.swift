@@ -108,6 +108,10 @@ final class ForwardedReplies {
             let connection: ClientConnection? = clients.recipient(number)
             // After RESET, a connection has no subscriptions here although the shard may not know that yet.
             if let connection, connection.routing?.isSubscribed(in: session) != true { continue }
+            if let connection, let order = connection.subscriber.order {
+                subscribers.push(message, to: connection, in: order, from: session.subscribers)
+                continue
+            }
             if let connection { subscribers.pushUnmuted(message, to: connection) }
             session.subscribers.noteMessage(bytes: message.count, for: number, connection)
         }

@@ -144,7 +144,10 @@ final class Router {
             localWatches.handOver(connection)
         }
         if !request.isNew { shard.noteState(of: connection) }
-        if subscribes || command.changesSubscriptions { shard.noteSubscriber(connection) }
+        if subscribes || command.changesSubscriptions {
+            connection.subscriber.noteChange(by: command)
+            shard.noteSubscriber(connection)
+        }
         if request.needsSeed {
             seeds.propose(for: connection, ahead: connection.requests.count(before: request.stage), to: shard)
         }

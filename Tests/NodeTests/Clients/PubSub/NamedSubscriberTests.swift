@@ -39,7 +39,7 @@ import Testing
             6> \(subscribe)
             """)
         console.report(.clientClosed(ConnectionID(2)))
-        console.expect("3> => [message c 2]\n4> =>\n5> => [message c 2] [message c 1]\n6> =>")
+        console.expect("3> => [message c 2]\n4> =>\n5> => [message c 1] [message c 2]\n6> =>")
         console.report(.clientClosed(ConnectionID(5)))
         console.expect("6> => [message c 1] [message c 2]")
         console.report(.clientClosed(ConnectionID(6)))
