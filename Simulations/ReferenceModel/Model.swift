@@ -161,6 +161,9 @@ package struct Model: Sendable {
             watches.remove { [client = caller.client] in $0 == client }
             return .ok
         case "DEBUG": return .ok
+        case "ACL" where words[1] == "LOAD":
+            users.load(words[2], keepingIDs: clusterVersion >= 8)
+            return .ok
         case "ACL": return users.execute(words)
         case "KV.ONCE": return executeOnce(words, &caller)
         case "SCRIPT", "FUNCTION": return scripts.manage(words)

@@ -24,7 +24,7 @@ package struct Users: Sendable {
     package static func loggedForm(of words: Words) -> Words {
         if words.starts(with: ["ACL", "LOAD"]) {
             var users: Users = Users()
-            users.load(words[2])
+            users.load(words[2], keepingIDs: false)
             return ["ACL", "LOAD", users.file]
         }
         guard words.starts(with: ["ACL", "SETUSER"]) else { return words }
@@ -59,9 +59,15 @@ package struct Users: Sendable {
     /// The users as an ACL file.
     package var file: String { all.map { $0.line + "\n" }.joined() }
 
-    /// Replaces all users but `default` by new ones.
-    private mutating func load(_ file: String) {
-        all.removeAll { $0.id != 0 }
+    /// Replaces all users but `default`.
+    ///
+    /// - Parameter keepingIDs: whether a user that remains is the same one for its connections.
+    mutating func load(_ file: String, keepingIDs: Bool) {
+        let names: [String] = file.split(separator: "\n").filter { $0.hasPrefix("user ") }.map {
+            String($0.split(separator: " ")[1])
+        }
+        all.removeAll { $0.id != 0 && !(keepingIDs && names.contains($0.name)) }
+        all = all.map { $0.id == 0 ? $0 : User(id: $0.id, name: $0.name) }
         changeCount += 1
         for line in file.split(separator: "\n") where line.hasPrefix("user ") && !line.hasPrefix("user default ") {
             _ = execute(Users.loggedForm(of: ["ACL", "SETUSER"] + line.split(separator: " ").dropFirst().map(String.init)))
@@ -82,9 +88,6 @@ package struct Users: Sendable {
             all.removeAll { names.contains($0.name) }
             if all.count < before { changeCount += 1 }
             return .integer(before - all.count)
-        case "LOAD":
-            load(words[2])
-            return .ok
         case "USERS": return .texts(all.map(\.name))
         case "LIST": return .texts(all.map(\.line))
         case "GETUSER": return self[name: words[2]]?.description ?? .null

@@ -60,8 +60,12 @@ extension StateMachine {
     }
 
     /// `InternalCommand.firstUsers` and `InternalCommand.usersLoaded`: replaces all users with those in the argument.
+    ///
+    /// All shards must give a user the same id. So with several shards, users keep their ids only if a second argument says that
+    /// all shards can do that (`changeSetting`).
     func applyUsers(_ arguments: Arguments, areInitial: Bool, isAuthorized: Bool = false, _ reply: ReplyWriter) {
-        guard arguments.count == 2, let load = table.find("acl", "load") else {
+        let mayKeepIDs: Bool = !areInitial && clusterVersion >= .stableUserIDs
+        guard arguments.count == 2 || arguments.count == 3 && mayKeepIDs, let load = table.find("acl", "load") else {
             return reply.error("ERR users can be set when all nodes run a release that has them")
         }
         if areInitial && users.wereSet { return }
@@ -69,15 +73,19 @@ extension StateMachine {
         do {
             let loaded = try Users(text: arguments[1], path: "users", table: table, version: clusterVersion)
             if !areInitial { execution.audit("ACL LOAD") }
-            replaceUsers(with: loaded)
+            let isAlone: Bool = shard.map { $0.record.shard == .first && $0.record.slots.shardCount == 1 } ?? true
+            replaceUsers(with: loaded, keepingIDs: mayKeepIDs && (isAlone || arguments.count == 3))
             reply.ok()
         } catch {
             reply.error(text: "ERR \(error)")
         }
     }
 
-    func replaceUsers(with loaded: Users) {
-        for user in users.all where user.id != 0 { execution.removeUser(user.name) }
+    /// - Parameter keepingIDs: if false, all users but `default` count as deleted, which closes their connections.
+    func replaceUsers(with loaded: Users, keepingIDs: Bool) {
+        for user in users.all where user.id != 0 && (!keepingIDs || loaded[name: user.name] == nil) {
+            execution.removeUser(user.name)
+        }
         for user in loaded.all { execution.keep(execution.user(user.name, with: user.rules)) }
     }
 }

@@ -105,11 +105,11 @@ extension StateMachine {
         }
         if let single { return replace(single) }
         if shard != nil {
-            // The other shards get an ordinary ACL LOAD, which they understand at any cluster version.
+            // The other shards get the form of ACL LOAD that renews all ids, which they understand at any cluster version.
             innerArguments.replace(with: [[InternalCommand.usersLoaded.rawValue], arguments[2].array])
             execution.relaySetting(command: innerArguments)
         }
-        replaceUsers(with: loaded)
+        replaceUsers(with: loaded, keepingIDs: false)
     }
 
     /// The checks of the ACL SETUSER that `replace` sends, which must not fail in another shard.

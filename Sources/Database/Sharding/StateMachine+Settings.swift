@@ -36,11 +36,21 @@ extension StateMachine {
             reply.integer(0)
             return error.withView { reply.preformatted($0) }
         }
-        if isRelayed || !isLoadedScript(command) { execution.relaySetting(arguments) }
+        if !isRelayed && users == .usersLoaded && hasUncheckedShard(among: shard.record.slots.shardCount) {
+            innerArguments.take(arguments.views, from: 1, count: 2)
+            execution.relaySetting(command: innerArguments)
+        } else if isRelayed || !isLoadedScript(command) {
+            execution.relaySetting(arguments)
+        }
         reply.integer(Int64(shard.record.settingsVersion))
         if replacesUsers { return applyUsers(innerArguments, areInitial: users == .firstUsers, isAuthorized: true, reply) }
         execution.select(0)
         execution.call(command, innerArguments.views, reply: reply)
+    }
+
+    /// ACL LOAD's second argument is the number of shards whose versions the node has checked. One that was added since may be older.
+    private func hasUncheckedShard(among shardCount: Int) -> Bool {
+        clusterVersion >= .stableUserIDs && innerArguments.count == 3 && innerArguments[2].array != Array("\(shardCount)".utf8)
     }
 
     /// Call before a transaction executes the setting in `innerArguments`. Returns false after replying with an error.

@@ -187,4 +187,6 @@ extension ClusterVersion {
     @inlinable package static var savepoints: Self { eighth }
     /// A moving JSON document is not sent again when members change their position, or an array changes its length in several places.
     @inlinable package static var realignedSplices: Self { eighth }
+    /// ACL LOAD keeps the ids, and so the connections, of the users that remain.
+    @inlinable package static var stableUserIDs: Self { eighth }
 }

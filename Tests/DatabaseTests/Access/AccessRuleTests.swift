@@ -233,8 +233,17 @@ import Testing
         expectEqual(driver.takeDeliveries(), ["ACL LOAD by user \"default\" at 1:0", "accessChanged"])
         try driver.reload()
         expectEqual(names(), ["c", "default"])
+        for version in [ClusterVersion.seventh, .eighth] {
+            let other: LogDriver = LogDriver(version: version)
+            let ids: [UInt64?] = (0..<2).map { _ in
+                other.tell(.usersLoaded, words: [Array("user c".utf8)])
+                return other.machine.users[name: [0x63]]?.id
+            }
+            expectEqual(ids[0] == ids[1], version == .eighth)
+        }
         let refusal: String = "-ERR users can be set when all nodes run a release that has them"
         expectEqual(LogDriver(version: .second).tell(.usersLoaded, words: [[]]), refusal)
-        #expect(driver.tell(.usersLoaded, words: []) == refusal && driver.tell(.usersLoaded, words: [[], []]) == refusal)
+        #expect(driver.tell(.usersLoaded, words: []) == refusal && driver.tell(.usersLoaded, words: [[], [], []]) == refusal)
+        expectEqual(LogDriver(version: .seventh).tell(.usersLoaded, words: [[], []]), refusal)
     }
 }

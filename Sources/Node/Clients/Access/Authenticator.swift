@@ -199,8 +199,12 @@ final class Authenticator: NodeComponent {
         if connection.isMonitor, let monitor = replica.table.find(ByteView("monitor")), !user.mayRun(monitor) { return false }
         if connection.listener == .sentinel { return connection.sentinelSubscriptions.areAllowed(for: user) }
         if connection.routing?.channels?.areAllowed(for: user) == false { return false }
-        // This node doesn't know the channels and patterns in other shards, so any change of the rules ends them.
-        if connection.maySubscribeInOtherShards && connection.routing?.subscriberRules != user.line { return false }
+        if connection.maySubscribeInOtherShards, let routing = connection.routing, routing.subscriberRules != user.line {
+            // This node doesn't know the channels and patterns of a command in flight, so any change of the rules ends them.
+            guard connection.requests.answeredCount >= routing.subscribesThrough, routing.knownSubscriptionsAreAllowed(for: user)
+            else { return false }
+            routing.subscriberRules = user.line
+        }
         return !subscribers.isSubscribed(connection)
             || replica.machine.allows(user, subscriptionsOf: context.reference(to: connection))
     }

@@ -39,6 +39,7 @@ final class SubscriptionEvents {
             guard let count = event.bytes.withView(SubscriberCount.init) else { return }
             counts.take(count, by: number)
             if let connection, shard != context.id.shard {
+                connection.routing?.noteSubscription(to: count.name, exists: event.number == 1)
                 LeaderAnnouncer.noteSubscription(to: count.name, exists: event.number == 1, of: connection)
             }
         case .relayed:

@@ -98,7 +98,7 @@ struct AccessCommands: LocalCommandFamily {
                         + "no user was changed")
             }
             let words: [[UInt8]] = [[InternalCommand.usersLoaded.rawValue], users.text]
-            if let clusterWide { return clusterWide.changeSetting(words, for: connection) }
+            if let clusterWide { return clusterWide.loadUsers(words, for: connection) }
             own.write(.internalCommand, words: words, for: connection)
         } catch {
             replyError("ERR \(error); no user was changed")

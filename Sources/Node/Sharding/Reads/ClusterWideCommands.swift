@@ -82,6 +82,14 @@ final class ClusterWideCommands: NodeComponent {
     }
 
     /// Sends the item in `scratch` to shard 0.
+    /// ACL LOAD. Its users keep their ids, and so their connections, only if every shard has that rule.
+    func loadUsers(_ words: [[UInt8]], for connection: ClientConnection) {
+        guard replica.clusterVersion >= .stableUserIDs else { return changeSetting(words, for: connection) }
+        let older: [ShardSession] = shards.sessions.filter { $0.clusterVersion < .stableUserIDs }
+        if let error = older.lazy.compactMap(\.unknownVersionError).first { return clients.replyError(connection, error) }
+        changeSetting(words + (older.isEmpty ? [Array("\(links.slots.shardCount)".utf8)] : []), for: connection)
+    }
+
     private func write(
         _ kind: CommandBatch.ItemKind, _ command: Command, for connection: ClientConnection,
         then completion: @escaping ShardEndpoint.Completion

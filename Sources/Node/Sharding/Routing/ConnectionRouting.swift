@@ -14,6 +14,8 @@ final class ConnectionRouting {
     var channels: ShardChannels?
     /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
+    /// Its channels and patterns in shard 0, which reports them since cluster version 7.
+    private var topics: Set<SubscriberCount.Name> = []
     /// What `RequestQueue.answeredCount` will be once its last forwarded change of subscriptions is answered.
     var subscribesThrough: UInt64 = 0
     /// For each shard outside shard 0 in which it has published: its last message that shard 0 may not have yet.
@@ -46,6 +48,16 @@ final class ConnectionRouting {
         channels?.count(in: session.shard) ?? 0 > 0 || hosts.contains { $0.session === session && !$0.subscriptions.isEmpty }
     }
 
+    func noteSubscription(to name: SubscriberCount.Name, exists: Bool) {
+        if exists { topics.insert(name) } else { topics.remove(name) }
+    }
+
+    /// Whether its channels and patterns in other shards are all known, and the user may have them.
+    func knownSubscriptionsAreAllowed(for user: User) -> Bool {
+        topics.count == subscriptions.channels + subscriptions.patterns
+            && topics.allSatisfy { user.maySubscribe(to: $0.bytes, $0.kind) }
+    }
+
     func setSubscriptions(_ counts: SubscriptionCounts, in session: ShardSession) {
         guard let position = hosts.firstIndex(where: { $0.session === session }) else { return }
         (hosts[position].subscriptions.channels, hosts[position].subscriptions.patterns) = (counts.channels, counts.patterns)
@@ -60,6 +72,7 @@ final class ConnectionRouting {
             session.propose(.clientDisconnected, [connection.id.rawValue] + (position.flatMap { mayResume ? [$0] : nil } ?? []))
         }
         hosts.removeAll()
+        topics = []
         channels = nil
     }
 }

@@ -102,9 +102,11 @@ import Testing
         let (admin, subscriber) = (cluster.client(on: 0), cluster.client(on: 1))
         expectEqual(admin("ACL SETUSER u on nopass &* +@all"), "+OK")
         expectLines([subscriber("AUTH u x", command)], "+OK *3 … b :1")
-        expectEqual([admin("ACL SETUSER other"), subscriber()], ["+OK", ""])
+        for change in ["other", "u -get", "u resetchannels &b"] {
+            expectEqual([admin("ACL SETUSER \(change)"), subscriber()], ["+OK", ""])
+        }
         expectEqual([admin("ACL SETUSER u resetchannels"), subscriber()], ["+OK", "closed"])
-        expectEqual(cluster.machines.map { $0.lines.count { $0.hasPrefix("audit") } }, [3, 0])
+        expectEqual(cluster.machines.map { $0.lines.count { $0.hasPrefix("audit") } }, [5, 0])
     }
 
     @Test func aclLoadReplacesTheUsersOfAllShards() throws {
