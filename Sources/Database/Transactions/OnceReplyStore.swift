@@ -20,8 +20,8 @@ final class OnceReplyStore {
     private(set) var userWindows: UserOnceWindows = UserOnceWindows()
     let compactIDs: CompactIDStore = CompactIDStore()
 
-    /// The name of a `userOnceReply` system key. It depends on the user's name, because ACL LOAD gives every user a new
-    /// `User.id`.
+    /// The name of a `userOnceReply` system key. It depends on the user's name, because a reset of the users renews every
+    /// `User.id`, as ACL LOAD does before cluster version 8.
     private func userKey(_ once: OnceID, _ execution: Execution) -> [UInt8] {
         let tag = (execution.access.users[id: once.user]?.name ?? []).withView { Digest($0, seed: execution.seed).low }
         return withUnsafeBytes(of: tag.littleEndian) { Array($0) } + once.id

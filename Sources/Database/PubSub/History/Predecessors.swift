@@ -19,8 +19,10 @@ struct Predecessors {
     /// The numbers of the names that have a waiting subscriber, in ascending order.
     var names: [UInt64] { successors.isEmpty ? [] : Array(successors.keys).ordered() }
 
+    /// One cohort of each node is enough, because a connection ends all its subscriptions at once.
     mutating func add(_ cohort: NamedSubscriptions.Cohort, of client: ClientReference) {
         if let place = successors[cohort.name]?.firstIndex(where: { $0.client == client }) {
+            successors[cohort.name]?[place].cohorts.removeAll { $0.owner == cohort.owner }
             successors[cohort.name]?[place].cohorts.append(cohort)
         } else {
             successors[cohort.name, default: []].append(Successor(client: client, cohorts: [cohort]))

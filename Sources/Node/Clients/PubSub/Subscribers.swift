@@ -238,7 +238,7 @@ final class Subscribers: NodeComponent {
         if let refused = order.refused {
             if !refused.isEmpty, let key = MessageOrder.key(of: message), refused.contains(key) { return }
         } else if let hold = order.hold(for: source) {
-            if hold.append(message) {
+            if !context.account.isTight && hold.append(message) {
                 if let source { source.noteHeldMessage() } else { pushedThrough = replica.changes }
                 return
             }
