@@ -68,9 +68,9 @@ extension Execution {
     }
 
     /// Adds the user to a KV.ONCE command digest, so that no user gets another user's reply.
-    func appendUser(to digest: inout Digest) {
-        if item.user == 0 { return }
-        (access.users[id: item.user]?.name ?? []).withView { digest.append(Digest($0, seed: seed)) }
+    func append(user: UInt64, to digest: inout Digest) {
+        if user == 0 { return }
+        (access.users[id: user]?.name ?? []).withView { digest.append(Digest($0, seed: seed)) }
     }
 
     // MARK: changes

@@ -88,6 +88,13 @@ package enum ErrorText {
                 + "Check that all shards are available, and repeat a KV.ONCE with the same id")
     }
 
+    package static func idNotLookedUp(in shard: ShardID) -> String {
+        text(
+            .clusterDown,
+            "shard \(shard) can't tell now whether an earlier attempt with this id was executed; this one was not. "
+                + "Repeat it with the same id")
+    }
+
     package static func readTooLargeToWait(limit: Int) -> String {
         text(
             .clusterDown,

@@ -38,6 +38,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case onceIDPage = 18
     /// The age of the newest KV.ONCE id or reply that was given up early (`OnceRetention`).
     case onceLoss = 19
+    /// The memory that KV.ONCE ids from other shards may take beyond the share (`OnceLoan`). Since cluster version 8.
+    case onceLoan = 57
     /// What the backup schedule has reported. Since cluster version 6.
     case backup = 55
     /// The state of a live import. Since cluster version 5.

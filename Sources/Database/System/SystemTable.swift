@@ -67,6 +67,7 @@ enum SystemTables {
         UserOnceSystemTable.self,
         CompactIDSystemTable.self,
         OnceLossSystemTable.self,
+        OnceLoanSystemTable.self,
         ScriptSystemTable.self,
         SentinelNameSystemTable.self,
         UserSystemTable.self,

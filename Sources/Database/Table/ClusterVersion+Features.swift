@@ -189,4 +189,8 @@ extension ClusterVersion {
     @inlinable package static var realignedSplices: Self { eighth }
     /// ACL LOAD keeps the ids, and so the connections, of the users that remain.
     @inlinable package static var stableUserIDs: Self { eighth }
+    /// KV.ONCE ids from other shards displace no id or reply that is inside the window (`OnceLoan`).
+    @inlinable package static var onceLoans: Self { eighth }
+    /// A change of the rules copies only the KV.ONCE ids of the slots that keys can leave.
+    @inlinable package static var narrowOnceCopies: Self { eighth }
 }

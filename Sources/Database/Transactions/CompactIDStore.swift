@@ -39,11 +39,16 @@ final class CompactIDStore {
 
     /// A smaller page joins the next one, and a larger one is split.
     private static let pageSizes: ClosedRange<Int> = 24...64
+    /// An id with its part of the smallest page.
+    private static let idBytesMax: Int =
+        CompactID.byteCount + (1 + Name.byteCount + SystemMemory.overheadBytes) / pageSizes.lowerBound + 1
 
     private var pages: OrderedSet<Name> = OrderedSet()
     private var ages: OrderedSet<Age> = OrderedSet()
     /// An expired id counts until its page changes or expires.
     private(set) var counts: UserTally = UserTally()
+    private(set) var oldestHolders: OldestHolders = OldestHolders()
+    private(set) var census: OnceCensus = OnceCensus()
 
     var isEmpty: Bool { pages.isEmpty }
 
@@ -131,10 +136,25 @@ final class CompactIDStore {
     private func reindex(_ page: Name, from old: [CompactID], to new: [CompactID]) {
         if new.isEmpty { pages.remove(page) } else if old.isEmpty { pages.insert(page) }
         counts.add(new.count - old.count, to: page.user)
+        recount(from: old, to: new)
         let (before, after): (Age, Age) = (Age(page, old), Age(page, new))
         if before == after { return }
         ages.remove(before)
         if !new.isEmpty { ages.insert(after) }
+        let first: Age? = ages.first(skipping: { $0.page.user < page.user })
+        oldestHolders.set(first?.page.user == page.user ? first?.expiryTime : nil, of: page.user)
+    }
+
+    /// Most changes of a page concern one id.
+    private func recount(from old: [CompactID], to new: [CompactID]) {
+        let common: Int = min(old.count, new.count)
+        var (head, tail): (Int, Int) = (0, 0)
+        while head < common && old[head] == new[head] { head += 1 }
+        while head + tail < common && old[old.count - 1 - tail] == new[new.count - 1 - tail] { tail += 1 }
+        for id in old[head..<old.count - tail] {
+            census.add(-CompactIDStore.idBytesMax, slot: id.slot, expiryTime: id.expiryTime)
+        }
+        for id in new[head..<new.count - tail] { census.add(CompactIDStore.idBytesMax, slot: id.slot, expiryTime: id.expiryTime) }
     }
 
     func loaded(_ page: StoredKey) { reindex(Name(page.key.dropFirst(1)), from: [], to: CompactID.decode(page.bytes)) }

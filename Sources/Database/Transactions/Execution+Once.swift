@@ -77,18 +77,29 @@ extension Execution {
 
     /// The id of a command in the selected database.
     func onceID(_ id: ByteView, of command: Command, _ arguments: Arguments) -> OnceID {
+        let digest: Digest = digest(of: command, arguments, database: database, user: item.user)
+        return OnceID(id: id.array, digest: digest, user: item.user, slot: firstSlot(of: arguments, isMulti: false))
+    }
+
+    func digest(of command: Command, _ arguments: Arguments, database: Int, user: UInt64) -> Digest {
         var digest: Digest = Array(command.fullName.utf8).withView { Digest($0, seed: seed) }
         digest.append(UInt64(database))
-        appendUser(to: &digest)
+        append(user: user, to: &digest)
         for index in command.words..<arguments.count { digest.append(Digest(arguments[index], seed: seed)) }
-        return OnceID(id: id.array, digest: digest, user: item.user, slot: firstSlot(of: arguments, isMulti: false))
+        return digest
+    }
+
+    /// The digest of a transaction before its first argument. `OnceQuery.Block` continues it as the next function does.
+    func transactionDigest(database: Int, user: UInt64) -> Digest {
+        var digest: Digest = Digest()
+        digest.append(UInt64(database))
+        append(user: user, to: &digest)
+        return digest
     }
 
     /// The id of a `TransactionItem`.
     func onceID(_ id: ByteView, ofTransaction arguments: Arguments) -> OnceID {
-        var digest: Digest = Digest()
-        digest.append(UInt64(item.database))
-        appendUser(to: &digest)
+        var digest: Digest = transactionDigest(database: item.database, user: item.user)
         for index in 0..<arguments.count - 1 { digest.append(Digest(arguments[index], seed: seed)) }
         // Exclude the flags, because a retry need not watch anything.
         digest.append(Digest(arguments[arguments.count - 1].dropFirst(1), seed: seed))

@@ -20,6 +20,8 @@ final class OnceReplyStore {
     private(set) var userWindows: UserOnceWindows = UserOnceWindows()
     let compactIDs: CompactIDStore = CompactIDStore()
 
+    var censuses: [OnceCensus] { [userWindows.census, compactIDs.census] }
+
     /// The name of a `userOnceReply` system key. It depends on the user's name, because a reset of the users renews every
     /// `User.id`, as ACL LOAD does before cluster version 8.
     private func userKey(_ once: OnceID, _ execution: Execution) -> [UInt8] {
@@ -107,6 +109,8 @@ final class OnceReplyStore {
             return removeOldest(execution)
         }
         userWindows.add(entry, in: execution.system)
+        // `ArrivingIDs` makes room after the whole message.
+        if isAdopted && execution.clusterVersion >= .onceLoans { return }
         if keepsWindow { return OnceRetention(execution).makeRoom(afterStoring: key.count + value.count) }
         while let user = userWindows.user(over: limits, after: key.integer(at: 0, as: UInt64.self)) {
             let oldest: StoredKey = userWindows.oldest(of: user, in: execution.system)

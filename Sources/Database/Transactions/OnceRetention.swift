@@ -34,7 +34,14 @@ package struct OnceRetention {
     package func setFallbackShare(bytes: Int) { store.limits.fallbackShareBytes = bytes }
 
     /// The replies from before cluster version 4 don't count, because they can only expire.
-    private var excessBytes: Int { execution.storedBytes(of: .onceReplies) - store.sharedWindow.storedBytes - shareBytes }
+    var excessBytes: Int {
+        let excess: Int = execution.storedBytes(of: .onceReplies) - store.sharedWindow.storedBytes - shareBytes
+        if excess <= 0 || !execution.isSharded { return excess }
+        return excess - OnceLoan.bytes(execution, expiringAfter: windowStart(at: execution.now))
+    }
+
+    /// Whether the shard may have ids from other shards. All that is older than the window then goes first.
+    private var hasArrivals: Bool { execution.isSharded && execution.systemEntry(.onceLoan, .empty) != nil }
     private var hasTooManyReplies: Bool { parameters.repliesMax > 0 && replyCount > parameters.repliesMax }
 
     // MARK: making room
@@ -43,7 +50,21 @@ package struct OnceRetention {
     var isOverLimit: Bool { isActive && (hasTooManyReplies || isNodeSizeKnown && excessBytes > 0) }
 
     /// A step that drops a reply frees at least `SystemMemory.overheadBytes`, so this keeps up with any load.
-    func makeRoom(afterStoring bytes: Int) { makeRoom(steps: 4 + bytes / SystemMemory.overheadBytes) }
+    /// With arrivals, all steps may forget ids.
+    func makeRoom(afterStoring bytes: Int) {
+        makeRoom(steps: hasArrivals ? 16 + bytes / CompactID.byteCount : 4 + bytes / SystemMemory.overheadBytes)
+    }
+
+    /// Frees only what is older than the window, unless `once-max-replies` is exceeded.
+    func makeRoom(afterAdopting bytes: Int) {
+        for _ in 0..<bytes / CompactID.byteCount {
+            if hasTooManyReplies, let user = store.userWindows.replies.largest {
+                dropOldestReply(of: user)
+            } else if excessBytes <= 0 || !freeOutsideWindow() {
+                return
+            }
+        }
+    }
 
     func makeRoom(steps: Int) {
         for _ in 0..<steps {
@@ -62,11 +83,26 @@ package struct OnceRetention {
         if let replier, hasSpareReply(replier) { return dropOldestReply(of: replier) }
         // An id frees too little to make up for a series of large replies.
         if excessBytes <= shareBytes / 8, let user = userWithSpareID { return forgetOldestID(of: user) }
+        if hasArrivals && freeOutsideWindow() { return }
         // Most retries come within seconds, and a pop is lost without its reply. So the newest replies always have some room.
         if let replier, store.userWindows.storedBytes > shareBytes / 8 || store.compactIDs.isEmpty {
             return dropOldestReply(of: replier)
         }
         if let user = store.compactIDs.counts.largest { forgetOldestID(of: user) }
+    }
+
+    /// Returns false if all replies and ids are inside the window.
+    private func freeOutsideWindow() -> Bool {
+        if let user = store.userWindows.oldestHolders.user,
+            isOlderThanWindow(store.userWindows.oldest(of: user, in: execution.system).expiryField)
+        {
+            dropOldestReply(of: user)
+        } else if let user = store.compactIDs.oldestHolders.user, isOlderThanWindow(store.compactIDs.firstExpiryTime(of: user)) {
+            forgetOldestID(of: user)
+        } else {
+            return false
+        }
+        return true
     }
 
     /// A reply or id is *spare* if it is older than the window, and beyond its user's `OnceLimits`.
@@ -81,7 +117,15 @@ package struct OnceRetention {
         }
     }
 
-    private func isOlderThanWindow(_ expiryTime: Int64) -> Bool {
+    /// The expiry time of an id that is stored now.
+    var newExpiryTime: Int64 { execution.nowMilliseconds + Int64(store.limits.seconds) * 1000 }
+
+    /// The ids inside the window expire after this time.
+    func windowStart(at now: WallTime) -> Int64 {
+        now.milliseconds + Int64(store.limits.seconds - parameters.windowSeconds) * 1000
+    }
+
+    func isOlderThanWindow(_ expiryTime: Int64) -> Bool {
         ageSeconds(expiryTime, at: execution.nowMilliseconds) >= parameters.windowSeconds
     }
 

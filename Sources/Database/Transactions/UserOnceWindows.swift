@@ -35,6 +35,8 @@ struct UserOnceWindows {
     private(set) var replies: UserTally = UserTally()
     /// The sizes of the ids and values.
     private(set) var bytes: UserTally = UserTally()
+    private(set) var oldestHolders: OldestHolders = OldestHolders()
+    private(set) var census: OnceCensus = OnceCensus()
 
     /// What the replies count in their share of the memory.
     var storedBytes: Int { bytes.total + replies.total * (1 + UserOnceWindows.tagBytes + SystemMemory.overheadBytes) }
@@ -43,8 +45,9 @@ struct UserOnceWindows {
     @discardableResult
     mutating func add(_ entry: StoredKey, in system: Keyspace) -> Bool {
         let place: Place = Place(entry, in: system)
+        let isNew: Bool = places.insert(place)
         count(entry, 1, for: place.user)
-        return places.insert(place)
+        return isNew
     }
 
     mutating func remove(_ entry: StoredKey, in system: Keyspace) {
@@ -57,6 +60,10 @@ struct UserOnceWindows {
     private mutating func count(_ entry: StoredKey, _ sign: Int, for user: UInt64) {
         replies.add(sign, to: user)
         bytes.add(sign * (entry.key.count - 1 - UserOnceWindows.tagBytes + entry.bytes.count), to: user)
+        census.add(
+            sign * (entry.key.count + entry.bytes.count + SystemMemory.overheadBytes), slot: OnceReplyStore.slot(in: entry.bytes),
+            expiryTime: entry.expiryTime ?? 0)
+        oldestHolders.set(places.first(skipping: { $0.user < user }).flatMap { $0.user == user ? $0.time : nil }, of: user)
     }
 
     /// The oldest reply of a user that has one.

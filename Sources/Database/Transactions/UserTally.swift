@@ -15,6 +15,8 @@ struct UserTally {
 
     subscript(user: UInt64) -> Int { amounts[user] ?? 0 }
 
+    var userCount: Int { ranking.count }
+
     /// The user that holds the most.
     var largest: UInt64? { ranking.last?.user }
 
@@ -31,5 +33,21 @@ struct UserTally {
         if after > 0 { ranking.insert(Holder(amount: after, user: user)) }
         amounts[user] = after > 0 ? after : nil
         total += change
+    }
+}
+
+/// Finds the user that has the oldest of all replies, or of all compact ids.
+struct OldestHolders {
+    private static let timeEnd: Int64 = 1 << 48
+
+    /// An earlier time is a larger amount.
+    private var tally: UserTally = UserTally()
+
+    var user: UInt64? { tally.largest }
+
+    /// - Parameter time: the expiry time of the user's oldest; nil if it has none.
+    mutating func set(_ time: Int64?, of user: UInt64) {
+        let amount: Int = time.map { Int(OldestHolders.timeEnd - min(max(0, $0), OldestHolders.timeEnd - 1)) } ?? 0
+        if amount != tally[user] { tally.add(amount - tally[user], to: user) }
     }
 }

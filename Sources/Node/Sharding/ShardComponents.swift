@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// Creates and owns the components for sharding (docs/internals/sharding.md). Apart from `Router` and `Resender`, they do nothing until the cluster is sharded.
+/// Creates and owns the components for sharding (docs/internals/sharding.md). Apart from `Router`, `Resender` and `OnceLookups`, they do nothing until the cluster is sharded.
 final class ShardComponents {
     private let topology: Topology
     let links: ShardLinks
@@ -18,6 +18,7 @@ final class ShardComponents {
     let channels: SubscriptionRequests
     let sources: ScriptSources
     let watches: ShardWatches
+    let lookups: OnceLookups
     let guestInterests: GuestInterests
     private let scriptCalls: ScriptCallReporter
     private let subscriberCounts: SubscriberCountSender
@@ -54,6 +55,7 @@ final class ShardComponents {
         channels = SubscriptionRequests(context, replication, clients)
         sources = ScriptSources(context, replication.replica, clients.own)
         watches = ShardWatches(context, clients, rounds)
+        lookups = OnceLookups(context, replication.replica, clients, watches)
         guestInterests = GuestInterests(context, replication.replica, replication.shardLinks, clients.tracker, clients.monitors)
         scriptCalls = ScriptCallReporter(context, replication.replica, clients.monitors, guestInterests)
         subscriberCounts = clients.channelEvents.counts
@@ -67,13 +69,14 @@ final class ShardComponents {
         let crossShard: CrossShardCommands = CrossShardCommands(
             context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits,
             homes: HomeChooser(replication.replica, rounds, marginBytes: context.options.limits.homeMarginBytes), sender: sender,
-            groups: groups)
+            groups: groups, lookups: lookups)
         killSender = ScriptKillSender(context, clients.table, replication.shardLinks, clients.responder)
         killReceiver = ScriptKillReceiver(context, replication.replica, replication.scripts, replication.shardLinks)
         let destinations: Destinations = Destinations(context, replication.replica, clients.table, replication.shardLinks)
         router = Router(
             context, replication, clients, destinations: destinations, crossShard: crossShard, clusterWide: clusterWide,
-            channels: channels, kills: killSender, waits: waits, watches: watches, sources: sources, interests: remoteInterests)
+            channels: channels, kills: killSender, waits: waits, watches: watches, sources: sources, interests: remoteInterests,
+            lookups: lookups)
         runs = PipelineRuns(
             context, replication, clients, destinations: destinations, rounds: readRounds, crossShard: crossShard,
             sources: sources)

@@ -165,6 +165,10 @@ import Testing
         vary(
             Key(kind: .onceLoss, name: empty.bigEndian(0), value: empty, expires: true), names: [empty.bigEndian(1)],
             badNames: [empty, empty.bigEndian(2)], badValues: [empty.byte(0)])
+        func parts(_ count: Int) -> Wire { (0..<count).reduce(empty) { wire, _ in wire.u64(5, 6) } }
+        vary(
+            Key(kind: .onceLoan, name: empty, value: empty.u64(5, 6), expires: true), names: [], badNames: [empty.byte(0)],
+            values: [empty, parts(16)], badValues: [empty.u64(5), empty.u64(5, .max), parts(17)])
     }
 
     @Test func scripts() {

@@ -120,8 +120,8 @@ import Testing
         var absent: [SystemKeyKind] = shard == nil ? [.shard, .outbox] : [.onceReply]
         // Only a backup schedule writes it. `BackupRecordTests` corrupts it.
         absent.append(.backup)
-        // These need cluster version 7. `SystemKeyFormatTests` corrupts them.
-        absent += [.onceIDPage, .onceLoss]
+        // These need cluster version 7 or 8. `SystemKeyFormatTests` corrupts them.
+        absent += [.onceIDPage, .onceLoss, .onceLoan]
         // These exist only while several shards work together. The tests of transactions and moves corrupt them.
         absent += [
             .parkedCommand, .share, .transaction, .skippedKey, .slotMove, .changedKey, .bouncedClient, .largeKey, .arrivingKey,

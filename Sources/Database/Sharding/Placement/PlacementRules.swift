@@ -152,6 +152,25 @@ package struct PlacementRules: Equatable {
         return SlotSet(changed.compactMap { $0.tag?.withView(KeySlot.of(tag:)) }.map { $0..<$0 + 1 })
     }
 
+    /// The slots in which such a key can be under the earlier rules. Either its earlier rule is gone, or its rule is new.
+    func slots(leftFrom earlier: PlacementRules) -> SlotSet {
+        let (before, after): ([PlacementRule], [PlacementRule]) = (earlier.all, all)
+        if (before + after).contains(where: \.matchesWholeKey) { return .all }
+        let gone: [PlacementRule] = before.filter { !after.contains($0) }
+        let new: [PlacementRule] = after.filter { rule in !before.contains { $0.pattern == rule.pattern } }
+        if (gone.filter { $0.tag == nil } + new).contains(where: \.isPrefix) { return .all }
+        let slots: [Int] =
+            gone.map { ($0.tag ?? $0.name).withView(KeySlot.of(tag:)) } + new.map { $0.name.withView { earlier.slot(of: $0) } }
+        return SlotSet(slots.map { $0..<$0 + 1 })
+    }
+
+    /// These rules after a change.
+    package func setting(_ added: [PlacementRule], removing removed: [[UInt8]], movesKeys: Bool) -> PlacementRules {
+        let dropped: [[UInt8]] = removed + added.map(\.pattern)
+        return PlacementRules(
+            all.filter { !dropped.contains($0.pattern) } + added.map { movesKeys ? $0.onHashTag : $0.onWholeKey })
+    }
+
     /// A command of `kvctl` that would give the keys one tag, for the text of an error. It names at most eight patterns.
     package func command(joining keys: [ByteView], at version: ClusterVersion = .newest) -> String {
         let pinned: [UInt8]? = keys.lazy.compactMap { self.pinnedTag(of: $0)?.array }.first

@@ -27,10 +27,9 @@ struct RuleChanger {
         if let unknown = removed.first(where: { pattern in !old.contains { $0.pattern == pattern } }) {
             return "there is no rule for \(PlacementRule.shellWord(unknown))"
         }
-        let dropped: [[UInt8]] = removed + new.all.map(\.pattern)
         let added: [PlacementRule] = new.all.map { movesKeys ? $0.onHashTag : $0.onWholeKey }
         if let problem = added.compactMap(\.problem).first { return problem }
-        let proposed: PlacementRules = PlacementRules(old.filter { !dropped.contains($0.pattern) } + added)
+        let proposed: PlacementRules = execution.rules.setting(new.all, removing: removed, movesKeys: movesKeys)
         if proposed.all.count > PlacementRules.countMax {
             return "a cluster has at most \(PlacementRules.countMax) placement rules"
         }

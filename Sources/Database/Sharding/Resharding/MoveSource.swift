@@ -129,10 +129,10 @@ final class MoveSource {
 
     private func copy(into chunk: MoveChunk, _ execution: Execution) {
         var cursor: KeyCursor = store.move.cursor
-        let leaving: KeySelection = store.leaving
+        let (leaving, onceSlots): (KeySelection, SlotSet) = (store.leaving, store.onceSlots(execution))
         cursor.advance(in: execution) { entry, database in
             let isUserKey: Bool = database < Execution.databases
-            if isUserKey ? leaving.contains(entry.key) : OnceReplyStore.travels(entry, with: leaving.slots, execution) {
+            if isUserKey ? leaving.contains(entry.key) : OnceReplyStore.travels(entry, with: onceSlots, execution) {
                 execution.keyspaces[database].outgoing?.count += 1
                 chunk.add(entry.key, entry, in: database)
             }
@@ -141,7 +141,7 @@ final class MoveSource {
         // `MovingIDs` takes this field over from `catchUpEarly`.
         if cursor == .end && isWalking { store.move.lastChangedKey = [] }
         store.move.cursor = cursor
-        if cursor == .end { MovingIDs(execution: execution).copy(&store.move, into: chunk) }
+        if cursor == .end { MovingIDs(execution: execution).copy(&store.move, slots: onceSlots, into: chunk) }
     }
 
     private func catchUp(into chunk: MoveChunk, _ execution: Execution) {

@@ -11,6 +11,13 @@ final class MoveStore {
     /// The keys that a source sends, and those that a target takes. They differ only in a `RuleMove`.
     private(set) var leaving: KeySelection = KeySelection()
     private(set) var arriving: KeySelection = KeySelection()
+    /// In a `RuleMove`: the slots that keys can leave.
+    private var leftSlots: SlotSet = SlotSet()
+
+    /// The slots whose KV.ONCE ids a source sends.
+    func onceSlots(_ execution: Execution) -> SlotSet {
+        move.isForRules && execution.clusterVersion >= .narrowOnceCopies ? leftSlots : leaving.slots
+    }
 
     /// The shards that get the keys.
     var peers: [ShardID] { move.isForRules ? targets : [move.peer] }
@@ -42,6 +49,8 @@ final class MoveStore {
             let (own, other): (SlotSet, PlacementRules) = (record.slots.slots(of: record.shard), execution.ruleChange.proposed)
             leaving = KeySelection(slots: own, rules: execution.rules, unless: other)
             arriving = KeySelection(slots: own, rules: other, unless: execution.rules)
+            let left: SlotSet = other.slots(leftFrom: execution.rules)
+            leftSlots = SlotSet(own.ranges.flatMap { range in left.ranges.map { $0.clamped(to: range) } })
         } else {
             leaving = KeySelection(slots: move.slots, rules: execution.rules)
             arriving = leaving

@@ -63,6 +63,7 @@ final class MoveTarget {
         let arriving: KeySelection = store.arriving
         if execution.budget.isExhausted { return fail(outOfMemory: execution.budget.refusal, execution) }
         var count: UInt64 = 0
+        var ids: ArrivingIDs = ArrivingIDs(execution)
         let last: Int = execution.clusterVersion >= .onceWindow ? MovingIDs.database : Execution.databases
         let isValid: Bool = ShippedValues.forEachRecord(
             in: payload, seed: execution.seed, version: execution.clusterVersion, databases: last + 1
@@ -70,11 +71,11 @@ final class MoveTarget {
             record in
             if record.database == MovingIDs.database {
                 execution.charge(bytes: record.byteCount)
-                return MovingIDs(execution: execution).adopt(record)
+                return ids.adoptIDs(record)
             }
             count += 1
             if record.database == Execution.databases {
-                execution.indexes.onceReplies.adopt(record.key, record.value?.owned, execution)
+                ids.adoptReply(record)
             } else if arriving.contains(record.key) {
                 execution.replaceHidden(record.key, in: record.database, with: record.value)
                 large.setExpiry(nil, of: record.key, in: record.database, execution)
@@ -82,6 +83,7 @@ final class MoveTarget {
             // Not the allocated bytes, which differ between replicas.
             execution.charge(bytes: record.byteCount + MemoryBudget.overheadBytes)
         }
+        if let reason = ids.finish() { return fail(reason, execution) }
         if !isValid { return fail("shard \(execution.shardState.record.shard) can't read the keys", execution) }
         noteReceived(keys: count, bytes: payload.count, execution)
     }

@@ -20,8 +20,7 @@ struct MovingIDs {
     }
 
     /// Continues the walk until the step is over.
-    func copy(_ move: inout SlotMove, into chunk: MoveChunk) {
-        let slots: SlotSet = execution.shardState.moves.store.leaving.slots
+    func copy(_ move: inout SlotMove, slots: SlotSet, into chunk: MoveChunk) {
         while !chunk.isFull, let page = nextPage(of: move) {
             let ids: [CompactID] = store.ids(in: page, execution).filter {
                 OnceReplyStore.travels(slot: $0.slot, expiryTime: $0.expiryTime, with: slots, execution)
@@ -47,16 +46,5 @@ struct MovingIDs {
         withUnsafeBytes(of: user.littleEndian) { StoredArguments.append(ByteView($0), to: chunk.values) }
         chunk.values.append(byte: StateFormat.entryItem | StateForm.plain << 4 | ValueType.string.rawValue)
         ids.withUnsafeBytes { StoredArguments.append(ByteView($0), to: chunk.values) }
-    }
-
-    /// In the target.
-    func adopt(_ record: ShippedValues.Decoded<ByteView>) {
-        guard record.key.count == UserOnceWindows.tagBytes, case .borrowedString(let bytes, _) = record.value?.content else {
-            return
-        }
-        for id in CompactID.decode(bytes) {
-            store.insert(id, of: record.key.integer(at: 0, as: UInt64.self), execution)
-            OnceRetention(execution).makeRoom(afterStoring: CompactID.byteCount)
-        }
     }
 }

@@ -84,6 +84,8 @@ package struct SlotMove: Equatable, Sendable {
     package var isOutgoing: Bool { phase == .copying || phase == .catchingUp || isFrozen }
     /// Whether the source waits until shard 0 has acknowledged its messages.
     package var awaitsRelay: Bool { phase == .frozen && relayedEnd > 0 }
+    /// Whether the source has not looked at a key yet.
+    package var isAtStart: Bool { phase == .copying && cursor == KeyCursor() }
     var isFrozen: Bool { phase == .frozen || phase == .sealed }
     /// Whether the target must keep the keys, although it doesn't own them yet.
     package var isPromised: Bool { phase == .ready || phase == .taking }

@@ -73,7 +73,7 @@ package final class SlotMoves {
 
     /// Call after storing the reply of a KV.ONCE.
     func noteStoredReply(_ entry: StoredKey, _ execution: Execution) {
-        if store.move.isOutgoing && !peers.isEmpty && OnceReplyStore.travels(entry, with: store.leaving.slots, execution) {
+        if store.move.isOutgoing && !peers.isEmpty && OnceReplyStore.travels(entry, with: store.onceSlots(execution), execution) {
             source.noteChange(entry.key, in: Execution.databases, execution)
         }
     }

@@ -171,6 +171,7 @@ final class GuestReads: NodeComponent {
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
         if options.contains(.poll) { return executePoll(item, at: wall, limit: limit, machine) }
         if case .transaction = item.kind { return executeBlock(item, at: wall, limit: limit, machine) }
+        if options.contains(.onceQuery) { return machine.answerOnceQuery(arguments, user: item.user, reply: writer) }
         if options.contains(.probe) { return KeyProbe.answer(arguments, database: item.database, at: wall, replica, to: replies) }
         if options.contains(.list) { return executeList(item, at: wall, limit: limit, machine) }
         guard let command = readCommand(in: arguments) else {

@@ -34,8 +34,22 @@ struct PlacementCommands: LocalCommandFamily {
         }
         if let error = node.replica.isRefusingCommands ? node.replica.refusal : obstacleInOtherShards { return replyError(error) }
         let shardCount: Int? = allShardsMoveKeys ? machine.shard?.record.slots.shardCount ?? 1 : nil
+        if shardCount != nil,
+            let reason = onceRefusal(of: machine.execution.rules.setting(rules, removing: removed, movesKeys: true))
+        {
+            return replyError("ERR \(reason)")
+        }
         let request: ShardRequest = .place(PlacementRules(rules), removing: removed, movingAmong: shardCount)
         own.write(.internalCommand, words: request.words, for: connection)
+    }
+
+    private func onceRefusal(of proposed: PlacementRules) -> String? {
+        let shards: [OnceLoad.Shard] = (machine.shard?.record.slots.shards ?? []).compactMap { shard in
+            shard == node.ownShard
+                ? OnceLoad.Shard(shard, version: machine.clusterVersion, load: OnceLoad(machine, at: context.now.wall))
+                : node.shardLinks?.shards[shard.rawValue].leader?.status?.onceShard(shard)
+        }
+        return OnceLoad.refusal(ofRules: proposed, among: shards, machine)
     }
 
     private var allShardsMoveKeys: Bool {

@@ -121,7 +121,13 @@ struct ReshardingCommands: LocalCommandFamily {
         if !SlotMove.pauseLimits.contains(pauseLimit) {
             return replyError("ERR MAXPAUSE is a number of milliseconds from 1 to \(SlotMove.pauseLimits.upperBound)")
         }
-        propose(.move(slots, to: ShardID(Int(target)), rate: rate, pauseLimit: pauseLimit))
+        let shard: ShardID = ShardID(Int(target))
+        if let known = node.shardLinks?.shards.dropFirst(shard.rawValue).first?.leader?.status?.onceShard(shard),
+            let reason = OnceLoad.refusal(ofMoving: slots, from: machine, to: known, at: context.now.wall)
+        {
+            return replyError("ERR \(reason)")
+        }
+        propose(.move(slots, to: shard, rate: rate, pauseLimit: pauseLimit))
     }
 
     /// The state that this node has applied, which may lag.

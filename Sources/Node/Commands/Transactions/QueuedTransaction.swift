@@ -13,6 +13,8 @@ final class QueuedTransaction {
     private(set) var commands = 0
     /// A command was rejected, so EXEC executes nothing.
     private(set) var isFailed = false
+    /// Set if it has failed for a reason that an earlier attempt with a KV.ONCE id may not have met.
+    var summary: OnceQuery.Block?
     /// One of the commands is a write, or is treated as one by CLIENT PAUSE.
     private(set) var hasWrites = false
     /// All commands are plain reads. A script may turn out to write, or outlast a turn; PUBSUB must follow earlier subscriptions.
@@ -77,9 +79,23 @@ final class QueuedTransaction {
     /// Notes that a command replies with stored data.
     func expect(bytes: Int) { expectedBytes = (expectedBytes ?? 0) + bytes }
 
+    /// Describes the commands that are queued so far.
+    func summarize(_ item: CommandBatch.Item, _ execution: Execution) -> OnceQuery.Block {
+        var (reader, ranges): (ByteReader, [Range<Int>]) = (ByteReader(counts.view), [])
+        while let count = reader.variable() {
+            let start: Int = ranges.last?.upperBound ?? 0
+            ranges.append(start..<start + Int(count))
+        }
+        commandArguments.rebase(bytes.view)
+        var block: OnceQuery.Block = OnceQuery.Block(item, execution)
+        block.add(ranges, of: commandArguments, execution)
+        return block
+    }
+
     /// Discards the commands and makes EXEC fail.
     func fail() {
         isFailed = true
+        summary = nil
         byteCount = 0
         charge.bytes = 0
         bytes.removeAll(keeping: 256)

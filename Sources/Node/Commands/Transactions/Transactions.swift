@@ -18,6 +18,7 @@ final class Transactions: NodeComponent {
     private let watches: ShardWatches
     private let localWatches: LocalWatches
     private let router: Router
+    private let lookups: OnceLookups
     private let upgrader: ClusterUpgrader
     /// Bytes of all queued commands.
     private(set) var queuedBytes: Int = 0
@@ -36,6 +37,7 @@ final class Transactions: NodeComponent {
         watches = sharding.watches
         localWatches = clients.localWatches
         router = sharding.router
+        lookups = sharding.lookups
         upgrader = replication.upgrader
     }
 
@@ -151,9 +153,12 @@ final class Transactions: NodeComponent {
             recorder.noteRejected(command)
             return refuseQueued(connection, transaction, "ERR Command not allowed inside a transaction")
         }
-        if !transaction.isFailed {
+        if transaction.isFailed {
+            if transaction.summary?.commands == CommandBatch.argumentsMax { transaction.summary = nil }
+            transaction.summary?.add(arguments, replica.machine.execution)
+        } else {
             if let error = prepare(command, arguments, transaction, connection) {
-                return refuseQueued(connection, transaction, error)
+                return refuse(arguments, in: transaction, of: connection, error)
             }
             if let bytes = own.expectedReplyBytes(command, arguments, database: connection.database) {
                 transaction.expect(bytes: bytes)
@@ -170,6 +175,20 @@ final class Transactions: NodeComponent {
         }
         recorder.noteSeen(command, from: connection)
         return responder.reply(to: connection) { $0.simple("QUEUED") }
+    }
+
+    /// Refuses a well-formed command. The transaction may turn out to be the retry of one that was executed.
+    private func refuse(
+        _ arguments: Arguments, in transaction: QueuedTransaction, of connection: ClientConnection, _ error: String
+    )
+        -> Dispatch
+    {
+        let execution: Execution = replica.machine.execution
+        var summary: OnceQuery.Block? =
+            OnceLookups.precedes(error) ? transaction.summarize(connection.item(.transaction), execution) : nil
+        summary?.add(arguments, execution)
+        defer { transaction.summary = summary }
+        return refuseQueued(connection, transaction, error)
     }
 
     /// Checks a command, and rewrites it into the form in which it is queued. Returns the error if it can't be queued.
@@ -264,7 +283,14 @@ final class Transactions: NodeComponent {
         once id: ByteView? = nil
     ) -> Dispatch {
         if transaction.isFailed {
-            return abort(command, arguments, connection, error: "EXECABORT Transaction discarded because of previous errors.")
+            let error: String = "EXECABORT Transaction discarded because of previous errors."
+            guard let id,
+                let query = transaction.summary?.query(id: id, watches: connection.isWatching, replica.machine.execution)
+            else { return abort(command, arguments, connection, error: error) }
+            let request: Request = Request(command: command, arguments: arguments, item: connection.item(.transaction))
+            let outcome: Dispatch = lookups.take(request, query, otherwise: error, of: connection)
+            if outcome == .taken { drop(connection) }
+            return outcome
         }
         if transaction.hasWrites && pause.isActive { return pause.wait(connection) }
         if transaction.commands == 0 && !connection.isWatching && id == nil {

@@ -72,7 +72,7 @@ final class ExpiryBarrier {
         while let item = CommandBatch.item(&reader, end: items.count, arguments: arguments) {
             var command: Command?
             if item.kind == .command {
-                guard GuestReadOptions(rawValue: item.connection).isDisjoint(with: [.list, .probe]),
+                guard GuestReadOptions(rawValue: item.connection).isDisjoint(with: [.list, .probe, .onceQuery]),
                     case .command(let found) = replica.table.resolve(arguments)
                 else { return true }
                 command = found

@@ -35,6 +35,8 @@ final class ShardDirectory: NodeComponent {
     private var followed: (links: UInt64, directory: UInt64?, generation: UInt64)?
     /// The last proposal with another shard's members.
     private var lastProposal: UInt64 = 0
+    /// Whether the last status was that of a leader in a move. The next move depends on the `OnceLoad` after it.
+    private var wasMoving: Bool = false
     private var hasUnstoredMembers: Bool = false
     /// The slot map that this node last sent as a leader, and `Topology.changes` then.
     private var announced: (slots: SlotMap, changes: UInt64)?
@@ -151,7 +153,9 @@ final class ShardDirectory: NodeComponent {
         let current: ShardStatus.Role = currentRole
         let isDue: Bool = activeDeadline <= context.now.instant
         if current.leads && announced?.changes != context.topology.changes { announceSlots() }
-        if current == role && !isDue { return }
+        let isMoving: Bool = current.leads && replica.machine.shard?.moves.isIdle == false
+        let hasMoved: Bool = exchange(&wasMoving, with: isMoving) && !isMoving
+        if current == role && !isDue && !hasMoved { return }
         if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
         if current.leads != role.leads || current.term != role.term {
             links.acceptsGuestsSince = current.leads ? context.now.instant : nil
@@ -212,6 +216,7 @@ final class ShardDirectory: NodeComponent {
         if !role.leads { return status }
         status.workBytes = replica.budget.workBytes
         status.keyCounts = KeyCounts.all(of: replica.machine)
+        status.onceLoad = OnceLoad(replica.machine, at: context.now.wall)
         status.diskError = role.refusedWrites == .nothing ? "" : space.error
         let index: LogIndex = replica.raft.commitIndex
         let members: [ShardMembers.Member] = replica.raft.configuration(at: index).members.ordered().map {

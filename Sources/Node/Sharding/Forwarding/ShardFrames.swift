@@ -57,6 +57,8 @@ package struct ShardStatus: Equatable {
     var resources: Resources = Resources()
     /// Only a leader reports them, from version 6 on.
     var keyCounts: [KeyCounts] = []
+    /// Likewise. Releases up to 0.6.0 neither send nor read it.
+    var onceLoad: OnceLoad?
 
     init() {}
 
@@ -81,9 +83,14 @@ package struct ShardStatus: Equatable {
         let databases: Int =
             role.clusterVersion < .extendedShardStatus ? 0 : min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
         keyCounts = (0..<databases).compactMap { _ in KeyCounts(&reader) }
+        if role.clusterVersion >= .extendedShardStatus && keyCounts.count == databases { onceLoad = OnceLoad(&reader) }
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
         if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
+    }
+
+    func onceShard(_ shard: ShardID) -> OnceLoad.Shard? {
+        onceLoad.map { OnceLoad.Shard(shard, version: role.clusterVersion, load: $0) }
     }
 
     private static func field(_ reader: inout ByteReader) -> ByteView? {
@@ -112,6 +119,7 @@ package struct ShardStatus: Equatable {
         output.append(byte: role.clusterVersion.rawValue)
         output.append(byte: UInt8(keyCounts.count))
         for counts in keyCounts { counts.append(to: output) }
+        onceLoad?.append(to: output)
     }
 }
 
@@ -206,6 +214,8 @@ struct GuestReadOptions: OptionSet {
     /// It is a write, a script or a MULTI block. The reply is "locked" unless it changes nothing (`Polls`).
     /// Since cluster version 7.
     static let poll: GuestReadOptions = GuestReadOptions(rawValue: 1 << 16)
+    /// The arguments are an `OnceQuery`. Only for a leader that reports `ShardStatus.onceLoad`.
+    static let onceQuery: GuestReadOptions = GuestReadOptions(rawValue: 1 << 20)
 
     /// Adds `acceptsLease` if that is the connection's read consistency.
     func union(leaseOf connection: ClientConnection, _ replica: Replica) -> GuestReadOptions {

@@ -109,7 +109,11 @@ final class SlotMover: NodeComponent {
             return "shard \(peer) has cluster version \(status.role.clusterVersion) and would forget KV.ONCE ids; "
                 + "upgrade and start all its nodes first"
         }
-        return nil
+        // KV.SHARD MOVE could not check this if the target had no leader then.
+        guard let move = replica.machine.shard?.moves.move, move.isAtStart, let target = status.onceShard(peer) else {
+            return nil
+        }
+        return OnceLoad.refusal(ofMoving: move.slots, from: replica.machine, to: target, at: context.now.wall)
     }
 
     var leak: String? {

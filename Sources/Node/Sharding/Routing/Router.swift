@@ -26,11 +26,12 @@ final class Router {
     private let monitors: MonitorFeed
     private let deferred: DeferredCommands
     private let channelEvents: SubscriptionEvents
+    private let lookups: OnceLookups
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, destinations: Destinations,
         crossShard: CrossShardCommands, clusterWide: ClusterWideCommands, channels: SubscriptionRequests, kills: ScriptKillSender,
-        waits: CrossShardWaits, watches: ShardWatches, sources: ScriptSources, interests: RemoteInterests
+        waits: CrossShardWaits, watches: ShardWatches, sources: ScriptSources, interests: RemoteInterests, lookups: OnceLookups
     ) {
         self.context = context
         space = replication.space
@@ -52,10 +53,21 @@ final class Router {
         self.watches = watches
         self.sources = sources
         self.interests = interests
+        self.lookups = lookups
     }
 
     /// Returns why the request must wait, if it must. It is then submitted again later.
     func submit(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
+        do throws(Refusal) {
+            return try route(request, of: connection)
+        } catch {
+            guard let outcome = lookups.take(request, refusedWith: error.text, of: connection) else { throw error }
+            return outcome
+        }
+    }
+
+    @inline(__always)
+    private func route(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
         if request.isNew { check(connection.login.isAccepted, "only an authenticated client's commands reach a shard") }
         if !context.topology.isSharded { return try send(request, to: own, of: connection) }
         if request.isNew, let outcome = takeWithoutShard(request, of: connection) { return outcome }

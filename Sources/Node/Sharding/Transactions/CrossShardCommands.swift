@@ -21,11 +21,12 @@ final class CrossShardCommands {
     private let sender: TransactionSender
     private let groups: WriteGroups
     private let relays: RelayBarrier
+    private let lookups: OnceLookups
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, sources: ScriptSources,
         watches: ShardWatches, reads: CrossShardReads, waits: CrossShardWaits, homes: HomeChooser, sender: TransactionSender,
-        groups: WriteGroups
+        groups: WriteGroups, lookups: OnceLookups
     ) {
         self.context = context
         replica = replication.replica
@@ -43,6 +44,7 @@ final class CrossShardCommands {
         self.homes = homes
         self.sender = sender
         self.groups = groups
+        self.lookups = lookups
     }
 
     /// Takes a request that no other of its connection precedes.
@@ -210,10 +212,9 @@ final class CrossShardCommands {
         if let connection = clients.open(id.rawValue), waits.takesReply(reply, for: connection) { return }
         if let database, database != request.item.database { clients[id]?.database = database }
         // Only a refusal has no database.
-        if database == nil && reply.count > 3 {
-            let error: String = reply.slice(1, reply.count - 3).text
-            let extended: String = suggestingRule(in: error, for: request)
-            if extended != error { return responder.endShardWait(of: id) { $0.error(text: extended) } }
+        if database == nil && reply.count > 3, let connection = clients.open(id.rawValue) {
+            let error: String = suggestingRule(in: reply.slice(1, reply.count - 3).text, for: request)
+            return lookups.refuse(request, with: error, of: connection)
         }
         responder.endShardWait(of: id) {
             if isAdmitted { $0.raiseLimit(by: reply.count) }
@@ -224,9 +225,9 @@ final class CrossShardCommands {
     private func refuse(_ request: StoredRequest, _ reason: String, of id: ConnectionID) {
         watches.release(request.watched, of: id)
         let error: String = suggestingRule(in: reason, for: request)
-        responder.endShardWait(of: id) {
-            $0.error(text: request.item.kind == .transaction ? TransactionNeeds.abortError(error) : error)
-        }
+        guard let connection = clients.open(id.rawValue) else { return }
+        lookups.refuse(
+            request, with: request.item.kind == .transaction ? TransactionNeeds.abortError(error) : error, of: connection)
     }
 
     private func suggestingRule(in error: String, for request: StoredRequest) -> String {

@@ -1,0 +1,90 @@
+import Base
+import Testing
+
+@testable import Database
+@testable import Node
+@testable import TestSupport
+
+/// No operator's step costs a KV.ONCE id or reply inside the window. The keys `b`, `c` and `a` belong to the shards 0, 1 and 2.
+@Suite struct OnceAcrossStepsTests {
+    private static let tags: [String] = ["b", "c", "a"]
+    /// It holds 22 of these replies.
+    private static let shareBytes: Int = 4_000
+
+    private func start(version: UInt8) throws -> MiniCluster {
+        let cluster: MiniCluster = try MiniCluster.serving(shards: 3) {
+            $0.release.heldVersion = ClusterVersion(rawValue: version)
+        }
+        for shard in 0..<3 { setShare(Self.shareBytes, of: shard, cluster) }
+        cluster.skip(milliseconds: 1_500)
+        return cluster
+    }
+
+    private func setShare(_ bytes: Int, of shard: Int, _ cluster: MiniCluster) {
+        cluster.machines[shard].node?.machine.execution.indexes.onceReplies.limits.fallbackShareBytes = bytes
+    }
+
+    /// Whether each attempt or retry has the reply of a first execution.
+    private func charge(_ ids: ClosedRange<Int>, _ cluster: MiniCluster, tags: [String] = tags) -> Bool {
+        tags.allSatisfy { tag in
+            cluster.call(ids.map { "KV.ONCE \(tag)\($0) INCR {\(tag)}\($0)" }.joined(separator: "\r\n"))
+                == ids.map { _ in ":1" }.joined(separator: " ")
+        }
+    }
+
+    /// Returns the reply, after the step has ended.
+    private func take(_ step: String, on shard: Int = 0, _ cluster: MiniCluster) -> String {
+        cluster.skip(milliseconds: 1_100)
+        let reply: String = cluster.call("KV.SHARD \(step)", on: shard)
+        cluster.skip(milliseconds: 300)
+        #expect(cluster.machines.allSatisfy { $0.node?.machine.shard?.isChanging == false })
+        return reply
+    }
+
+    private func storedBytes(_ cluster: MiniCluster) -> [Int] {
+        cluster.machines.map { $0.node?.machine.execution.storedBytes(of: .onceReplies) ?? 0 }
+    }
+
+    @Test(arguments: [7, 8] as [UInt8], ["PLACE PIN job:* a", "PLACE SPREAD job:*", "MOVE 0-5000 2"])
+    func aStepKeepsAllRepliesOrIsRefused(version: UInt8, step: String) throws {
+        let cluster: MiniCluster = try start(version: version)
+        #expect(charge(1...15, cluster))
+        expectLines([take(step, cluster)], version == 8 ? ":…" : "-ERR shard …")
+        #expect(!cluster.call("KV.SHARD RULES", "KV.SHARD STATUS").contains("KV.ONCE"))
+        // The target still has its whole share for its own ids.
+        #expect(charge(16...20, cluster, tags: ["a"]))
+        #expect(charge(1...15, cluster))
+    }
+
+    @Test func atVersion7AStepProceedsIfEverythingFits() throws {
+        let cluster: MiniCluster = try start(version: 7)
+        #expect(charge(1...7, cluster))
+        expectLines([take("PLACE PIN job:* a", cluster)], ":…")
+        #expect(charge(1...7, cluster))
+    }
+
+    @Test(arguments: [7, 8] as [UInt8]) func theRefusalNamesTheNumbersAndItsRemedyWorks(version: UInt8) throws {
+        let cluster: MiniCluster = try start(version: version)
+        setShare(500, of: 2, cluster)
+        #expect(charge(10...19, cluster, tags: ["b"]))
+        let numbers: String = "1710 bytes for the KV.ONCE ids and replies of the last 600 s, and its limit is "
+        for step in ["MOVE 3300 2", "PLACE PIN b a"] {
+            expectLines(
+                [take(step, cluster)], "-ERR shard 2 would need up to \(numbers)\(version == 8 ? 1500 : 62) bytes; lower…")
+        }
+        expectEqual(storedBytes(cluster), [1710, 0, 0])
+        expectLines([take("MOVE 3301 2", cluster), cluster.call("CONFIG SET once-window-seconds 1")], ":…", "+OK")
+        cluster.skip(milliseconds: 4_100)
+        expectLines([take("MOVE 3300 2", cluster)], ":…")
+    }
+
+    @Test func aRuleForOneNameOrTagCopiesOnlyTheIDsOfItsSlot() throws {
+        let cluster: MiniCluster = try start(version: 8)
+        #expect(charge(10...19, cluster))
+        expectLines([take("PLACE PIN c a", cluster)], ":…")
+        expectEqual(storedBytes(cluster), [1710, 1710, 3420])
+        #expect(charge(10...19, cluster))
+        expectLines([take("PLACE REMOVE c", cluster)], ":…")
+        #expect(charge(10...19, cluster))
+    }
+}
