@@ -5,10 +5,14 @@ import RESP
 /// Looks up the id of a KV.ONCE request before it is refused. An earlier attempt may have been executed while its keys were still in
 /// one shard, or while there was memory. The client then gets that reply in place of the refusal.
 final class OnceLookups {
+    /// A larger request is not copied in order to be routed again.
+    private static let copiedBytesMax: Int = 1 << 20
+
     private let context: NodeContext
     private let replica: Replica
     private let responder: Responder
     private let shards: ShardEndpoints
+    private let bounced: BouncedCommands
     private let watches: ShardWatches
 
     init(_ context: NodeContext, _ replica: Replica, _ clients: ClientComponents, _ watches: ShardWatches) {
@@ -16,6 +20,7 @@ final class OnceLookups {
         self.replica = replica
         responder = clients.responder
         shards = clients.endpoints
+        bounced = clients.bounced
         self.watches = watches
     }
 
@@ -39,13 +44,17 @@ final class OnceLookups {
     /// - Parameter error: the reply if the id is unused.
     func take(_ request: Request, _ query: OnceQuery, otherwise error: String, of connection: ClientConnection) -> Dispatch {
         if connection.requests.count(before: request.stage) > 0 { return .mustWait }
+        // The request of a failed transaction is only its EXEC.
+        let isWhole: Bool = !request.isBlock || request.block != nil || !request.isNew
+        let copy: StoredRequest? =
+            isWhole && request.byteCount <= OnceLookups.copiedBytesMax ? StoredRequest(request, from: shards.own.shard) : nil
         if !request.isNew {
             watches.release(request.watched, of: connection.id)
         } else if request.isBlock {
             watches.unwatch(connection)
         }
         responder.beginWait(for: request, of: connection, copiesArguments: false)
-        ask(query, request.item, otherwise: error, for: connection)
+        ask(query, request.item, copy, otherwise: error, for: connection)
         return .taken
     }
 
@@ -57,13 +66,17 @@ final class OnceLookups {
         if mayHaveID && OnceLookups.precedes(error) {
             arguments.replace(with: request.words)
             if let query = OnceQuery(request.item, arguments, replica.machine.execution) {
-                return ask(query, request.item, otherwise: error, for: connection)
+                return ask(query, request.item, request, otherwise: error, for: connection)
             }
         }
         fail(connection.id, error)
     }
 
-    private func ask(_ query: OnceQuery, _ item: CommandBatch.Item, otherwise error: String, for connection: ClientConnection) {
+    /// - Parameter stored: it takes the route again if the id's slot is switching, or if an attempt is still open.
+    private func ask(
+        _ query: OnceQuery, _ item: CommandBatch.Item, _ stored: StoredRequest?, otherwise error: String,
+        for connection: ClientConnection
+    ) {
         let home: ShardID = query.key?.withView { context.topology.owner(of: $0) } ?? .first
         let shard: any ShardEndpoint = context.topology.isSharded ? shards[home] : shards.own
         let (id, isBlock): (ConnectionID, Bool) = (connection.id, item.kind == .transaction)
@@ -76,6 +89,7 @@ final class OnceLookups {
         request.arguments.replace(with: query.words)
         request.item.kind = .command
         shard.read(request, of: connection, options: .onceQuery) { [unowned self] answer in
+            if case .locked = answer, let stored, stored.watched.isEmpty { return bounced.retry(stored, of: id) }
             guard case .reply(let bytes) = answer else { return failForNow(ErrorText.idNotLookedUp(in: home)) }
             let (used, head): (ByteView, ByteView) = (ByteView(OnceQuery.used), bytes.slice(0, min(bytes.count, 4)))
             if head.equals(ByteView(OnceQuery.unused)) { return fail(id, error) }
