@@ -28,7 +28,7 @@ extension Execution {
     package func charge(bytes: Int) { credit(-bytes) }
 
     /// How many bytes of entries XREADGROUP may deliver and make pending. It is never refused, because consumers drain a stream.
-    package var deliveryBytesMax: Int { min(budget.workBytes, budget.nodeRemaining + MemoryLimits.overdraftBytes) }
+    package var deliveryBytesMax: Int { min(budget.workBytes, budget.nodeRemaining + WorkLimits.overdraftBytes) }
 
     /// Credits the bytes of a string that was overwritten or deleted (`StoredKey.creditBytes`).
     @inline(__always)
@@ -166,7 +166,7 @@ extension Execution {
         if command.growthFactor == 0 { return true }
         let cost: Int = cost(of: command, arguments)
         if !scripting.memory.ignoresMaxmemory { return !refuses(command, cost: cost, reply) }
-        if command.movesElement || cost <= budget.nodeRemaining + MemoryLimits.overdraftBytes { return true }
+        if command.movesElement || cost <= budget.nodeRemaining + WorkLimits.overdraftBytes { return true }
         if command.drains && clusterVersion >= .drainingAtMemoryLimit && mayDrain(command, cost: cost) { return true }
         if cost <= scriptGrowthRemaining { return true }
         return !refuse(ErrorText.scriptGrowth(budget), reply)
@@ -186,14 +186,14 @@ extension Execution {
         // System keys may have taken that part of the reserve already.
         let usedReserve: Int = budget.nodeUsedBytes - budget.nodeLimitBytes / 5 * 4
         let allowed: Int = budget.nodeLimitBytes / (scripting.memory.isConsumer ? 10 : 20)
-        return max(excessAtStart, usedReserve) < max(MemoryLimits.overdraftBytes, allowed - MemoryLimits.overdraftBytes)
+        return max(excessAtStart, usedReserve) < max(WorkLimits.overdraftBytes, allowed - WorkLimits.overdraftBytes)
     }
 
     /// What the running script may still add, however far the node budget was exceeded when it started.
     private var scriptGrowthRemaining: Int {
         guard admitsWholeReplies, scriptMayOverdraw else { return 0 }
         let credit: Int = min(scripting.memory.takenBytes, budget.workBytes)
-        return MemoryLimits.overdraftBytes + credit - (budget.charged - scripting.memory.charged)
+        return WorkLimits.overdraftBytes + credit - (budget.charged - scripting.memory.charged)
     }
 
     /// A transaction's savepoint keeps the removed data until the replies are written.
@@ -224,10 +224,10 @@ extension Execution {
     /// The most bytes that the running command may add to the data.
     package var growthBytesMax: Int {
         if isInScript && scripting.memory.ignoresMaxmemory && admitsWholeReplies {
-            return max(0, budget.nodeRemaining + MemoryLimits.overdraftBytes, scriptGrowthRemaining)
+            return max(0, budget.nodeRemaining + WorkLimits.overdraftBytes, scriptGrowthRemaining)
         }
         let maxmemory: Int = memory.limit == 0 || ignoresMaxmemory ? .max : min(memory.limit, budget.maxmemoryRemaining)
-        let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + MemoryLimits.overdraftBytes))
+        let small: Int = min(Execution.smallGrowthBytes, max(0, budget.nodeRemaining + WorkLimits.overdraftBytes))
         return max(small, min(maxmemory, budget.nodeRemaining))
     }
 

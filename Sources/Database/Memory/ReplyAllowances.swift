@@ -49,7 +49,7 @@ final class ReplyAllowances {
 
     /// The largest reply.
     static func bytesMax(limit: Int, removes: Bool) -> Int {
-        max(Allowance.smallBytes, removes ? MemoryLimits(workBytes: limit).poppedBytes : limit)
+        max(Allowance.smallBytes, removes ? WorkLimits(workBytes: limit).poppedBytes : limit)
     }
 
     func limitBytes(of node: NodeID) -> Int? { nodes.first { $0.node == node }?.allowance.limitBytes }

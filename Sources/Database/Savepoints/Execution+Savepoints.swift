@@ -56,7 +56,7 @@ extension Execution {
             command.flags.contains(.write) && (scripting.memory.ignoresMaxmemory || changes != changesBefore)
         if savepoint.failure == nil && (hadWritten || isAdmittedWrite) {
             let growth: Int =
-                max(0, budget.nodeRemaining + budget.charged - scripting.memory.charged) + MemoryLimits.overdraftBytes
+                max(0, budget.nodeRemaining + budget.charged - scripting.memory.charged) + WorkLimits.overdraftBytes
             savepoint.failure = ErrorText.rolledBack(
                 .script, budget, limit: .commands(growth: growth, temporary: budget.workBytes))
         }

@@ -52,7 +52,7 @@ struct FragmentTable {
     ///
     /// - Parameters:
     ///   - arguments: the fragment's arguments; after the last fragment, the command's.
-    ///   - bytesMax: `MemoryLimits.commandBytes`. The commands of all nodes together may take half as much again.
+    ///   - bytesMax: `WorkLimits.commandBytes`. The commands of all nodes together may take half as much again.
     /// - Returns: the reassembled command after the last fragment, otherwise nil. A fragment that does not fit discards the
     ///   partial command, which then never executes.
     mutating func take(

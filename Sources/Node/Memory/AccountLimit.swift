@@ -29,6 +29,6 @@ final class AccountLimit {
         if followedIndex == replica.appliedIndex || atMeasurement.limitBytes == MemoryAccount.unlimited { return }
         followedIndex = replica.appliedIndex
         let growth: Int = max(0, stateBytes - atMeasurement.stateBytes)
-        account.limitBytes = max(2 * MemoryLimits.workBytesMin, atMeasurement.limitBytes - growth / 2)
+        account.limitBytes = max(2 * WorkLimits.workBytesMin, atMeasurement.limitBytes - growth / 2)
     }
 }

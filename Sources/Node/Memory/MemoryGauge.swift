@@ -63,7 +63,7 @@ struct MemoryReport: Equatable {
 
     /// The node's free memory: what it may still allocate, with the reserve.
     func freeBytes(data: Int) -> Int { min(availableBytes(data: data) + reserveBytes, measured?.freeBytes ?? .max) }
-    func limits(data: Int) -> MemoryLimits { MemoryLimits(freeBytes: freeBytes(data: data)) }
+    func limits(data: Int) -> WorkLimits { WorkLimits(freeBytes: freeBytes(data: data)) }
 
     /// How many bytes of state to encode in this turn, regardless of `--state-rate`; 0 while memory is not short.
     ///
@@ -73,7 +73,7 @@ struct MemoryReport: Equatable {
     /// - Parameter held: the state machine's memory other than the data, such as those old values.
     func catchUpBytes(held: Int, data: Int) -> Int {
         if limitBytes == 0 { return 0 }
-        let excess: Int = held - max(MemoryLimits.workBytesMin, availableBytes(data: data) / 8)
+        let excess: Int = held - max(WorkLimits.workBytesMin, availableBytes(data: data) / 8)
         return max(0, min(excess, limitBytes / 64, MemoryReport.catchUpBytesMax))
     }
     /// Keeps a turn within a few milliseconds.

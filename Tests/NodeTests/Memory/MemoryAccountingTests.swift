@@ -56,7 +56,7 @@ import Testing
 
     @Test func theLargestCommandShrinksFasterThanTheWorkingMemory() {
         expectEqual(
-            [1, 4, 8, 16, 32, 100].map { MemoryLimits(workBytes: $0 << 20).commandBytes >> 20 }, [1, 1, 2, 8, 32, 100])
+            [1, 4, 8, 16, 32, 100].map { WorkLimits(workBytes: $0 << 20).commandBytes >> 20 }, [1, 1, 2, 8, 32, 100])
     }
 
     @Test func theSmallestNodeOfTheLargestQuorumLimitsTheData() {

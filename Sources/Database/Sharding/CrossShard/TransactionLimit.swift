@@ -42,5 +42,5 @@ package struct AnnouncedLimit {
 
     var bytes: Int { 1 << Int(exponent) }
 
-    static func bytes(forWork workBytes: Int) -> Int { MemoryLimits(workBytes: workBytes).crossShardBytes }
+    static func bytes(forWork workBytes: Int) -> Int { WorkLimits(workBytes: workBytes).crossShardBytes }
 }

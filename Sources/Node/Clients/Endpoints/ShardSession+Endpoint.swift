@@ -39,7 +39,7 @@ extension ShardSession: ShardEndpoint {
         if isWrite, status.role.refusedWrites == .all || status.role.refusedWrites == .growing && mayGrow() {
             return status.diskError
         }
-        let spare: Int = min(MemoryLimits(workBytes: status.workBytes).commandBytes, context.account.shareBytes)
+        let spare: Int = min(WorkLimits(workBytes: status.workBytes).commandBytes, context.account.shareBytes)
         if commandBytes <= max(limits.unfragmentedBytesMax, spare) { return nil }
         return ErrorText.commandTooLarge(bytes: commandBytes, limit: spare, forwardedTo: shard)
     }

@@ -72,7 +72,7 @@ final class GuestHost: NodeComponent {
         guard var number = reader.integer(UInt64.self), GuestReads.areWellFormed(payload.dropFirst(8)) else { return false }
         if node.attachment == nil { return true }
         let request: GuestReads.Reads = GuestReads.Reads(
-            items: payload.dropFirst(8).array, replyBytesMax: node.status?.resources.replyBytes ?? MemoryLimits.workBytesMin,
+            items: payload.dropFirst(8).array, replyBytesMax: node.status?.resources.replyBytes ?? WorkLimits.workBytesMin,
             unsentBytes: { node.link === link ? link.output.count : nil },
             answer: { [unowned self] replies, count in
                 links.sendCounted(.guestReplies, on: link) { output in

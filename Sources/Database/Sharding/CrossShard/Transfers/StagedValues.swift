@@ -137,7 +137,7 @@ final class StagedValues {
         let (offset, total): (Int, Int) = try slice.place()
         guard offset == execution.system.find(name)?.bytes.count ?? 0 else { throw .malformed }
         // The element is copied once more when it is complete, and a stream's node twice.
-        if offset == 0 && 3 * total > max(execution.budget.nodeRemaining, MemoryLimits.overdraftBytes) {
+        if offset == 0 && 3 * total > max(execution.budget.nodeRemaining, WorkLimits.overdraftBytes) {
             throw .outOfMemory(needed: 3 * total)
         }
         let stamp: ChangeStamp = execution.stamp()

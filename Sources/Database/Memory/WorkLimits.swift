@@ -3,7 +3,7 @@
 ///
 /// A node's *free memory* is what it may still allocate, with its reserve. A shard's is that of the smallest node in its largest quorum.
 /// The leader puts a quarter of it into the log, as `MemoryBudget.workBytes`. The fractions below are those of the free memory.
-package struct MemoryLimits {
+package struct WorkLimits {
     /// A running script or transaction may exceed the growth that the budget allows by this much, so that an ordinary one is not stopped
     /// between two writes.
     package static var overdraftBytes: Int { 1 << 20 }
@@ -13,7 +13,7 @@ package struct MemoryLimits {
     package let workBytes: Int
 
     package init(workBytes: Int) { self.workBytes = workBytes }
-    package init(freeBytes: Int) { workBytes = max(MemoryLimits.workBytesMin, freeBytes / 4) }
+    package init(freeBytes: Int) { workBytes = max(WorkLimits.workBytesMin, freeBytes / 4) }
 
     package var freeBytes: Int { 4 * workBytes }
 
@@ -44,10 +44,10 @@ package struct MemoryLimits {
     /// 3/8, or 1/16 beyond the growth that the budget allows: the old values that a script or transaction keeps for a rollback,
     /// together with its new data.
     package func rollbackBytes(growthBytes: Int) -> Int {
-        max(growthBytes + workBytes / 4, workBytes / 2 * 3) + MemoryLimits.overdraftBytes
+        max(growthBytes + workBytes / 4, workBytes / 2 * 3) + WorkLimits.overdraftBytes
     }
 }
 
 extension MemoryBudget {
-    @inline(__always) package var limits: MemoryLimits { MemoryLimits(workBytes: workBytes) }
+    @inline(__always) package var limits: WorkLimits { WorkLimits(workBytes: workBytes) }
 }
