@@ -39,7 +39,7 @@ import Testing
     @Test func workingMemoryAndCatchingUpFollowTheAvailableMemory() {
         func mebibytes(_ counts: Int...) -> [Int] { counts.map { $0 << 20 } }
         let report = MemoryReport(limitBytes: 1000 << 20, dataLimitBytes: 800 << 20)
-        expectEqual(mebibytes(0, 600, 999).map(report.workBytes), mebibytes(250, 100, 1))
+        expectEqual(mebibytes(0, 600, 999).map { report.limits(data: $0).workBytes }, mebibytes(250, 100, 1))
         expectEqual(mebibytes(0, 100, 101, 200).map { report.catchUpBytes(held: $0, data: 0) }, mebibytes(0, 0, 1, 4))
         expectEqual(report.catchUpBytes(held: 1 << 20 + 7, data: 800 << 20), 7)
         expectEqual(mebibytes(0, 64).map { MemoryReport(limitBytes: $0).catchUpBytes(held: 9 << 20, data: 0) }, [0, 1 << 20])
