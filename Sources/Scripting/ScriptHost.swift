@@ -286,12 +286,8 @@ final class ScriptHost {
             if isPoll && !execution.suitsPoll(command, arguments) { return abandonPoll() }
             if command.isNodeSpecific { hasInspectedNode = true }
         }
-        let (hadWritten, changes): (Bool, UInt64) = (hasWritten, execution.changes)
-        defer {
-            if execution.wasCallRefused {
-                isOutOfMemory = execution.endsScript(command, hadWritten: hadWritten, changesBefore: changes)
-            }
-        }
+        let hadWritten: Bool = hasWritten
+        defer { isOutOfMemory = execution.endsScript(command, hadWritten: hadWritten) }
         if !execution.admits(command, arguments.views, afterScriptWrite: hasWritten, writers.two) {
             return count(command, .rejected)
         }

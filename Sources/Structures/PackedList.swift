@@ -103,6 +103,8 @@ import Base
         return position
     }
 
+    package func element(atIndex index: Int) -> PackedElement { element(at: index == 0 ? head : position(ofIndex: index)) }
+
     /// Calls `body` with `count` elements from `index` on.
     @inline(__always)
     package func forEach(from index: Int, count: Int, _ body: (PackedElement) -> Void) {

@@ -276,6 +276,15 @@ import RESP
         offset = end
     }
 
+    /// Undoes `append`. For the only entry, remove the node instead.
+    func removeLast() {
+        check(page.isUnique, "a node is changed by its only owner")
+        let last: StreamEntry = entry(before: tail)
+        check(!last.isDeleted && count > 1, "an appended entry is alive, and follows another")
+        tail = last.offset
+        page.count -= 1
+    }
+
     /// Turns a live entry into a tombstone. For the last live entry, remove the node instead.
     func delete(_ entry: StreamEntry) {
         check(page.isUnique && entry.node.page.isSame(page), "a node is changed by its only owner")

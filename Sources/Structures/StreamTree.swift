@@ -265,6 +265,18 @@ import RESP
         return true
     }
 
+    /// Undoes `append`, without a tombstone.
+    mutating func removeLast() {
+        let path: TreePath = path(.last)
+        let last: StreamNode = StreamNode(page: path.leaf)
+        if last.count == 1 { return removeNode(path) }
+        let before: Int = StreamTree.allocated(last)
+        let node: StreamNode = writable(path)
+        node.removeLast()
+        bytes += StreamTree.allocated(node) - before
+        tree.commit(path, leaf: node.page)
+    }
+
     private mutating func removeNode(_ path: TreePath) {
         bytes -= StreamTree.allocated(StreamNode(page: path.leaf))
         nodeCount -= 1
@@ -278,6 +290,17 @@ import RESP
         case count(Int)
         /// Keep the entries with this ID or a greater one (MINID).
         case from(StreamID)
+    }
+
+    /// False if `trim` would remove nothing.
+    package func mayTrim(_ goal: TrimGoal, isApproximate: Bool) -> Bool {
+        if count == 0 { return false }
+        if case .count(let kept) = goal, count <= kept { return false }
+        let first: StreamNode = StreamNode(page: tree.locate(0).leaf)
+        switch goal {
+        case .count(let kept): return !isApproximate || count - first.count >= kept
+        case .from(let id): return (isApproximate ? first.lastID : first.entry(at: first.firstAlive).id) < id
+        }
     }
 
     /// Removes entries from the front; returns how many.

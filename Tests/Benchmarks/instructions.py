@@ -24,12 +24,19 @@ from support import BENCHMARKS, COMPARE_AND_SET, stripped
 BUDGETS = BENCHMARKS / "instruction-budgets.json"
 COUNT = 8000
 GOALS = {("GET, pipeline 16", "leader"): 1800, ("SET, pipeline 16", "leader"): 2800, ("SET, pipeline 16", "follower"): 1100}
+LIMITER = "local key = 'count:' .. KEYS[1] if redis.call('INCR', key) == 1 then redis.call('PEXPIRE', key, 60000) end return 1"
+# The first call, which is not counted, fills the queue.
+QUEUE = """local job = redis.call('LPOP', 'jobs')
+if job then redis.call('RPUSH', 'active', job) else for i = 1, 20000 do redis.call('RPUSH', 'jobs', string.rep('j', 200)) end end
+return 1"""
 LOADS = {
     "SET": (1, ["SET", "KEY", "VALUE"]),
     "SET, pipeline 16": (16, ["SET", "KEY", "VALUE"]),
     "GET": (1, ["GET", "KEY"]),
     "GET, pipeline 16": (16, ["GET", "KEY"]),
     "EVALSHA, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + COMPARE_AND_SET, "1", "KEY", "VALUE", "VALUE"]),
+    "limiter script, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + LIMITER, "1", "KEY"]),
+    "queue script, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + QUEUE, "0"]),
 }
 
 

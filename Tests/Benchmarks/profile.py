@@ -46,6 +46,10 @@ LOADS: list[str] = [
     f"-n 10000 -c 10 EVALSHA {SCRIPT} 1 {KEY} value value",
     # On keys of its own, the script always writes.
     f"-n 20000 -c 10 -P 16 EVALSHA {SCRIPT} 1 lock:__rand_int__ value value",
+    # A queue and a rate limiter, whose changes a savepoint records.
+    "-n 4000 -c 10 RPUSH jobs job:__rand_int__:__rand_int__",
+    "-n 8000 -c 10 EVAL redis.call('rpush','jobs',redis.call('lpop','jobs')) 0",
+    "-n 8000 -c 10 -r 500 EVAL redis.call('incr',KEYS[1])redis.call('expire',KEYS[1],60) 1 limit:__rand_int__",
     # New connections, and a restricted user.
     f"-n 10000 -c 10 -k 0 {loads.LOGIN} GET {KEY}",
     f"-n 32000 -c 10 -P 16 {loads.LOGIN} GET {KEY}",

@@ -90,6 +90,7 @@ struct StreamAddOptions {
     @inline(__always)
     func trim(_ stream: StreamValue, _ execution: Execution) -> Int {
         guard let goal else { return 0 }
+        execution.willTrim(stream, if: stream.entries.mayTrim(goal, isApproximate: isApproximate && policy ?? .keep == .keep))
         guard let policy, policy != .keep else { return stream.trim(goal, isApproximate: isApproximate, limit: limit) }
         return trimEach(stream, goal, policy, execution)
     }

@@ -157,7 +157,7 @@ enum StreamCommands {
         let key = arguments[1]
         let value: StreamValue
         var isNew = false
-        switch execution.write(StreamValue.self, at: key) {
+        switch options.producer == nil ? execution.writeForAppend(at: key) : execution.write(StreamValue.self, at: key) {
         case .wrongType: return
         case .value(let found): value = found
         case .absent:

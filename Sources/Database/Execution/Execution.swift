@@ -60,10 +60,15 @@ import Structures
     package var workload: Workload = Workload()
     var timer: CommandTimer = CommandTimer()
     package var polls: PollState = PollState()
-    let savepoint: Savepoint = Savepoint()
+    let savepoint: Savepoint
+    /// The same without reference counting, for the calls of scripts.
+    let unretainedSavepoint: Unmanaged<Savepoint>
 
     init(seed: UInt64, table: CommandTable) {
         let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))
+        let savepoint: Savepoint = Savepoint()
+        self.savepoint = savepoint
+        unretainedSavepoint = .passUnretained(savepoint)
         self.seed = seed
         self.services = services
         self.indexes = indexes
@@ -82,7 +87,6 @@ import Structures
     }
 
     @inline(__always) private var selected: Unmanaged<Keyspace> { databaseSet.selected }
-    @inline(__always) var unretainedSavepoint: Unmanaged<Savepoint> { .passUnretained(savepoint) }
     @inline(__always) package var isSharded: Bool { shard != nil }
     /// Whether the running command is part of a KV.ONCE.
     var isOnceRunning: Bool { onceCapture.running != nil }

@@ -20,7 +20,12 @@ package enum EvictionPolicy: Int, CaseIterable, Sendable {
 
     /// Whether only keys with a TTL are evicted.
     package var isVolatile: Bool { rawValue >= EvictionPolicy.volatileLRU.rawValue }
-    package var isLFU: Bool { self == .allKeysLFU || self == .volatileLFU }
+    @inline(__always) package var isLFU: Bool {
+        switch self {
+        case .allKeysLFU, .volatileLFU: true
+        default: false
+        }
+    }
     package var isLRU: Bool { self == .allKeysLRU || self == .volatileLRU }
 }
 

@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Why a script has ended without a result.
 package enum ScriptFailure {
@@ -17,15 +18,29 @@ extension Execution {
     @inline(__always)
     func savepointAdmitsCall(_ command: Command) -> Bool {
         unretainedSavepoint._withUnsafeGuaranteedRef { savepoint in
-            if savepoint.refusal != nil { savepoint.refusal = nil }
+            if savepoint.hasError { savepoint.refusal = nil }
             if command.isPlainRead { return true }
             if !savepoint.isOpen {
                 // A `Gathering` undoes its commands itself.
-                if clusterVersion < .savepoints || isRead || isSharded && shard?.gathering != nil { return true }
-                savepoint.open(for: .script)
+                if clusterVersion < .savepoints || isRead || isSharded && isGathering { return true }
+                savepoint.open(for: .script, self)
             }
-            return savepoint.willWrite()
+            return savepoint.willWrite(self)
         }
+    }
+
+    @inline(never) private var isGathering: Bool { shard?.gathering != nil }
+
+    /// Opens a stream for an XADD without an idempotent id. Call `willTrim` before any other change than the new entry.
+    @inline(__always)
+    package func writeForAppend(at key: ByteView) -> Found<StreamValue> {
+        unretainedSavepoint._withUnsafeGuaranteedRef { $0.isAppending = true }
+        defer { unretainedSavepoint._withUnsafeGuaranteedRef { $0.isAppending = false } }
+        return write(StreamValue.self, at: key)
+    }
+
+    package func willTrim(_ stream: StreamValue, if mayRemove: @autoclosure () -> Bool) {
+        if savepoint.isOpen, let entry = stream.entry, mayRemove() { savepoint.willTrim(entry, in: keyspace) }
     }
 
     /// Whether the running command may remove elements that its savepoint would have to copy. Returns false after replying with `OOM`.
@@ -46,14 +61,17 @@ extension Execution {
     /// Counts the pages that a write to a document may have copied.
     package func noteCopiedPages(bytes: Int) { if savepoint.isOpen { savepoint.sizes.copiedBytes += bytes } }
 
-    /// Whether the script's latest call has got `OOM`. `endsScript` then decides.
-    @inline(__always) package var wasCallRefused: Bool { unretainedSavepoint._withUnsafeGuaranteedRef { $0.refusal != nil } }
+    /// Call after each command of a script. Returns true if it has got an `OOM` that ends the script, even inside `pcall`.
+    @inline(__always)
+    package func endsScript(_ command: Command, hadWritten: Bool) -> Bool {
+        unretainedSavepoint._withUnsafeGuaranteedRef { $0.hasError } && endsRefusedScript(command, hadWritten: hadWritten)
+    }
 
-    /// Whether a refused call ends its script, even inside `pcall`. As in Redis, a script may catch the refusal of its first write.
+    /// As in Redis, a script may catch the refusal of its first write.
     @inline(never)
-    package func endsScript(_ command: Command, hadWritten: Bool, changesBefore: UInt64) -> Bool {
+    private func endsRefusedScript(_ command: Command, hadWritten: Bool) -> Bool {
         let isAdmittedWrite: Bool =
-            command.flags.contains(.write) && (scripting.memory.ignoresMaxmemory || changes != changesBefore)
+            command.flags.contains(.write) && (scripting.memory.ignoresMaxmemory || changes != savepoint.changesBeforeWrite)
         if savepoint.failure == nil && (hadWritten || isAdmittedWrite) {
             let growth: Int =
                 max(0, budget.nodeRemaining + budget.charged - scripting.memory.charged) + WorkLimits.overdraftBytes
@@ -64,11 +82,11 @@ extension Execution {
     }
 
     /// Whether a limit that stops the running script will undo writes.
-    package var undoesStoppedScript: Bool { savepoint.isOpen || clusterVersion >= .savepoints && shard?.gathering != nil }
+    package var undoesStoppedScript: Bool { savepoint.isOpen || clusterVersion >= .savepoints && isGathering }
 
     /// Call when the script has returned a result, whatever errors it has caught.
     @inline(__always)
-    package func scriptSucceeded() { if wasCallRefused { savepoint.refusal = nil } }
+    package func scriptSucceeded() { unretainedSavepoint._withUnsafeGuaranteedRef { if $0.hasError { $0.refusal = nil } } }
 
     /// Call when the running script can't fail any more, or has ended.
     @inline(__always)

@@ -65,6 +65,7 @@ struct Rollback {
             case .absent: execution.replace(key, in: keyspace, with: nil)
             case .expiry: keyspace.setExpiry(key, expiryTime(rest), stamp: execution.stamp())
             case .bytes: restoreBytes(rest, of: key, in: keyspace)
+            case .append: return undoAppend(rest, open(record))
             case .rename:
                 let (other, renamed, _): (Keyspace, ByteView, ByteView) = name(rest)
                 other.move(renamed, to: key, in: keyspace, stamp: execution.stamp())
@@ -145,6 +146,22 @@ struct Rollback {
         keyspace.changed(entry, value.collection, stamp: execution.stamp())
         execution.noteChange(entry.key, in: keyspace)
         execution.services.endCommand()
+    }
+
+    private func undoAppend(_ record: ByteView, _ target: (value: ValueObject, keyspace: Keyspace)) {
+        func id(_ index: Int) -> StreamID {
+            StreamID(
+                milliseconds: record.integer(at: 16 * index, as: UInt64.self),
+                sequence: record.integer(at: 16 * index + 8, as: UInt64.self))
+        }
+        var position: StreamValue.Position = StreamValue.Position()
+        position.firstID = id(0)
+        position.lastID = id(1)
+        position.maxDeletedID = id(2)
+        position.entriesAdded = record.integer(at: 48, as: UInt64.self)
+        guard case .stream(let stream) = target.value.typed else { unreachable("a record suits the type of its key") }
+        stream.undoAppend(to: position)
+        close(stream, in: target.keyspace)
     }
 
     private func restoreElement(_ kind: UndoLog.Kind, _ record: ByteView, in value: ValueObject) {

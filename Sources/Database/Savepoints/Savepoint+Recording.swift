@@ -7,6 +7,7 @@ import Structures
 // - A large list, hash, set or sorted set, and a long string, get a record for each change, with only what that change removes. Sharing
 //   their pages would make every script copy a path of them.
 // - A stream, a large document and a small hash with field TTLs are copied at their first change, and share their pages with the copy.
+//   Only an XADD that trims nothing has a record of its own instead.
 //
 // A key with a record that restores only a part of it must have records for all later changes, up to one that restores all of it.
 extension Savepoint {
@@ -22,14 +23,13 @@ extension Savepoint {
         case page, table, shared
 
         @inline(__always)
-        init(_ value: ValueObject) {
-            switch value.typed {
-            case .list(let list): self = list.isPacked ? .page : .table
-            case .set(let set): self = set.isBarePage ? .page : .table
-            case .sortedSet(let set): self = set.isPacked ? .page : .table
-            case .hash(let hash): self = !hash.isPacked ? .table : hash.expiryTimes == nil ? .page : .shared
-            case .stream: self = .shared
-            case .json(let document): self = document.isBarePage ? .page : .shared
+        init(_ entry: StoredKey, _ value: ValueObject) {
+            if entry.holds(.stream) {
+                self = .shared
+            } else if entry.holds(.json) {
+                self = unsafeDowncast(value, to: DocumentValue.self).isBarePage ? .page : .shared
+            } else {
+                self = !value.page.isCompact ? .table : entry.hasFieldExpiries ? .shared : .page
             }
         }
     }
@@ -91,12 +91,12 @@ extension Savepoint {
     /// The running command may change the collection in place.
     @inline(__always)
     func willEdit(_ entry: StoredKey, _ value: ValueObject, in keyspace: Keyspace) {
-        switch Form(value) {
+        switch Form(entry, value) {
         case .page:
             if entry.version <= changes { save(entry, page: value.page, in: keyspace) }
         case .table:
             openIdentity = keyspace.identity
-            if value.recorder == nil { value.recorder = self }
+            if case .none = value.recorder { value.recorder = self }
         case .shared:
             willEditShared(entry, in: keyspace)
         }
@@ -104,11 +104,30 @@ extension Savepoint {
 
     @inline(never)
     private func willEditShared(_ entry: StoredKey, in keyspace: Keyspace) {
-        if !isSaved(entry) { save(entry, in: keyspace) }
+        if !isSaved(entry) {
+            if isAppending && entry.holds(.stream) && saveAppend(to: entry, in: keyspace) { return }
+            save(entry, in: keyspace)
+        }
         // XADD changes only the last pages. The IDs of XACK and the like may be anywhere.
         guard entry.type == .stream, !execution.command.addsData else { return }
         sizes.copiedBytes += max(1, execution.arguments.count - 2) * PageCopies.pageBytes
     }
+
+    /// Returns false if XADD may change more than the entries.
+    private func saveAppend(to entry: StoredKey, in keyspace: Keyspace) -> Bool {
+        let stream: StreamValue = unsafeDowncast(keyspace.open(entry), to: StreamValue.self)
+        if stream.producers != nil { return false }
+        let position: StreamValue.Position = stream.position
+        var record: UndoLog.Writer = append(.append, naming: entry.key, in: keyspace, bytes: 56)
+        record.put(position.firstID)
+        record.put(position.lastID)
+        record.put(position.maxDeletedID)
+        record.put(position.entriesAdded)
+        return true
+    }
+
+    /// The running XADD is about to do more than append.
+    func willTrim(_ entry: StoredKey, in keyspace: Keyspace) { if !isSaved(entry) { save(entry, in: keyspace) } }
 
     /// The running command is about to resize a string to `byteCount` and to write `range` of it.
     @inline(never)
@@ -147,13 +166,14 @@ extension Savepoint {
         if entry.isString {
             return entry.lengthField > Savepoint.shortStringBytesMax && (hasEditedString || entry.version <= changes)
         }
-        return entry.object?._withUnsafeGuaranteedRef { Form($0) == .table } ?? false
+        return entry.object?._withUnsafeGuaranteedRef { Form(entry, $0) == .table } ?? false
     }
 
     /// For other keys: whether a record restores all of it.
     @inline(__always)
     private func isSaved(_ entry: StoredKey) -> Bool {
-        entry.version > changes || entry.holds(.stream) && entry.hasChanged(since: changes)
+        guard entry.holds(.stream), let stream = entry.object else { return entry.version > changes }
+        return stream._withUnsafeGuaranteedRef { unsafeDowncast($0, to: StreamValue.self).savepointNumber == number }
     }
 
     @inline(never)
@@ -166,8 +186,9 @@ extension Savepoint {
             return record.put(ByteView(start: entry.pointer, count: bytes))
         }
         guard let value = entry.object?.takeUnretainedValue() else { return save(entry, page: entry.page, in: keyspace) }
-        if Form(value) == .page { return save(entry, page: value.page, in: keyspace) }
+        if Form(entry, value) == .page { return save(entry, page: value.page, in: keyspace) }
         saveCopy(entry, in: keyspace)
+        if case .stream(let stream) = value.typed { stream.savepointNumber = number }
         let collection: CollectionValue = value.collection
         let bytes: Int =
             switch value.typed {
@@ -252,7 +273,7 @@ extension Savepoint {
 extension Savepoint: ChangeRecorder {
     package func willChange(field: ByteView, of hash: HashValue) {
         if !aim(at: hash) { return }
-        let value: ByteView? = hash.storedValue(inTable: field, seed: execution.seed)
+        let value: ByteView? = hash.storedValue(inTable: field, seed: seed)
         let bytes: Int = field.count &+ (value?.count ?? 0)
         sizes.recordBytes &+= bytes &+ Savepoint.elementBytes
         var record: UndoLog.Writer = log.append(.field, bytes: 13 &+ bytes)
@@ -296,6 +317,14 @@ extension Savepoint: ChangeRecorder {
         if !aim(at: list) { return }
         // At the ends, the list frees or hands over its chunks as fast as the records grow.
         sizes.recordBytes &+= Savepoint.elementBytes &+ (index == 0 || index &+ count == list.count ? 0 : bytes)
+        if count == 1, case let (chunk, inside) = list.locate(index), chunk.count > 1 {
+            return append(.removedElement, chunk.element(atIndex: inside), at: index)
+        }
+        willRemoveRange(from: index, count: count, in: list)
+    }
+
+    @inline(never)
+    private func willRemoveRange(from index: Int, count: Int, in list: ListValue) {
         var done: Int = 0
         while done < count {
             let (chunk, inside): (PackedList, Int) = list.locate(index &+ done)
@@ -332,6 +361,14 @@ extension Savepoint: ChangeRecorder {
         held.chunks.append(chunk)
         var record: UndoLog.Writer = log.append(.removedChunk, bytes: 8)
         record.put(Int64(index))
+    }
+}
+
+extension UndoLog.Writer {
+    @inline(__always)
+    fileprivate mutating func put(_ id: StreamID) {
+        put(id.milliseconds)
+        put(id.sequence)
     }
 }
 

@@ -45,10 +45,14 @@ package final class Savepoint {
     /// So little is never too much, and needs no test.
     private static var freeBytes: Int { 64 << 10 }
 
+    /// The frequent calls pass it instead, because reading this retains it.
     private(set) unowned(unsafe) var execution: Execution!
     private(set) var owner: Owner = .none
     /// `Execution.changes` when it was opened. A key with a later version has changed since.
     private(set) var changes: UInt64 = 0
+    private(set) var seed: UInt64 = 0
+    /// Marks the streams of which it has a copy. It changes whenever copies are dropped.
+    private(set) var number: UInt64 = 1
     private var charged: Int = 0
     private var maxmemoryCeiling: Int = 0
     private var expiredKeys: UInt64 = 0
@@ -60,7 +64,11 @@ package final class Savepoint {
     var openIdentity: Int = 0
     /// Whether a long string has a record that restores only a part of it, so that its later changes need records too.
     var hasEditedString: Bool = false
+    /// Set while XADD opens its stream.
+    var isAppending: Bool = false
     private var mark: Mark = Mark()
+    /// `Execution.changes` before the latest write.
+    var changesBeforeWrite: UInt64 { mark.changes }
 
     /// False while `held`, `messages`, `finalSteps` and `otherKeyspaces` are empty, as they are for most scripts.
     var holdsMore: Bool = false
@@ -72,9 +80,10 @@ package final class Savepoint {
     private var otherKeyspaces: [Keyspace] = []
 
     /// The `OOM` error of the running or the latest command.
-    var refusal: String?
+    var refusal: String? { didSet { hasError = refusal != nil || failure != nil } }
     /// Set once the run can't complete: the error that it ends with.
-    var failure: String?
+    var failure: String? { didSet { hasError = refusal != nil || failure != nil } }
+    private(set) var hasError: Bool = false
 
     func attach(to execution: Execution) { self.execution = execution }
 
@@ -87,10 +96,11 @@ package final class Savepoint {
     // MARK: recording
 
     @inline(__always)
-    func open(for owner: Owner) {
+    func open(for owner: Owner, _ execution: Execution) {
         check(!isOpen, "savepoints are not nested")
         self.owner = owner
         changes = execution.changes
+        seed = execution.seed
         charged = execution.budget.charged
         maxmemoryCeiling = execution.budget.maxmemoryCeiling
         expiredKeys = execution.statistics.expiredKeys
@@ -98,7 +108,7 @@ package final class Savepoint {
 
     /// Call before each command that may write. Returns false if the records have exceeded their limit.
     @inline(__always)
-    func willWrite() -> Bool {
+    func willWrite(_ execution: Execution) -> Bool {
         // A key is saved when it is opened. A loop of writes that change nothing would save it again and again.
         if mark.changes == execution.changes {
             forgetLastWrite()
@@ -116,7 +126,9 @@ package final class Savepoint {
         log.truncate(to: mark.position)
         sizes = mark.sizes
         target = mark.target
-        if holdsMore { held.collections.removeLast(held.collections.count - mark.collections) }
+        guard holdsMore, held.collections.count > mark.collections else { return }
+        held.collections.removeLast(held.collections.count - mark.collections)
+        number += 1
     }
 
     /// The limit for the records and the growth of the data together. A deleted string is credited to the budget, which offsets its copy.
@@ -127,18 +139,22 @@ package final class Savepoint {
 
     @inline(__always)
     func hasRoom(for bytes: Int) -> Bool {
-        byteCount &+ bytes <= Savepoint.freeBytes || byteCount + bytes + execution.budget.charged - charged <= bytesMax
+        byteCount &+ bytes <= Savepoint.freeBytes || isWithinLimit(adding: bytes)
     }
+
+    @inline(never)
+    private func isWithinLimit(adding bytes: Int) -> Bool { byteCount + bytes + execution.budget.charged - charged <= bytesMax }
 
     /// Has a keyspace report its changes. Each one that a command changes must be covered before.
     @inline(__always)
     func cover(_ keyspace: Keyspace) {
         if keyspace.savepoint != nil { return }
         keyspace.report(to: .passUnretained(self))
-        if firstKeyspace == nil {
-            firstKeyspace = .passUnretained(keyspace)
-            return
-        }
+        if firstKeyspace == nil { firstKeyspace = .passUnretained(keyspace) } else { addOther(keyspace) }
+    }
+
+    @inline(never)
+    private func addOther(_ keyspace: Keyspace) {
         holdsMore = true
         otherKeyspaces.append(keyspace)
     }
@@ -197,13 +213,16 @@ package final class Savepoint {
     private func close() {
         owner = .none
         firstKeyspace.take()?._withUnsafeGuaranteedRef { $0.report(to: nil) }
-        if holdsMore { for keyspace in otherKeyspaces { keyspace.report(to: nil) } }
+        if holdsMore { uncoverOthers() }
         sizes = Sizes()
         mark.changes = .max
         target = nil
         hasEditedString = false
-        if refusal != nil || failure != nil { forgetErrors() }
+        if hasError { forgetErrors() }
     }
+
+    @inline(never)
+    private func uncoverOthers() { for keyspace in otherKeyspaces { keyspace.report(to: nil) } }
 
     @inline(never)
     private func forgetErrors() {
@@ -218,6 +237,7 @@ package final class Savepoint {
             if copy.valueType == .json && !copy.discard(budget: &budget) { execution.lazyFreeQueue.enqueueForFreeing(copy) }
         }
         for chunk in held.chunks { chunk.page.release() }
+        number += 1
         held = Held()
         messages = HeldMessages()
         finalSteps = []

@@ -60,14 +60,14 @@ extension StateMachine {
             return true
         }
         if !savepoint.isOpen {
-            savepoint.open(for: .transaction)
+            savepoint.open(for: .transaction, execution)
             commands.first = number
             if number > 0 { commands.replyStart = reply.bufferedBytes - replyShift }
             commands.database = execution.database
             commands.selectedDatabase = databaseSelectedByTransaction
             revocable = commands
         }
-        guard let command, command.body != nil, !command.isPlainRead, !command.runsScript, !savepoint.willWrite() else {
+        guard let command, command.body != nil, !command.isPlainRead, !command.runsScript, !savepoint.willWrite(execution) else {
             return true
         }
         return !execution.refuseSaving(ReplyWriter(execution.scratch, discards: true))

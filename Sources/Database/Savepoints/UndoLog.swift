@@ -19,6 +19,8 @@ struct UndoLog: ~Copyable {
         case expiry
         /// A name, a string's length and an offset (UInt32 each), whether it was raw (UInt8), and the bytes at that offset.
         case bytes
+        /// A name and the `StreamValue.Position` before an XADD: three IDs and a count (UInt64 each).
+        case append
         /// The old and the new name.
         case rename
         /// An identity. The keys are the last of `Savepoint.Held.tables`.

@@ -29,7 +29,10 @@ extension Execution {
 
     /// The seed of `math.random` for the script that is about to run.
     @inline(__always)
-    package func takeScriptSeed() -> UInt64 {
+    package func takeScriptSeed() -> UInt64 { scripting.nextSeed == nil ? random.next() : takeGivenSeed() }
+
+    @inline(never)
+    private func takeGivenSeed() -> UInt64 {
         guard !isRead, let next = scripting.nextSeed.take(), next.entry == origin.entryIndex, next.client == item.client else {
             return random.next()
         }

@@ -19,6 +19,9 @@ import Base
 
 // A packed list or an integer set outside its page.
 extension Page {
+    @inlinable @inline(__always) package var isCompact: Bool {
+        start.load(fromByteOffset: 8, as: UInt8.self) <= PageKind.integerSet.rawValue
+    }
     /// The kind, the integer width and the count.
     @inlinable @inline(__always) package var compactHeader: UInt64 { start.load(fromByteOffset: 8, as: UInt64.self) }
     @inlinable @inline(__always) package var compactContent: ByteView { PageImage.content(of: self) }

@@ -28,6 +28,8 @@ import RESP
     /// The change counter when the groups last changed, for open views. Group changes don't update the key's version. Not
     /// replicated.
     package var metadataVersion: UInt64 = 0
+    /// The number of the savepoint that has a copy of it. Not replicated.
+    package var savepointNumber: UInt64 = 0
     /// The RDB version under which its keyspace has counted it; 0 for none. Not replicated.
     package var countedRDBVersion: UInt16 = 0
 
@@ -137,6 +139,14 @@ import RESP
         position.entriesAdded &+= 1
         position.lastID = id
         if count == 1 { position.firstID = id }
+    }
+
+    /// Undoes the latest `append`, which followed this position. Does nothing if there was none.
+    package func undoAppend(to earlier: Position) {
+        if position.lastID == earlier.lastID { return }
+        exchange(&journal, with: nil)?.giveUp()
+        entries.removeLast()
+        position = earlier
     }
 
     /// Removes an entry; false if it does not exist.

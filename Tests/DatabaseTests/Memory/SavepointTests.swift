@@ -68,6 +68,8 @@ import Testing
         "xadd stream maxlen 5 * f v; xack stream g 1-0; xgroup destroy stream g",
         "xreadgroup group g d streams stream >; rename stream s; xdel s 9-0",
         "json.numincrby document $..n 1; json.set document $ 1",
+        "xadd stream 61 f v; xadd stream maxlen ~ 10 62 g w; expire stream 9; xadd stream 63 f v; xdel stream 61; xadd stream 64 f v",
+        "xadd stream 61 f v; xadd stream minid 3 62 f v; xadd stream 63 f v", "xadd stream 61 f v; set stream a",
         "lpop list; flushdb; rpush list a", "set a b; swapdb 0 1; set a c; flushall; swapdb 1 2; sadd list a",
         "sunionstore list set; sort list alpha store sorted; zrangestore hash missing 0 -1",
     ]
