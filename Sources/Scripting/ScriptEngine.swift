@@ -418,6 +418,7 @@ final class ScriptEngine {
         host.noteErrorReply()
         let text = failure(progress)
         let cause: ScriptFailure = cause(progress)
+        if case .string = cause, host.execution.undoesStoppedScript { host.execution.scriptRanOutOfMemory() }
         if case .parameter = cause, host.execution.undoesStoppedScript { text.append(", and its writes were undone") }
         if let position = engine.failurePosition {
             text.append(" script: ")
@@ -439,6 +440,7 @@ final class ScriptEngine {
         case .exceeded(.memory) where engine.limits.bytesMax < host.execution.scriptLimits.bytes:
             .heap(limit: engine.limits.bytesMax)
         case .exceeded: .parameter
+        case .failed where engine.heap.hasRefusedString: .string(limit: engine.limits.stringBytesMax)
         case .failed, .finished, .paused, .waiting: .error
         }
     }

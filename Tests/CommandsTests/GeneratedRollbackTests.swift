@@ -52,7 +52,7 @@ import Testing
             let before = (driver.machine.contentDigest(), encodings(driver), driver.execution.budget.charged)
             let lines = Comment(rawValue: tried.map(\.line).joined(separator: "\n"))
             try #require(run(tried, failing: true, driver).contains("was rolled back"), lines)
-            driver.checkInvariants()
+            driver.checkValues()
             try #require(before == (driver.machine.contentDigest(), encodings(driver), driver.execution.budget.charged), lines)
             _ = run(steps, failing: false, driver)
         }

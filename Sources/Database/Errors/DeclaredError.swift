@@ -143,8 +143,8 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "the transaction was stopped...", executed: .no,
                 cause:
-                    "An earlier command ran out of memory, in a transaction that [can't be rolled back as a whole]"
-                    + "(../guides/memory.md#scripts-and-transactions). Each remaining command gets this error.",
+                    "Another command ran out of memory, in a transaction that [can't be rolled back as a whole]"
+                    + "(../guides/memory.md#scripts-and-transactions). Each command that has had no effect gets this error.",
                 advice: "Send the remaining commands in smaller transactions.")
         case .lostRepliesAcrossShards:
             Facts(

@@ -129,6 +129,10 @@ extension ErrorText {
         text(.stoppedTransaction, "the transaction was stopped: an earlier command got OOM. This command was not executed")
     }
 
+    static var transactionRolledBackInPart: String {
+        text(.stoppedTransaction, "the transaction was stopped: another command got OOM. This command has had no effect")
+    }
+
     /// Whether a reply is `otherReplies`, for a command or a transaction.
     package static func isOtherReplies(_ reply: ByteView) -> Bool {
         if reply.isEmpty || reply[0] != UInt8(ascii: "-") { return false }
@@ -160,7 +164,7 @@ extension ErrorText {
     enum RolledBackRun: String { case script, transaction }
 
     enum RollbackLimit {
-        case heap(Int), reply(Int), oldAndNewData(Int)
+        case heap(Int), string(Int), reply(Int), oldAndNewData(Int)
         case commands(growth: Int, temporary: Int)
     }
 
@@ -168,6 +172,7 @@ extension ErrorText {
         let reason: String =
             switch limit {
             case .heap(let bytes): "its Lua heap may take \(size(bytes))"
+            case .string(let bytes): "a Lua string may take \(size(bytes))"
             case .reply(let bytes): "its reply may take \(size(bytes))"
             case .oldAndNewData(let bytes): "the data that it adds, overwrites and removes may take \(size(bytes))"
             case .commands(let growth, let temporary):
@@ -176,7 +181,7 @@ extension ErrorText {
         return text(
             .scriptRolledBack,
             "the \(run.rawValue) ran out of memory and was rolled back (\(usage(budget)); \(reason)); nothing was executed. "
-                + "Take the data in smaller parts")
+                + "Use smaller batches")
     }
 
     package static func scriptHeap(limit: Int) -> String {

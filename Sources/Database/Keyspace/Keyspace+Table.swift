@@ -194,11 +194,8 @@ extension Keyspace {
         removals.noteRemovalOfAllKeys()
         let dropped = DroppedTable(
             directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, lazyFreeQueue: lazyFreeQueue)
-        if let savepoint {
-            savepoint.takeUnretainedValue().didFlush(dropped, of: self)
-        } else if viewVersion > 0 {
-            openViews.takeOver(dropped, of: self)
-        }
+        if viewVersion > 0 { openViews.takeOver(dropped, of: self) }
+        savepoint?.takeUnretainedValue().didFlush(dropped, of: self)
         directory = .allocate(capacity: 1)
         directory[0] = Keyspace.word(Subtable.allocate(depth: 0), depth: 0)
         for depth in 0..<subtablesOfDepth.count { subtablesOfDepth[depth] = 0 }
@@ -217,9 +214,11 @@ extension Keyspace {
         newerStreams = NewerStreams()
     }
 
-    /// Undoes `removeAll`. The keys keep their versions, because no view has seen the flush.
+    /// Undoes `removeAll`. The keys keep their versions.
     func restore(_ table: DroppedTable) {
         check(count == 0, "a flush is undone after all later changes")
+        // There is no memory for a second copy of the keys, and a view can be taken again.
+        if table.owner != nil { openViews.abandonAll() }
         table.removeEntries { entry in
             insert(entry, hash: hashOf(entry.key))
             if entry.isString { return }

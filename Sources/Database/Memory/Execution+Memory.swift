@@ -169,7 +169,7 @@ extension Execution {
         if command.movesElement || cost <= budget.nodeRemaining + WorkLimits.overdraftBytes { return true }
         if command.drains && clusterVersion >= .drainingAtMemoryLimit && mayDrain(command, cost: cost) { return true }
         if cost <= scriptGrowthRemaining { return true }
-        return !refuse(ErrorText.scriptGrowth(budget), reply)
+        return !refuse(scriptGrowthError, reply)
     }
 
     /// Whether the source of the script that is about to run names a command that a full store refuses. The answer depends on the

@@ -6,8 +6,8 @@ import Structures
 package enum ScriptFailure {
     /// An error of its own or of a command.
     case error
-    /// Its Lua heap or its reply has exceeded what the nodes can spare.
-    case heap(limit: Int), reply(limit: Int)
+    /// Its Lua heap, one of its strings or its reply has exceeded what the nodes can spare.
+    case heap(limit: Int), string(limit: Int), reply(limit: Int)
     /// `script-max-bytes` or `script-max-instructions`.
     case parameter
 }
@@ -72,14 +72,17 @@ extension Execution {
     private func endsRefusedScript(_ command: Command, hadWritten: Bool) -> Bool {
         let isAdmittedWrite: Bool =
             command.flags.contains(.write) && (scripting.memory.ignoresMaxmemory || changes != savepoint.changesBeforeWrite)
-        if savepoint.failure == nil && (hadWritten || isAdmittedWrite) {
-            let growth: Int =
-                max(0, budget.nodeRemaining + budget.charged - scripting.memory.charged) + WorkLimits.overdraftBytes
-            savepoint.failure = ErrorText.rolledBack(
-                .script, budget, limit: .commands(growth: growth, temporary: budget.workBytes))
-        }
+        if savepoint.failure == nil && (hadWritten || isAdmittedWrite) { savepoint.failure = rollbackForCommand }
         return savepoint.failure != nil
     }
+
+    private var rollbackForCommand: String {
+        let growth: Int = max(0, budget.nodeRemaining + budget.charged - scripting.memory.charged) + WorkLimits.overdraftBytes
+        return ErrorText.rolledBack(.script, budget, limit: .commands(growth: growth, temporary: budget.workBytes))
+    }
+
+    /// The error for a call that would grow the data beyond what its script may add.
+    var scriptGrowthError: String { undoesStoppedScript ? rollbackForCommand : ErrorText.scriptGrowth(budget) }
 
     /// Whether a limit that stops the running script will undo writes.
     package var undoesStoppedScript: Bool { savepoint.isOpen || clusterVersion >= .savepoints && isGathering }
@@ -98,17 +101,20 @@ extension Execution {
     /// Replies with the error of the running script. If a limit has stopped it, it is rolled back, and the error says so.
     @inline(never)
     package func failScript(with error: ByteView, _ cause: ScriptFailure, _ reply: ReplyWriter) {
-        if case .parameter = cause, clusterVersion >= .savepoints, shard?.gathering?.memoryError == nil {
-            shard?.gathering?.memoryError = error.text
+        if !undoesStoppedScript { return failRecordedScript(with: error, reply) }
+        let limitError: String? =
+            switch cause {
+            case .heap(let limit): ErrorText.rolledBack(.script, budget, limit: .heap(limit))
+            case .reply(let limit): ErrorText.rolledBack(.script, budget, limit: .reply(limit))
+            case .string(let limit): ErrorText.rolledBack(.script, budget, limit: .string(limit))
+            case .parameter: error.text
+            case .error: nil
+            }
+        if let gathering = shard?.gathering {
+            gathering.memoryError = limitError ?? gathering.memoryError
+            return reply.error(error)
         }
-        if !savepoint.isOpen { return failRecordedScript(with: error, reply) }
-        var failure: String? = savepoint.failure
-        switch cause {
-        case .heap(let limit): failure = failure ?? ErrorText.rolledBack(.script, budget, limit: .heap(limit))
-        case .reply(let limit): failure = ErrorText.rolledBack(.script, budget, limit: .reply(limit))
-        case .parameter: failure = failure ?? error.text
-        case .error: break
-        }
+        let failure: String? = savepoint.failure ?? limitError
         if let failure { reply.error(text: failure) } else { reply.error(error) }
         // A script whose first write was refused has at most published.
         guard let reason = failure ?? savepoint.refusal else { return }

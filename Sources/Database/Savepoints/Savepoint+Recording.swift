@@ -145,9 +145,8 @@ extension Savepoint {
 
     func didFlush(_ table: DroppedTable, of keyspace: Keyspace) {
         _ = append(.flush, in: keyspace, bytes: 0, counting: Subtable.byteCount)
+        holdsMore = true
         held.tables.append(table)
-        // No view continues before the savepoint ends, and after a rollback the views find the keys in their keyspace again.
-        atCommit { if keyspace.viewVersion > 0 { keyspace.openViews.takeOver(table, of: keyspace) } }
     }
 
     func didSwap(_ first: Int, _ second: Int) {

@@ -75,7 +75,7 @@ extension StateMachine {
 
     /// Call after each command. If that has run out of memory, this rolls the transaction back, ends it, and returns true.
     @inline(never)
-    func rollsBack(commandCount: Int, _ reply: ReplyWriter) -> Bool {
+    func rollsBack(after number: Int, of count: Int, _ reply: ReplyWriter) -> Bool {
         let savepoint: Savepoint = execution.savepoint
         guard let commands = revocable, let error = savepoint.failure ?? savepoint.refusal else { return false }
         revocable = nil
@@ -85,11 +85,16 @@ extension StateMachine {
         databaseSelectedByTransaction = commands.selectedDatabase
         reply.retract(to: commands.replyStart + replyShift)
         host?.didRetractReplies(selecting: hasSelected ? commands.database : nil)
-        if commands.first == 0 { execution.indexes.replyAllowances.transaction = nil }
-        reply.raiseLimit(by: (error.utf8.count + 64) * (commands.first == 0 ? 1 : commandCount))
-        for _ in commands.first == 0 ? 0..<1 : commands.first..<commandCount {
-            reply.error(text: commands.first == 0 ? TransactionItem.abortPrefix + error : error)
+        func write(_ error: String) {
+            reply.raiseLimit(by: error.utf8.count + 8)
+            reply.error(text: error)
             host?.didReplyWithoutExecuting()
+        }
+        if commands.first == 0 {
+            execution.indexes.replyAllowances.transaction = nil
+            write(TransactionItem.abortPrefix + error)
+        } else {
+            for other in commands.first..<count { write(other == number ? error : ErrorText.transactionRolledBackInPart) }
         }
         execution.endTransactionReplies()
         return true

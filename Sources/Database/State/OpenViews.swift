@@ -198,9 +198,9 @@ final class DroppedTable {
         self.lazyFreeQueue = lazyFreeQueue
     }
 
-    /// Hands all entries over to `body`, and frees the table.
+    /// Hands all entries over to `body`, and frees the table. No view may read it afterwards.
     func removeEntries(_ body: (StoredKey) -> Void) {
-        check(owner == nil && !isEmptied, "no view has the table")
+        check(!isEmptied, "a table is emptied once")
         var index: Int = 0
         while index < 1 << depth {
             let subtable: Subtable = Keyspace.subtable(directory[index])
@@ -213,8 +213,8 @@ final class DroppedTable {
     }
 
     deinit {
-        if isEmptied { return }
         owner?.droppedBytes -= bytes
+        if isEmptied { return }
         lazyFreeQueue.enqueueForFreeing(directory: directory, depth: depth, bytes: bytes)
     }
 }

@@ -92,11 +92,11 @@ extension StateMachine {
                     if case .command(let command) = execution.table.resolve(innerArguments) {
                         host?.didExecute(command, innerArguments)
                     }
-                    if rollsBack(commandCount: rest.commands, writer) { return }
+                    if rollsBack(after: number, of: rest.commands, writer) { return }
                     runCommands(rest, after: number + 1, from: next, writer)
                 }
             }
-            if revocable != nil && rollsBack(commandCount: item.commands, reply) { return }
+            if revocable != nil && rollsBack(after: number, of: item.commands, reply) { return }
         }
         if revocable != nil { commitTransaction() }
         execution.endTransactionReplies()

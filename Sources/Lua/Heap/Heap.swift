@@ -60,6 +60,7 @@ struct HeapState {
     var emptyString: ByteString
     /// The string "__mode".
     var modeName: ByteString
+    var hasRefusedString: Bool = false
 }
 
 /// Allocates Lua objects and accounts for their memory. This is a one-word handle: copies refer to the same heap.
@@ -191,9 +192,18 @@ package struct Heap: BitwiseCopyable {
     /// No collection can run here, and memory in use may be garbage. So the limit is extended by the maximum size of one string.
     package func requireMemory(forString bytes: Int) throws(Failure) {
         let limits = state.pointee.limits
-        if bytes > limits.stringBytesMax { throw .message("string length overflow") }
+        if bytes > limits.stringBytesMax { throw refuseString() }
         if bytes > limits.bytesMax + limits.stringBytesMax - used { throw .limit(.memory) }
     }
+
+    @inline(never)
+    private func refuseString() -> Failure {
+        state.pointee.hasRefusedString = true
+        return .message("string length overflow")
+    }
+
+    /// Whether the run has asked for a string above `Limits.stringBytesMax`. Unlike the other limits, it can catch that error.
+    package var hasRefusedString: Bool { state.pointee.hasRefusedString }
 
     /// Throws if the run has exceeded its memory limit.
     package func requireMemory() throws(Failure) { if isFull { throw .limit(.memory) } }

@@ -228,6 +228,7 @@ package final class Engine {
         check(activity == .idle, "one run at a time")
         activity = .run
         heap.beginRun()
+        heap.state.pointee.hasRefusedString = false
         prepare(seed, globals)
     }
 

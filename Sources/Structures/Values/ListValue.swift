@@ -239,16 +239,16 @@ import Base
             page = list.page
             return
         }
+        // An empty tree is only its last chunk.
+        if elements == count { recorder?.willPack(self) }
         var bytes = 0
         forEach(from: index, limit: elements) { element in
             bytes += PackedEntry.totalBytes(element)
             return true
         }
+        recorder?.willRemove(from: index, count: elements, bytes: bytes, in: self)
         chunkedBytes -= bytes
         journal?.removed(from: index, count: elements)
-        // An empty tree is only its last chunk.
-        if elements == count { recorder?.willPack(self) }
-        recorder?.willRemove(from: index, count: elements, bytes: bytes, in: self)
         var list = ChunkedList(root: page, limit: ListChunkLimit(limits))
         list.remove(from: index, count: elements)
         page = list.root

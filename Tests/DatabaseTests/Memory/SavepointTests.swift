@@ -48,7 +48,7 @@ import Testing
     private func expectNoEffect(sourceLocation: SourceLocation = #_sourceLocation, _ body: () -> Void) {
         let (digest, charged) = (driver.machine.contentDigest(), driver.execution.budget.charged)
         body()
-        driver.checkInvariants()
+        driver.checkValues()
         expectEqual(driver.machine.contentDigest(), digest, sourceLocation: sourceLocation)
         expectEqual(driver.execution.budget.charged, charged, sourceLocation: sourceLocation)
     }
@@ -91,10 +91,15 @@ import Testing
 
     @Test(arguments: changes, [true, false]) func anOpenViewKeepsItsState(text: String, fails: Bool) throws {
         let (view, bytes, digest) = (try #require(driver.machine.openView()), ByteBuffer(), driver.machine.digest())
-        _ = view.encode(into: bytes, budgetBytes: 20_000)
-        eval(calls(text) + (fails ? Self.tooLarge : ""))
+        _ = view.encode(into: bytes, budgetBytes: 1)
+        // A view continues while the script is suspended.
+        driver.scriptSlice = 2_000
+        driver.didSuspend = { if !view.isComplete && !view.isAbandoned { _ = view.encode(into: bytes, budgetBytes: 2_000) } }
+        eval(calls(text) + "for i = 1, 5000 do end " + (fails ? Self.tooLarge : ""))
+        #expect(driver.suspensions > 0)
+        if fails && text.contains("flush") && view.isAbandoned { return view.cancel() }
         driver.run("append long z")
-        while !view.encode(into: bytes, budgetBytes: 1 << 20) {}
+        while !view.isComplete { _ = view.encode(into: bytes, budgetBytes: 1 << 20) }
         expectEqual(try EncodedState.load(bytes.view.array).get().digest(), digest)
     }
 
@@ -112,6 +117,7 @@ import Testing
         ("pcall(function() \(tooLarge) end) return 1", "it may add 201 MiB of data"),
         ("local t = {} for i = 1, 999 do t[i] = string.rep('x', 30000) .. i end", "its Lua heap may take"),
         ("local s = string.rep('x', 600000) return {s, s, s}", "its reply may take"),
+        ("local s = string.rep('x', 600000) return #table.concat({s, s})", "a Lua string may take"),
     ])
     func theErrorNamesTheLimit(rest: String, limit: String) {
         driver.execution.budget.workBytes = 1 << 20
@@ -219,7 +225,8 @@ import Testing
 
     @Test func commandsBeforeASettingStay() {
         let reply = driver.exec("incr before", "kv.once id incr once", "del list", "setrange huge 400000000 x", "del set")
-        expectLines([reply], "*5|:1|:1|-OOM…not executed…|-OOM…not executed…|-OOM…not executed…")
+        expectLines(
+            [reply], "*5|:1|:1|-OOM the transaction was stopped…|-OOM node…not executed…|-OOM the transaction was stopped…")
         expectEqual([driver.run("exists before once list set"), driver.run("kv.once id incr once")], [":4", ":1"])
     }
 
@@ -240,6 +247,22 @@ import Testing
         cluster.run("rpush a job")
         cluster.start("eval redis.call('lpop',KEYS[1])redis.call('incr',KEYS[2])while\ttrue\tdo\tend 2 a b")
         expectLines(cluster.settle(), "-ERR the script was stopped…its writes were undone…")
+        expectEqual([cluster.run("llen a"), cluster.run("exists b")], [":1", ":0"])
+    }
+
+    @Test(arguments: [
+        ("for\ti=1,99\tdo\tredis.call('rpush',KEYS[2],string.rep('x',1e5))end", "it may add"),
+        ("local\tt={}for\ti=1,999\tdo\tt[i]=string.rep('x',1e5)..i\tend", "its Lua heap may take"),
+    ])
+    func theErrorOfAScriptAcrossShardsSaysThatItWasUndone(rest: String, limit: String) {
+        let cluster = ThreeShards.withOptions()
+        cluster.run("rpush a job")
+        for shard in cluster.shards {
+            shard.execution.budget.workBytes = 4 << 20
+            shard.execution.budget.nodeCeiling = 1 << 20
+        }
+        cluster.start("eval redis.call('lpop',KEYS[1])\(rest) 2 a b")
+        expectLines(cluster.settle(), "-OOM…rolled back…\(limit)…")
         expectEqual([cluster.run("llen a"), cluster.run("exists b")], [":1", ":0"])
     }
 

@@ -85,6 +85,7 @@ import Testing
             expectEqual([execution.deliveryBytesMax, execution.growthBytesMax], expected)
             expectEqual(execution.admitsGrowth(), ceiling > 0)
         }
+        _ = driver.resolve(LogDriver.words("setrange k 0 v")) { command, _ in execution.command = command }
         for (bytes, start) in [(2_000_000, "-OOM comm"), (2_000_001, "-OOM node")] {
             execution.scratch.removeAll()
             expectEqual(execution.reserve(bytes), false)

@@ -283,10 +283,10 @@ import Testing
             "SORT s ALPHA STORE new",
             "GEOSEARCHSTORE new z FROMLONLAT -180 -85 BYRADIUS 1000 km",
             "EVAL \"return redis.call('RESTORE', 'new', 0, redis.call('GET', 'dump'))\" 0",
-            "MULTI\r\nCOPY s new\r\nEXEC",
         ] {
             #expect(ask(command).contains("-OOM "), "\(command)")
         }
+        #expect(ask("MULTI\r\nINCR n\r\nCOPY s new\r\nEXEC").contains("-\(TransactionItem.abortPrefix)OOM "))
         try expectEqual(state().contentDigest(), before)
         expectEqual(ask("SET small 1"), "+OK\r\n")
         expectEqualReplicas()
@@ -295,8 +295,8 @@ import Testing
     @Test func manySmallResultsInOneTransactionAddUp() throws {
         limit(8)
         let commands = (0..<200).map { "SETBIT k\($0) 520000 1\r\n" }.joined()
-        #expect(ask("MULTI\r\n\(commands)EXEC").contains("-OOM node"))
-        #expect(try state().dataBytes < 6 << 20)
+        #expect(ask("MULTI\r\n\(commands)EXEC").contains("-\(TransactionItem.abortPrefix)OOM node"))
+        expectEqual(ask("DBSIZE"), ":0\r\n")
     }
 
     @Test func aConsumerGetsFewerEntriesWhenMemoryIsShort() {

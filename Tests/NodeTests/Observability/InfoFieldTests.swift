@@ -118,6 +118,11 @@ import Testing
         node_memory_used_bytes:0
         node_buffer_bytes:0
         node_buffer_limit_bytes:0
+        mem_free_bytes:0
+        mem_command_limit_bytes:0
+        mem_reply_limit_bytes:0
+        mem_pop_limit_bytes:0
+        mem_growth_limit_bytes:0
         writes_refused_for_memory:0
         memory_warning:
         mem_fragmentation_ratio:0.0

@@ -147,7 +147,7 @@ import Testing
         #expect(ask("SCRIPT KILL", other, leader).hasPrefix("-UNKILLABLE "))
         finish()
         #expect(cluster.take(client, cluster.machines[leader]).contains("after 200000 instructions, which is the limit"))
-        #expect(ask("GET k", other, leader) == "$1\r\n1\r\n" && ask("SCRIPT KILL", other, leader).hasPrefix("-NOTBUSY "))
+        #expect(ask("GET k", other, leader) == "$-1\r\n" && ask("SCRIPT KILL", other, leader).hasPrefix("-NOTBUSY "))
         expectEqualReplicas()
     }
 

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import Structures
 
 /// The driver of a state machine: it builds log entries as nodes do, and applies them.
 ///
@@ -63,6 +64,24 @@ final class LogDriver {
 
     func checkInvariants() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }
+    }
+
+    /// Also checks the structure and the byte count of every collection, which no digest covers.
+    func checkValues() {
+        checkInvariants()
+        for keyspace in execution.databases {
+            keyspace.forEachEntry { entry in
+                if entry.isString { return }
+                switch entry.collection.typed {
+                case .list(let list): list._checkInvariants(limits: execution.limits)
+                case .set(let set): set._checkInvariants()
+                case .sortedSet(let set): set._checkInvariants(seed: execution.seed)
+                case .hash(let hash): hash._checkInvariants()
+                case .stream(let stream): stream._checkInvariants()
+                case .json: break
+                }
+            }
+        }
     }
 
     // MARK: time
