@@ -8,9 +8,17 @@ import Testing
 
 /// The charges and ceilings of docs/internals/memory.md, to the byte.
 @Suite struct MemoryAdmissionTests {
-    private let driver: LogDriver = LogDriver("rpush list a b c d", "set text \(String(repeating: "x", count: 2000))")
+    private static let data: [String] = ["rpush list a b c d", "set text \(String(repeating: "x", count: 2000))"]
+    private var driver: LogDriver = LogDriver(data[0], data[1])
     private let maxmemoryError: String = "-OOM command not allowed when used memory > 'maxmemory'."
     private let usage: String = "OOM node 3 uses 20 MiB of its 30 MiB memory limit"
+    private let rolledBack: String = "-OOM the script ran out of memory and was rolled back"
+
+    /// Starts over at another cluster version.
+    private mutating func use(_ version: ClusterVersion) {
+        driver = LogDriver(version: version)
+        for command in Self.data { driver.run(command) }
+    }
 
     /// The leader's decision, as the bytes that remain below each ceiling.
     private func grant(maxmemory: Int? = nil, node: Int? = nil, work: Int = MemoryBudget.unlimited) {
@@ -114,15 +122,20 @@ import Testing
         expectEqual(driver.exec("del none", "llen list"), "*2|:0|:4")
     }
 
-    @Test func aScriptIsAdmittedWithItsTransaction() {
+    @Test(arguments: [ClusterVersion.seventh, .savepoints])
+    mutating func aScriptIsAdmittedWithItsTransaction(version: ClusterVersion) {
+        use(version)
         let increment = "eval return(redis.call('incr','n')) 0"
         grant(maxmemory: 1)
         expectEqual(driver.exec("set a 1", increment), "*2|+OK|:1")
         #expect(driver.run(increment).hasPrefix(maxmemoryError))
-        #expect(driver.exec("get n", increment).hasPrefix("*2|$1|1|" + maxmemoryError))
+        let start: String = version < .savepoints ? "*2|$1|1|-" : "-EXECABORT Transaction discarded because of: "
+        #expect(driver.exec("get n", increment).hasPrefix(start + maxmemoryError.dropFirst()))
     }
 
-    @Test func scriptsFollowTheirFlagsAndTheNodeCeiling() {
+    @Test(arguments: [ClusterVersion.seventh, .savepoints])
+    mutating func scriptsFollowTheirFlagsAndTheNodeCeiling(version: ClusterVersion) {
+        use(version)
         let write: String = "return redis.call('set', 'a', 1)"
         let rows: KeyValuePairs<String, Bool> = [
             "return 1": true, write: false, "redis.call('del', 'none') \(write)": true, "#!lua\nreturn 1": false,
@@ -140,22 +153,24 @@ import Testing
         grant(node: 66 - (1 << 20))
         expectEqual(script("#!lua flags=allow-oom\n\(write)"), "+OK")
         grant(node: 65 - (1 << 20))
-        #expect(script("#!lua flags=allow-oom\n\(write)").hasPrefix(exceeded))
+        #expect(script("#!lua flags=allow-oom\n\(write)").hasPrefix(version < .savepoints ? exceeded : rolledBack))
         expectEqual(script("#!lua flags=allow-oom\nreturn redis.call('rpoplpush', 'list', 'list')"), "$1|d")
         expectEqual(script("#!lua\nreturn 1"), nodeError("writes stop at 80 %"))
     }
 
     /// A call holds 64 bytes, plus a published message or the longest argument of a write that is never refused.
-    @Test(arguments: [
-        ("'exists', s", 64), ("'set', 'k', s", 64), ("'del', 'k', s, 'kk'", 10_064), ("'publish', 'cc', s", 10_066),
-    ])
-    func aScriptsCallsFitTheWorkingMemory(call: String, bytes: Int) {
+    @Test(
+        arguments: [("'exists', s", 64), ("'set', 'k', s", 64), ("'del', 'k', s, 'kk'", 10_064), ("'publish', 'cc', s", 10_066)],
+        [ClusterVersion.seventh, .savepoints])
+    mutating func aScriptsCallsFitTheWorkingMemory(row: (call: String, bytes: Int), version: ClusterVersion) {
+        use(version)
+        let (call, bytes) = row
         let source: String =
             "local s = string.rep('x', 10000) for i = 1, 40 do redis.call('del', s) end redis.call(\(call)) return 1"
         grant(work: 40 * 10_064 + bytes)
         expectEqual(script(source), ":1")
         grant(work: 40 * 10_064 + bytes - 1)
-        #expect(script(source).hasPrefix("-OOM the command needs about"))
+        #expect(script(source).hasPrefix(version < .savepoints ? "-OOM the command needs about" : rolledBack))
     }
 
     @Test func growthThatTheArgumentsDoNotShowIsReserved() {
@@ -196,7 +211,9 @@ import Testing
         expectEqual(driver.run("setrange short 0 y"), ":65536")
     }
 
-    @Test func onceStoresNoRefusalUnlessTheCommandChangedData() {
+    @Test(arguments: [ClusterVersion.seventh, .savepoints])
+    mutating func onceStoresNoRefusalUnlessTheCommandChangedData(version: ClusterVersion) {
+        use(version)
         let refused: String = "kv.once b eval return(redis.call('incr','n')) 0"
         for command in ["eval return(1) 0", "eval return(2) 0"] { driver.run(command) }
         grant(maxmemory: 0)
@@ -214,9 +231,9 @@ import Testing
             """
             kv.once a incr n => :1
             \(refused) => :2
-            \(partial) => \(error)
-            get m => $1|1
             kv.once d setrange r 99999 x => :100000
+            \(partial) => \(version < .savepoints ? error : ":10000000")
+            get m => $1|1
             """, throughLog: true)
         grant(work: 1024)
         let tooLarge: String = "-OOM the reply is larger than the 1 KiB of memory available for it; the command was executed"
