@@ -41,7 +41,7 @@ struct ClusterUp {
         if var present = found {
             try present.requireSize(of: request, in: directory.path)
             try present.move(to: request)
-            present.holdVersion = try UpgradeCommand.requestedHold(values) ?? present.holdVersion
+            present.raiseHold(to: try UpgradeCommand.requestedHold(values))
             stored = present
             // These options apply only to this start and are not stored.
             present.logLevel = request.logLevel ?? present.logLevel

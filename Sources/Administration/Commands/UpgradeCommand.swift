@@ -95,7 +95,10 @@ extension ClusterFile {
     /// Every command that starts a node stores this first.
     func withHoldOfEnvironment() throws(Failure) -> ClusterFile {
         var cluster: ClusterFile = self
-        cluster.holdVersion = try UpgradeCommand.holdInEnvironment() ?? holdVersion
+        cluster.raiseHold(to: try UpgradeCommand.holdInEnvironment())
         return cluster
     }
+
+    /// The cluster has reached the version of its stored hold. A lower one would hold nothing, and so finalize the upgrade.
+    mutating func raiseHold(to version: Int?) { if let version { holdVersion = max(version, holdVersion ?? version) } }
 }
