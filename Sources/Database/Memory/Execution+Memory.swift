@@ -232,12 +232,11 @@ extension Execution {
     }
 
     /// Charges growth that can't be computed from the arguments. Call it before writing anything. Returns false after replying
-    /// with `OOM`.
+    /// with `OOM`. The command needs `Command.mayRunOutOfMemory`, or its transaction gets no savepoint.
     ///
     /// - Parameter bytes: must depend only on the content of the data (`CollectionValue.estimatedBytes`).
     package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
         if clusterVersion < .memoryBudget { return true }
-        check(command.mayRunOutOfMemory, "a command that reserves memory says so in its definition")
         let bytes: Int = bytes()
         if bytes > growthBytesMax { return !refuseGrowth(growthError(needed: bytes)) }
         budget.charged += bytes

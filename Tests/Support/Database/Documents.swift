@@ -44,7 +44,7 @@ extension Execution {
         -> Bool
     {
         // The last command's arguments and reply are gone.
-        command = table.commands.first { $0.growthFactor == 0 && $0.mayRunOutOfMemory } ?? command
+        command = table.commands.first { $0.growthFactor == 0 } ?? command
         reply = .init(scratch, discards: true)
         defer { endCommand() }
         return try Array(key.utf8).withView { key in
