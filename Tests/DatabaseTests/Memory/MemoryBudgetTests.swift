@@ -48,16 +48,20 @@ import Testing
         for _ in 0..<3 { expectEqual(run(count / 4), ":1\r\n", "each script starts from zero") }
     }
 
-    @Test(arguments: ["'XAUTOCLAIM', 's', 'g', 'new', 0, 0, 'COUNT', 2000", "'XCLAIM', 's', 'g', 'new', 0, unpack(ARGV)"])
-    func aClaimIsExecutedEvenIfItsReplyDoesNotFit(call: String) {
+    @Test(
+        arguments: ["'XAUTOCLAIM', 's', 'g', 'new', 0, 0, 'COUNT', 2000", "'XCLAIM', 's', 'g', 'new', 0, unpack(ARGV)"],
+        [ClusterVersion.seventh, .savepoints])
+    func aClaimWhoseReplyDoesNotFitSaysWhetherItWasExecuted(call: String, version: ClusterVersion) {
+        let machine = LogDriver(version: version)
         let ids = (1...1200).map { "\($0)-0" }
         for id in ids { machine.call("XADD s \(id) field \(long)") }
         machine.call("XGROUP CREATE s g 0")
         machine.call("XREADGROUP GROUP g old STREAMS s >")
-        execution.budget.workBytes = 1 << 20
+        machine.execution.budget.workBytes = 1 << 20
         let reply = machine.call(["EVAL", "return redis.pcall(\(call))", "0"] + ids)
-        #expect(reply.hasPrefix("-OOM the reply is larger") && reply.contains("the command was executed"))
-        #expect(machine.call("XPENDING s g").hasSuffix("$3\r\nnew\r\n$4\r\n1200\r\n"))
+        let (words, owner) = version < .savepoints ? ("the command was executed", "new") : ("nothing was executed", "old")
+        #expect(reply.hasPrefix("-OOM") && reply.contains(words), "\(reply)")
+        #expect(machine.call("XPENDING s g").hasSuffix("*1\r\n*2\r\n$3\r\n\(owner)\r\n$4\r\n1200\r\n"))
     }
 
     @Test func aScriptLogsAtMostAThousandLines() {
