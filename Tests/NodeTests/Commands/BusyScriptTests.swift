@@ -71,7 +71,9 @@ import Testing
 
     @Test func aRollbackTakesBackTheRepliesAroundASuspendedScript() throws {
         console.expect("CONFIG SET script-max-instructions 10000 => +OK\nSET k v => +OK")
-        try start("INCR sent\r\nMULTI\r\nINCR n\r\nSELECT 1\r\nEVAL 'redis.call(\"SET\", \"k\", 1) while true do end' 0\r\nPING\r\nEXEC")
+        try start(
+            "INCR sent\r\nMULTI\r\nINCR n\r\nSELECT 1\r\nEVAL 'redis.call(\"SET\", \"k\", 1) while true do end' 0\r\nPING\r\nEXEC"
+        )
         console.expect(
             """
             wait 100
