@@ -65,12 +65,15 @@ def test_nodes_refuse_writes_beyond_their_memory_and_can_restart(start_limited):
     client = cluster[1].connect()
     assert client.refusal("SETBIT", "bits", 4294967295, 1).startswith("OOM node ")
 
-    def run_away():
-        script = "while true do redis.call('RPUSH', KEYS[1], string.rep('x', 100000)) end"
-        assert client.refusal("EVAL", script, 1, "jobs").startswith("OOM node ")
+    push = "redis.call('RPUSH', KEYS[1], string.rep('x', 100000))"
+    assert "was rolled back" in client.refusal("EVAL", f"while true do {push} end", 1, "jobs")
+    assert client.ask("LLEN", "jobs") == 0
+
+    def fill():
+        client.refusal("EVAL", f"for i = 1, 50 do {push} end", 1, "jobs")
         return client.refusal("SET", "more", 1).startswith("OOM node ")
 
-    until("memory is full", run_away, every=0.005, ignoring=())
+    until("memory is full", fill, every=0.005, ignoring=())
     length = client.ask("LLEN", "jobs")
     cluster.kill()
     client = cluster.start()[1].connect()
