@@ -7,9 +7,6 @@ import Base
 final class ChannelApplication: Application {
     override class var name: String { "channels" }
 
-    /// How many state files a node has installed, and a number that grows when time jumps.
-    private typealias Lag = (installs: Int, jumps: UInt64)
-
     private struct Subscription {
         let channel: String
         let link: Link
@@ -133,21 +130,15 @@ final class ChannelApplication: Application {
             }
     }
 
-    /// A node that installs a state file sends the missed messages from the history. If time has jumped, they may have expired.
     private func mayHaveLagged(_ client: Client, _ gap: String) -> Bool {
         guard let place = subscriptions.lastIndex(where: { $0.link === client.link && gap.hasSuffix(" " + $0.channel) })
         else { return false }
-        let (last, now): (Subscription, Lag) = (subscriptions[place], lag(of: subscriptions[place].link))
-        guard now.installs > last.lag.installs, now.jumps > last.lag.jumps else { return false }
+        let last: Subscription = subscriptions[place]
+        guard lag(of: last.link).mayLoseMessages(since: last.lag) else { return false }
         subscriptions[place].isInterrupted = true
         subscriptions.append(
             Subscription(channel: last.channel, link: last.link, since: numbers.count, lag: last.lag, client: last.client))
         return true
-    }
-
-    private func lag(of link: Link) -> Lag {
-        let installs: Int = link.machines[1].flatMap { machines[$0].node }.map { Int($0.stateFilesInstalled) } ?? 0
-        return (installs, world.skippedTime.rawValue + world.jumpedMicroseconds)
     }
 
     /// What a subscriber has received, and the channel's messages from its first required one on.

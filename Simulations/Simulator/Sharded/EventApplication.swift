@@ -7,12 +7,13 @@ final class EventApplication: Application {
 
     private final class Subscription {
         let link: Link
-        /// The number of keys that had been sent when the subscription was confirmed.
-        let since: Int
+        /// The number of keys that had been sent when the subscription was confirmed, or when a lag of its node interrupted it.
+        var since: Int
+        let lag: Lag
         var events: [String: [String]] = [:]
         var hasGap: Bool = false
 
-        init(_ link: Link, since: Int) { (self.link, self.since) = (link, since) }
+        init(_ link: Link, since: Int, lag: Lag) { (self.link, self.since, self.lag) = (link, since, lag) }
     }
 
     private struct Key {
@@ -73,7 +74,7 @@ final class EventApplication: Application {
         send(["PSUBSCRIBE", Self.prefix + "event:*"], from: client, to: buffer) { [unowned self] reply throws(Violation) in
             guard let reply else { return }
             if reply.texts?.first != "psubscribe" { throw unexpected(reply, to: "PSUBSCRIBE") }
-            subscriptions.append(Subscription(link, since: keys.count))
+            subscriptions.append(Subscription(link, since: keys.count, lag: lag(of: link)))
         }
     }
 
@@ -88,6 +89,8 @@ final class EventApplication: Application {
         // A named client resumes where its last connection ended, and that part of the history may be gone.
         if channel == "__kv__:gap" && subscription.link.isNamed {
             subscription.hasGap = true
+        } else if channel == "__kv__:gap" && lag(of: subscription.link).mayLoseMessages(since: subscription.lag) {
+            subscription.since = keys.count
         } else if event != "expire" {
             let name: String = String(channel.dropFirst(Self.prefix.count))
             let earlier: [String] = subscription.events[name, default: []]
