@@ -5,6 +5,7 @@ import Base
 package struct Randomness: Sendable {
     package enum Purpose: UInt64, Sendable {
         case options = 1, network, disk, clients, faults, machines, entropy, snapshots, features, upgrades, allocations
+        case rareBranches
     }
 
     private let seed: UInt64

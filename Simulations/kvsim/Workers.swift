@@ -25,6 +25,7 @@ struct WorkerStride {
 
 /// A worker's main function. It runs its seeds and prefixes lines for the parent. "=N V F" starts variant V of seed N, forked at
 /// step F. "!K" says that check K failed, "~F" lists the encodings read back, and "^S" lists the coverage marks reached.
+/// "&B" counts the rare branches taken, and "%T" the tolerances applied.
 ///
 /// A seed that reaches a rare coverage mark is replayed up to that step and continued with other variants, because other rare
 /// states are likely to be nearby.
@@ -56,6 +57,7 @@ private func run(_ seed: UInt64, _ request: Request) throws(StartingPointError) 
     let found = Coverage.takeReached()
     tell((request.isJSON ? report.json : report.summary) + "\n")
     tell("~\(report.statistics.forms.text)\n")
+    tell("&\(report.statistics.rareBranches.text)\n%\(report.statistics.tolerated.text)\n")
     tell("^" + found.joined(separator: " ") + "\n")
     if let violation = report.violation { tell("!\(violation.kind.rawValue)\n") }
     return found.enumerated().map { ($1, $0 < simulation.markSteps.count ? simulation.markSteps[$0] : nil) }
@@ -91,6 +93,8 @@ struct Workers {
         var failures: [Failure] = []
         var forms = FormCounts()
         var coverage = CoverageCounts()
+        var rareBranches: Tally = Tally()
+        var tolerances: Tally = Tally()
         /// The number of forked runs, in addition to one run per seed.
         var forks = 0
 
@@ -138,6 +142,10 @@ struct Workers {
             if let forms = StoredForms(text: line.dropFirst()) { outcome.forms.add(forms) }
         } else if line.hasPrefix("^") {
             outcome.coverage.add(line.dropFirst().split(separator: " ").map(String.init))
+        } else if line.hasPrefix("&") {
+            outcome.rareBranches.add(run: EventCounts(text: line.dropFirst()))
+        } else if line.hasPrefix("%") {
+            outcome.tolerances.add(run: EventCounts(text: line.dropFirst()))
         } else if line.hasPrefix("!") {
             runs[worker]?.kind = Violation.Kind(rawValue: String(line.dropFirst()))
             if let run = runs[worker] { outcome.failures.append(run) }

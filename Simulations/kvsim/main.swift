@@ -53,6 +53,8 @@ struct Request {
     /// The number of seeds after which a catalogue search gives up.
     var seedsMax: UInt64
     var procedure: String?
+    /// The names of the only rare branches to enable; nil if the seed chooses them.
+    var rareBranches: [String]?
 
     private var planted: PlantedFault? { fault?.switched }
 
@@ -71,6 +73,7 @@ struct Request {
         if hasFullLoad { text += " --full-load" }
         if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
         if let procedure { text += " --procedure \(procedure)" }
+        if let rareBranches { text += " --rare \(rareBranches.joined(separator: ","))" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -84,6 +87,8 @@ struct Request {
         if isSharded { options = .sharded(seed: seed, shardCount: shards, nodeCount: nodes, duration: duration) }
         (options.variant, options.fork, options.faultsMax) = (variant, fork, faultsMax ?? .max)
         options.onlyProcedure = procedure
+        // A real cluster has taken none.
+        if let names = cut == nil ? rareBranches : [] { options.enableRareBranches(names) }
         if hasFullLoad { options.pacesLoad = false }
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
@@ -140,11 +145,18 @@ func run(_ request: Request, trace: Bool) throws(StartingPointError) -> Int32 {
     let missing: [CoverageMark] =
         isLong && Simulation.countsCoverage ? outcome.coverage.missing(isSharded: request.isSharded) : []
     if Simulation.countsCoverage && request.count > 1 { complain("kvsim: \(outcome.coverage.summary(explaining: missing))\n") }
+    let branches: [RareBranch] = RareBranch.all.filter { request.isSharded || !$0.needsShards }
+    if request.count > 1 {
+        complain("kvsim: rare branches taken (runs/times): \(outcome.rareBranches.summary(of: branches.map(\.name)))\n")
+        complain("kvsim: tolerances applied (runs/times): \(outcome.tolerances.summary(of: Tolerance.all.map(\.name)))\n")
+    }
+    let untaken: [RareBranch] = branches.filter { $0.needsShards == request.isSharded && !outcome.rareBranches.contains($0.name) }
+    if isLong { for branch in untaken { complain("  never taken: \(branch.name): \(branch.meaning)\n") } }
     if outcome.failures.isEmpty {
         complain("kvsim: \(outcome.runs), all passed\n")
         if !isLong { return 0 }
-        if missing.isEmpty && (request.isSharded || outcome.forms.missing.isEmpty) { return 0 }
-        complain("kvsim: an encoding or coverage mark was never reached; extend the generators to reach it\n")
+        if missing.isEmpty && untaken.isEmpty && (request.isSharded || outcome.forms.missing.isEmpty) { return 0 }
+        complain("kvsim: an encoding, coverage mark or rare branch was never reached; extend the generators to reach it\n")
         return 1
     }
     complain("kvsim: \(outcome.failures.count) of \(outcome.runs) failed: \(kinds(outcome.failures))\n")
@@ -289,6 +301,13 @@ func main() -> Int32 {
     let procedure: Option<String> = Option<String>("procedure", placeholder: "name", help: "Run only this operator procedure.") {
         RunOptions.procedureNames.contains($0) ? nil : "one of " + RunOptions.procedureNames.joined(separator: ", ")
     }
+    let rare: Option<String> = Option<String>(
+        "rare", placeholder: "names", help: "Comma-separated rare branches to enable. By default the seed chooses a few."
+    ) { (text: String) in
+        let names: [String] = RareBranch.all.map(\.name)
+        return text.split(separator: ",").allSatisfy { names.contains(String($0)) }
+            ? nil : "a comma-separated list of " + names.joined(separator: ", ")
+    }
     let jobs = Option("jobs", default: 1, help: "Number of worker processes.") {
         (1...256).contains($0) ? nil : "a number from 1 to 256"
     }
@@ -322,7 +341,7 @@ func main() -> Int32 {
         version: Version.line(program: "kvsim"),
         declares: [
             seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, fullLoad, sharded, shards,
-            from, procedure, jobs, trace, catalogue, within, shrink, without, history, historyForm, json,
+            from, procedure, rare, jobs, trace, catalogue, within, shrink, without, history, historyForm, json,
         ], action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
@@ -344,7 +363,8 @@ func main() -> Int32 {
             jobs: values[jobs],
             without: values[ifGiven: without]?.split(separator: ",").compactMap { Omission.named(String($0))?.name } ?? [],
             historyPath: values[ifGiven: history], historyForm: values[historyForm], seedsMax: values[within],
-            procedure: values[ifGiven: procedure]
+            procedure: values[ifGiven: procedure],
+            rareBranches: values[ifGiven: rare]?.split(separator: ",").map { String($0) }
         )
         return start(request, trace: values[trace], isCatalogue: values[catalogue], shrinks: values[shrink])
     }

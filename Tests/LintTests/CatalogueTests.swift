@@ -5,13 +5,26 @@ import Testing
 
 /// Mutants and coverage marks refer to the code by text, which the compiler does not check.
 @Suite struct CatalogueTests {
-    @Test func everyCoverageMarkIsListed() throws {
-        func names(_ files: [SourceFile], after call: String) -> [String] {
-            files.flatMap(\.lines).joined().components(separatedBy: call + "(").dropFirst().compactMap { rest in
-                let text = rest.drop { $0 == " " }
-                return text.first == "\"" ? String(text.dropFirst().prefix { $0 != "\"" }) : nil
-            }
+    private func names(_ files: [SourceFile], after call: String) -> [String] {
+        files.flatMap(\.lines).joined().components(separatedBy: call + "(").dropFirst().compactMap { rest in
+            let text = rest.drop { $0 == " " }
+            return text.first == "\"" ? String(text.dropFirst().prefix { $0 != "\"" }) : nil
         }
+    }
+
+    @Test func everyRareBranchIsListed() throws {
+        let used = Set(names(try Tree.files(["Sources"]), after: "takesRareBranch"))
+        let listed = names(try Tree.files(["Simulations/Simulator/RareBranches"]), after: ".init")
+        expectEqual(used.symmetricDifference(listed), [])
+        expectEqual(listed.count, used.count)
+    }
+
+    @Test func theProductCannotChooseRareBranches() throws {
+        let users = try Tree.files(["Sources"]).filter { $0.lines.contains { $0.contains("RareBranchChooser") } }
+        expectEqual(users.map(\.path), ["Sources/Base/RareBranches.swift"])
+    }
+
+    @Test func everyCoverageMarkIsListed() throws {
         let used = Set(names(try Tree.files(["Sources"]), after: "markCoverage"))
         let listed = names(
             try Tree.files(["Simulations/PlantedFaults"]).filter { $0.path.hasSuffix("CoverageMark.swift") }, after: ".init")

@@ -50,6 +50,7 @@ final class StateChecker: GroupComponent {
         if options.planted == .otherState, machine.index == 0, raftChecker.committed.lastIndex > LogIndex(50) { value ^= 1 }
         world.trace.add(value)
         if divergence.isCorrupted(node) { return }
+        if options.planted == nil && node.raftRole == .leader { node.machine.checkInvariants() }
         try digests.applied(machine.id, through: node.machine.appliedIndex, digest: value)
         try modelAudit?.compareCounts(node.machine, named: "node \(machine.id)")
     }

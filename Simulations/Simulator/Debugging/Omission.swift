@@ -26,7 +26,15 @@ package struct Omission: Sendable {
                 name: kind.rawValue, isIn: { $0.faultWeights.contains { $0.kind == kind } },
                 apply: { $0.faultWeights.removeAll { $0.kind == kind } })
         }
-        + targets
+        + targets + rareBranches
+
+    private static let rareBranches: [Omission] =
+        [Omission(name: "rareBranches", isIn: { !$0.rareBranches.isEmpty }, apply: { $0.rareBranches = [] })]
+        + RareBranch.all.map(\.name).map { (name: String) in
+            Omission(
+                name: name, isIn: { $0.enables(rareBranch: name) },
+                apply: { $0.rareBranches.removeAll { $0.branch.name == name } })
+        }
 
     private static let targets: [Omission] = FaultTarget.allCases.map { target in
         Omission(

@@ -57,6 +57,7 @@ class Procedure: Component {
         defer {
             outer.trace.add(simulation.world.trace.value)
             outer.statistics.reached = simulation.world.statistics.reached
+            outer.statistics.tolerated.add(simulation.world.statistics.tolerated)
             outer.statistics.events += simulation.world.statistics.events
             outer.statistics.simulatedMicroseconds += (simulation.world.time - began).rawValue / 1000
         }

@@ -141,6 +141,8 @@ package struct RunOptions: Sendable {
     package var changesMembers = false
     /// Whether nodes start with the previous release (`RollingUpgrade`).
     package var mixesReleases = false
+    /// The branches that the product takes on request.
+    var rareBranches: [EnabledBranch] = []
     /// Whether each replica has an `AllocationHistory`.
     var variesAllocations: Bool = false
     /// Whether the applications of a sharded run delay links, so that an aimed command arrives in time.
@@ -278,6 +280,7 @@ package struct RunOptions: Sendable {
         if !evictionPolicies.isEmpty && extras.chance(1, in: 4) { fixMemoryLimit() }
         hasZones = planted == nil && allowsStress && delay.lowerBound >= .microseconds(500) && extras.chance(1, in: 2)
         variesAllocations = planted == nil && allowsStress && extras.chance(7, in: 8)
+        if allowsStress { drawRareBranches() }
     }
 
     /// Picks the options under which a planted bug does harm, and under which the intended checker finds it first.

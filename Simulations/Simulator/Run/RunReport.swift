@@ -77,6 +77,9 @@ package struct RunStatistics: Equatable, Sendable {
     package var forms = StoredForms()
     /// The rare mechanisms whose effects the run's procedure has seen.
     var reached: [String] = []
+    package var rareBranches: EventCounts = EventCounts()
+    /// How often each `Tolerance` has applied.
+    package var tolerated: EventCounts = EventCounts()
     package init() {}
 }
 
@@ -135,6 +138,7 @@ package struct RunReport: Sendable {
         if !s.reached.isEmpty { text += ", reached " + s.reached.joined(separator: " ") }
         if variant != 0 { text += " (variant \(variant)\(fork == 0 ? "" : " from step \(fork)"))" }
         if let violation { text += "\n  \(violation)" }
+        if violation != nil && !s.rareBranches.names.isEmpty { text += "\n  rare branches taken: " + s.rareBranches.text }
         return text
     }
 
@@ -166,6 +170,7 @@ package struct RunReport: Sendable {
         ]
         var text = "{\"ok\":\(violation == nil),\"hash\":\"\(hash)\""
         for (name, value) in numbers { text += ",\"\(name)\":\(value)" }
+        text += ",\"rareBranches\":\(s.rareBranches.json),\"tolerated\":\(s.tolerated.json)"
         if let violation {
             text += ",\"violation\":\"\(violation.kind.rawValue)\",\"message\":\"\(escaped(violation.message))\""
         }

@@ -101,7 +101,14 @@ package final class Simulation {
         var violation: Violation?
         let (options, began) = (world.options, world.time)
         do throws(Violation) {
-            if options.onlyProcedure == nil { try runPhases() }
+            // A continuation inherits the chooser of its run, because it applies entries of that run's log.
+            if world.startingPoint != nil {
+                try runPhases()
+            } else if options.onlyProcedure == nil {
+                let draw: RareBranchDraw = RareBranchDraw(options)
+                defer { world.statistics.rareBranches = draw.counts }
+                try draw.choose(during: runPhases)
+            }
             if options.onlyProcedure != nil || options.endsWithProcedure && world.startingPoint == nil {
                 try Procedure.run(after: world)
             }

@@ -60,6 +60,7 @@ extension RunOptions {
         options.delaysRaces = random.chance(3, in: 4)
         if options.endsWithInterleavings { options.endsWithProcedure = true }
         options.duration = duration ?? options.duration
+        options.drawRareBranches()
         options.constrainNodeOptions()
         return options
     }

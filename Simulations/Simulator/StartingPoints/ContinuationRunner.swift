@@ -199,6 +199,7 @@ final class ContinuationRunner: Component {
         next.drawnRules = world.rules
         // The inherited log has entries that let scripts continue for quotas of this size.
         next.scriptQuota = options.scriptQuota
+        next.rareBranches = options.rareBranches
         next.clientCount = 3
         next.generatorCount = 1
         // No memory limits: workers need their keys, and the other checkers expect no OOM errors.
@@ -214,6 +215,7 @@ final class ContinuationRunner: Component {
         if let tracer = world.tracer { simulation.tracer = { tracer("    \($0)") } }
         let report = simulation.run()
         world.trace.add(report.hash.value)
+        world.statistics.tolerated.add(report.statistics.tolerated)
         world.statistics.events += report.statistics.events
         world.statistics.simulatedMicroseconds += report.statistics.simulatedMicroseconds
         if let violation = report.violation {

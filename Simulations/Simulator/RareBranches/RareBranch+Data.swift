@@ -1,0 +1,4 @@
+extension RareBranch {
+    /// The branches of values, scripts and the memory budget.
+    static let ofData: [RareBranch] = []
+}

@@ -1,0 +1,4 @@
+extension RareBranch {
+    /// The branches of commands across shards.
+    static let ofTransactions: [RareBranch] = []
+}

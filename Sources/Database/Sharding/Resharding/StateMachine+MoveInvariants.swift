@@ -1,0 +1,3 @@
+extension StateMachine {
+    func checkMoveInvariants() {}
+}
