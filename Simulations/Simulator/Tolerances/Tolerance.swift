@@ -15,7 +15,8 @@ package struct Tolerance: Sendable {
         self.sentence = sentence
     }
 
-    package static let all: [Tolerance] = []
+    package static let all: [Tolerance] = Array(
+        [refusals, connections, messages, nodes, data, memory, blocking, transactions, moves].joined())
 }
 
 extension World {

@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Blocking commands, queues and streams.
+    static let blocking: [Tolerance] = []
+}

@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Closed connections, lost replies and late results.
+    static let connections: [Tolerance] = []
+}

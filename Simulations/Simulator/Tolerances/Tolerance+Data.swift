@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Replies and values that a model can't predict exactly.
+    static let data: [Tolerance] = []
+}

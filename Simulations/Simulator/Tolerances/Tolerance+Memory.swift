@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Memory limits and eviction.
+    static let memory: [Tolerance] = []
+}

@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Pub/sub, keyspace events and invalidations.
+    static let messages: [Tolerance] = []
+}

@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Errors that say that a command was not executed.
+    static let refusals: [Tolerance] = []
+}

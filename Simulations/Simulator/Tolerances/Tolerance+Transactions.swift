@@ -1,0 +1,4 @@
+extension Tolerance {
+    /// Commands and transactions across shards.
+    static let transactions: [Tolerance] = []
+}
