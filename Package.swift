@@ -1,4 +1,5 @@
 // swift-tools-version: 6.3
+import Glibc
 import PackageDescription
 
 /// Whether to pass the compiler's internal flags, which any other version may rename or reject. CORACLE_TUNED=1 or 0 decides it by hand.
@@ -128,6 +129,42 @@ func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] =
         swiftSettings: testSettings)
 }
 
+func support(_ layer: String, _ dependencies: [Target.Dependency]) -> Target {
+    .testTarget(
+        name: "\(layer)TestSupport", dependencies: dependencies + ["TestSupport"], path: "Tests/Support/\(layer)",
+        swiftSettings: testSettings)
+}
+
+extension Target.Dependency {
+    var name: String {
+        switch self {
+        case .byNameItem(let name, _), .targetItem(let name, _): name
+        default: ""
+        }
+    }
+}
+
+extension Package {
+    /// Removes the targets that `roots` don't need. The others keep their settings, and so their object files.
+    func keepOnly(_ roots: [String]) {
+        var needed: Set<String> = Set(roots)
+        for _ in targets {
+            for target in targets where needed.contains(target.name) { needed.formUnion(target.dependencies.map(\.name)) }
+        }
+        targets.removeAll { !needed.contains($0.name) }
+        products.removeAll { !needed.contains($0.name) }
+    }
+
+    /// The test target that `Consensus` or `ConsensusTests` means.
+    func testTarget(named name: Substring) -> String {
+        let known: [String] = targets.map(\.name).filter { $0.hasSuffix("Tests") }.sorted()
+        if let found = known.first(where: { $0 == name || $0 == name + "Tests" }) { return found }
+        let choices: String = known.map { $0.dropLast("Tests".count) }.joined(separator: ", ")
+        print("error: CORACLE_TESTS: there is no test target '\(name)'. Choose from: \(choices)")
+        exit(1)
+    }
+}
+
 let package = Package(
     name: "coracle",
     products: [
@@ -221,15 +258,19 @@ let package = Package(
             "kvdiff", path: "Simulations/kvdiff",
             ["ArgumentParsing", "Base", "RESP", "Database", "Forms", "Node", "Harness", "Differential", "kvd"]),
 
-        // The drivers that the tests share, and the trait `.long`.
+        // The helpers and drivers that the tests share, in one module for each layer (Tests/Support/TestSupport.swift).
         .testTarget(
-            name: "TestSupport",
-            dependencies: [
-                "Base", "RESP", "HTTP", "JSON", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms",
-                "Commands",
-                "Node",
-                "Restoring",
-            ], path: "Tests/Support", swiftSettings: testSettings),
+            name: "TestSupport", dependencies: ["Base"], path: "Tests/Support", exclude: ["Storage", "Database", "Node"],
+            swiftSettings: testSettings),
+        support("Storage", ["Base", "Consensus", "Storage"]),
+        support("Database", ["Base", "RESP", "JSON", "Structures", "Database", "Forms", "Commands"]),
+        support(
+            "Node",
+            [
+                "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node",
+                "Restoring", "StorageTestSupport", "DatabaseTestSupport",
+            ]),
+
         tests("BaseTests", ["Base"]),
         tests("RESPTests", ["Base", "RESP"]),
         tests("HTTPTests", ["Base", "HTTP"]),
@@ -237,34 +278,44 @@ let package = Package(
         tests("HealthTests", ["Health"]),
         tests("ConsensusTests", ["Base", "Consensus"]),
         tests("DistributedSnapshotTests", ["Base", "DistributedSnapshot"]),
-        tests("StorageTests", ["Base", "Consensus", "Storage"]),
-        tests("StructuresTests", ["Base", "RESP", "Structures"]),
-        tests("DatabaseTests", ["Base", "RESP", "JSON", "Structures", "Database", "Forms", "Scripting", "Commands"]),
-        tests("ScriptingTests", ["Base", "RESP", "Database", "Scripting", "Commands"], data: ["released-scripts.expected"]),
-        tests("CommandsTests", ["Base", "RESP", "Structures", "Database", "Commands", "Differential"]),
+        tests("StorageTests", ["Base", "Consensus", "Storage", "StorageTestSupport"]),
+        tests("StructuresTests", ["Base", "Structures"]),
+        tests(
+            "DatabaseTests",
+            ["Base", "RESP", "JSON", "Structures", "Database", "Forms", "Scripting", "Commands", "DatabaseTestSupport"]),
+        tests(
+            "ScriptingTests", ["Base", "RESP", "Database", "Scripting", "Commands", "DatabaseTestSupport"],
+            data: ["released-scripts.expected"]),
+        tests(
+            "CommandsTests",
+            ["Base", "RESP", "Structures", "Database", "Forms", "Commands", "Differential", "DatabaseTestSupport"]),
         tests("LuaTests", ["Base", "Lua"]),
         tests(
             "NodeTests",
             [
                 "Base", "RESP", "HTTP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Commands",
-                "Health", "Node", "Restoring",
+                "Health", "Node", "Restoring", "StorageTestSupport", "DatabaseTestSupport", "NodeTestSupport",
             ]),
         tests(
             "RestoringTests",
-            ["Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Node", "Restoring", "Compression"]),
-        tests("PosixTests", ["Base", "Storage", "Posix"]),
+            [
+                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Forms", "Commands", "Node",
+                "Restoring", "Compression", "StorageTestSupport", "DatabaseTestSupport", "NodeTestSupport",
+            ]),
+        tests("PosixTests", ["Base", "CLinux", "Storage", "Posix"]),
         tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
-        // These tests also run kvsim, which `swift test` builds anyway.
         tests(
             "SimulatorTests",
             [
                 "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "ReferenceModel",
-                "Simulator",
+                "Simulator", "kvsim",
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Forms", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
         tests("ClientTests", ["RESP", "Client"]),
-        tests("TransferTests", ["Base", "RESP", "JSON", "Structures", "Database", "Commands", "Client", "Transfer"]),
+        tests(
+            "TransferTests",
+            ["Base", "RESP", "JSON", "Structures", "Database", "Commands", "Client", "Transfer", "DatabaseTestSupport"]),
         tests(
             "AdministrationTests",
             [
@@ -287,4 +338,9 @@ if Context.environment["CORACLE_TOOLS"] == "1" {
         // Runs a standalone Lua program; driven by `Tests/Benchmarks/run lua`.
         program("kvlua", path: "Tests/Benchmarks/interpreter", ["Base", "Lua"]),
     ]
+}
+
+// `swift test` builds every target, whatever its filter. `CORACLE_TESTS=Consensus,Storage swift test` builds only what those need.
+if let names = Context.environment["CORACLE_TESTS"], !names.isEmpty {
+    package.keepOnly(names.split(separator: ",").map(package.testTarget(named:)))
 }

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A command that fails has no effect, so the client can safely retry it.

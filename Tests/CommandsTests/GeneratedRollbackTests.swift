@@ -5,6 +5,7 @@ import Forms
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A rollback undoes every command, on values of every encoding.

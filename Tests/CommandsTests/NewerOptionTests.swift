@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The options of Redis 8.8 and Valkey 9.1 for hashes, sorted sets and scripts, and that cluster version 6 has none of them.

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Regression tests for bugs that the simulator found, each reduced to a minimal cluster.

@@ -4,6 +4,8 @@ import Database
 import Node
 import Testing
 
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 @Suite struct NodeTests {

@@ -7,8 +7,11 @@ import RESP
 import Storage
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// KV.SNAPSHOT LOG, and replaying and searching the entries that it serves.

@@ -3,7 +3,10 @@ import Storage
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// A cluster that has grown from one shard to two. The key `a` has moved to shard 1.

@@ -4,7 +4,9 @@ import Node
 import Storage
 import Testing
 
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The files of a log archive, in memory.

@@ -7,7 +7,9 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Rebuilding the state at a chosen entry from the disks of stopped nodes, and listing the commands of a log.

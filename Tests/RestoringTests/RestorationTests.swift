@@ -8,6 +8,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Restoring a snapshot into a new cluster.

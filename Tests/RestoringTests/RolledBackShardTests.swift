@@ -4,8 +4,11 @@ import Storage
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Two shards of one node. The key `b` belongs to shard 0, and `a` to shard 1.

@@ -4,6 +4,8 @@ import Forms
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
+@testable import NodeTestSupport
 @testable import Restoring
 @testable import TestSupport
 

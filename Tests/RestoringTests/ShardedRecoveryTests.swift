@@ -5,8 +5,11 @@ import Storage
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Rebuilding stopped shards while transactions are under way. The keys `b`, `c` and `a` belong to the shards 0, 1 and 2.

@@ -8,8 +8,11 @@ import Storage
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Snapshot directories that store one database for each shard.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Finding functions by name while libraries are added, replaced and removed.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// From cluster version 5, a pattern match yields and has no step limit of its own.

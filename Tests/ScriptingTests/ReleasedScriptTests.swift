@@ -4,6 +4,7 @@ import Database
 import Foundation
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A script can store any reply that it gets, so replies are part of a log entry's semantics.

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Crashes the log at every disk operation, in every way in which that operation can be left incomplete.

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The log's sizes and spare segments, on a disk with and without enough space.

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Little-endian fields, each given with its size in bytes.

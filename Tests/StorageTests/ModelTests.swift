@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Random histories over many restarts: appends, replacements, compactions, seals, slow creations, reads, and crashes that tear

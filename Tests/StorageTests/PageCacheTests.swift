@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// A process is killed while its last write is only in the page cache. The next process reads that write and relies on it. Then

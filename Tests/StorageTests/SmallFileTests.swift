@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The identity file, the member list and the frame of a state file, from bytes with valid checksums.

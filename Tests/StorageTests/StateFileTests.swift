@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Writes and reads files of the container format in memory.

@@ -3,6 +3,7 @@ import Consensus
 import Storage
 import Testing
 
+@testable import StorageTestSupport
 @testable import TestSupport
 
 @Suite struct WriteAheadLogTests {

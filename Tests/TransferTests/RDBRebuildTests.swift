@@ -5,6 +5,7 @@ import Structures
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 @testable import Transfer
 

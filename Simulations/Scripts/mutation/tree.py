@@ -13,31 +13,19 @@ FOLDERS = ("Sources", "Simulations", "Tests")
 
 # Appended to the copy's manifest. It builds kvsim and the given tests, and nothing else.
 MANIFEST = """
-let mutantTests: Set<String> = %s
 let programs = Set(package.targets.filter { $0.type == .executable }.map(\\.name))
-func targetName(_ dependency: Target.Dependency) -> String {
-    switch dependency {
-    case .byNameItem(let name, _), .targetItem(let name, _): name
-    default: ""
-    }
-}
 for target in package.targets where target.type != .system {
-    target.dependencies.removeAll { programs.contains(targetName($0)) }
+    target.dependencies.removeAll { programs.contains($0.name) }
     target.swiftSettings = (target.swiftSettings ?? []) + [%s]
     if target.isTest { target.swiftSettings?.append(.unsafeFlags(["-Onone"])) }
 }
-var needed = mutantTests.union(["kvsim"])
-for _ in package.targets {
-    for target in package.targets where needed.contains(target.name) { needed.formUnion(target.dependencies.map(targetName)) }
-}
-package.targets.removeAll { !needed.contains($0.name) }
-package.products.removeAll { !needed.contains($0.name) }
+package.keepOnly(%s)
 """
 
 
 def manifest(root: Path, tests: list[str], setting: str) -> bytes:
     """The package manifest of a copy in which every target has one more Swift setting."""
-    return ((root / "Package.swift").read_text() + MANIFEST % (json.dumps(tests), setting)).encode()
+    return ((root / "Package.swift").read_text() + MANIFEST % (setting, json.dumps([*tests, "kvsim"]))).encode()
 
 
 def read(base: Path, *folders: str) -> dict[str, bytes]:

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Commands
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import Structures
 @testable import TestSupport
 

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Commands
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// BYPOLYGON. The distances and errors are those of Valkey 9.1.

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Commands
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Compares Coracle's functions with the C library's, which are also accurate to about half a unit in the last place.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// HSETEX, HGETEX and HGETDEL.

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The replies of the JSON commands. `Tests/JSONTests` has the details of paths and operations.

@@ -3,6 +3,7 @@ import Database
 import RESP
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 // The replies in these tables are those of redis-server 7.0.15.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// INCREX. The replies are those of Redis 8.8.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// SET with a comparison, DELEX, DELIFEQ, DIGEST and MSETEX.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The rules of ACL SETUSER and of ACL files: their meaning, their errors and their limits.

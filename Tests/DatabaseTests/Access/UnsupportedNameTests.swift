@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// From cluster version 5, ACL rules may name Redis commands that Coracle doesn't have.

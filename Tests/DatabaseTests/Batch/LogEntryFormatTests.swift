@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Log entries that are written by hand from the format's description: what is valid, and how an operator's listing shows it.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Entries of formats 1 and 2 are applied by the first release's rules for stream counters and RESTORE

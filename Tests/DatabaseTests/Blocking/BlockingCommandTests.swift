@@ -3,6 +3,7 @@ import Database
 import RESP
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Blocked clients are served in arrival order, identically on all replicas.

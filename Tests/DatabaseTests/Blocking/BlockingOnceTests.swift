@@ -2,6 +2,7 @@ import Base
 import Database
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// KV.ONCE with blocking commands: an id pops one element, however often and on whichever node it is retried.

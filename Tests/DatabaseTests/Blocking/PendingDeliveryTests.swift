@@ -2,6 +2,7 @@ import Base
 import Database
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// An element that was popped for a client but never delivered is returned to its original position.

@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 @Suite struct ErrorPageTests {

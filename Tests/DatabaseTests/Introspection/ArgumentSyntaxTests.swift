@@ -2,6 +2,7 @@ import Commands
 import Database
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 @Suite struct ArgumentSyntaxTests {

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// How many expired keys an entry removes, and that they go before a write is refused or a key is evicted.

@@ -3,6 +3,7 @@ import Database
 import RESP
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Expiry follows the timestamps of log entries, never a reader's clock.

@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Scripts see the order of SCAN, RANDOMKEY and expiry, so every node of every release must give the same one.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// At a memory limit, commands that only consume data or set a TTL work, in one shard and across shards.

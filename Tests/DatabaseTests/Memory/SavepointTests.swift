@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A script or transaction that a limit stops leaves no effect, however much memory the nodes have.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// State other than keys is limited by the nodes' size, and each kind refuses or drops only more of itself.

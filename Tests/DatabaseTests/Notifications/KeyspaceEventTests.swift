@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Keyspace events (`notify-keyspace-events`). Tests/Integration/test_keyspace_events.py compares them with Redis's.

@@ -2,6 +2,7 @@ import Base
 import Database
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// INCRBYFLOAT replies, as redis-server on x86-64 formats them with its 80-bit long double.

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The message history that is retained for subscribers that reconnect.

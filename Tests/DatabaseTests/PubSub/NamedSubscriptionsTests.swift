@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The index must give the same results as a scan over all subscribers of a name, because old log entries are applied through it.

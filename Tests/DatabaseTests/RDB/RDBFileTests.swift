@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// RDB files in the formats of old and new servers, built byte by byte.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The work that a call is charged for decides where a script reaches its limit, so it must not change within a cluster version.

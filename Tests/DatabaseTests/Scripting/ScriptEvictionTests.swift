@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// From cluster version 5, scripts that EVAL cached are evicted in the order of their last use.

@@ -4,6 +4,7 @@ import RESP
 import Structures
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A long script pauses after each instruction quota until the log grants more, so all nodes kill it at the same instruction.

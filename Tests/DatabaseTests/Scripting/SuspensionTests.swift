@@ -3,6 +3,7 @@ import Database
 import Structures
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A script that is suspended and resumed has the same effect as one that runs without interruption.

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The bytes that a shard sends and stores for transactions and moves. The key `b` belongs to shard 0, and `a` to shard 2.

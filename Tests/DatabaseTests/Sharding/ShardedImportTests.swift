@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// KV.IMPORT in three shards. The key `b` belongs to shard 0, and `c` to shard 1.

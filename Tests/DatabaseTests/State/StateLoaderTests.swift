@@ -3,6 +3,7 @@ import Commands
 import Database
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 struct StateLoaderTests {

@@ -2,6 +2,7 @@ import Base
 import Database
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// In format version 1, a list that began with an element larger than a chunk was written with missing tree nodes.

@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Each way in which a write passes old data to an open point-in-time view. Each case kills a mutant that no other test detects.

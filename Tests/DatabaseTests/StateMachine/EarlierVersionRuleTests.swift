@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Rules that a later cluster version has changed. Entries of the earlier versions must keep their effect.

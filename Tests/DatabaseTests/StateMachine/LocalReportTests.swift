@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// State that only the local node reads: queued reports, the read clock and items that are decoded ahead.

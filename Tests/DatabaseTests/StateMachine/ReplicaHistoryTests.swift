@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Two replicas apply the same log, but only one restarts or serves a read. Cluster version 6 shows that each case makes a difference.

@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The defaults, ranges and limits of docs/reference/configuration.md and limits.md, and the counters that enforce them.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// What a state machine reports to its own node: invalidations, MONITOR lines, log lines, and which peers to notify.

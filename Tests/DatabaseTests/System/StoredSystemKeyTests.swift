@@ -3,6 +3,7 @@ import Structures
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Numbers and bytes that state files and logs depend on.

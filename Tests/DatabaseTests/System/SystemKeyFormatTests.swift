@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A state loads only if all its system keys follow their documented formats. Each field is tried at its bound and beyond it.

@@ -4,6 +4,7 @@ import Database
 import RESP
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 @Suite struct CommandTableTests {

@@ -3,6 +3,7 @@ import Commands
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 @Suite struct ScriptCallFilterTests {

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// What KV.ONCE keeps when memory is short. The share is 32 KiB, and earlier versions would keep ten ids of each user.

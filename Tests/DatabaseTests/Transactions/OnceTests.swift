@@ -2,6 +2,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// KV.ONCE executes a command once and repeats the reply for retries.

@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Clients that send commands and close without reading. With three shards, `b`, `c` and `a` belong to shards 0, 1 and 2.

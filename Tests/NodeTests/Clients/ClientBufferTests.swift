@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The limits of a connection's input and output, as its client sees them.

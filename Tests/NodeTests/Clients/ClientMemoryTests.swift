@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How `ClientTable` shares the memory that the node can spare for replies and input.

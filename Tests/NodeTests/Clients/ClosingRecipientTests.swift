@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A close can take long, for a slow reader or during a strict snapshot. Commands in flight may be executed meanwhile.

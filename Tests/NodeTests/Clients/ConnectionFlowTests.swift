@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// When a connection is resumed, polled and closed, and how much memory it holds.

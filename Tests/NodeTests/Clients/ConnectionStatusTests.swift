@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What CLIENT LIST shows of a connection, and the pauses and timeouts that act on it.

@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Replies that must be right during an outage and just after it. In a sharded cluster, `b` is in shard 0 and `a` in shard 1.

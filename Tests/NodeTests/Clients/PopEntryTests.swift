@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How many log entries blocking pops take (docs/internals/blocking.md).

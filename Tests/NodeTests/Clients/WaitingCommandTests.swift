@@ -5,6 +5,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Blocking commands, their pending deliveries, and WAIT.

@@ -3,6 +3,7 @@ import Foundation
 import RESP
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Runs the example of each page in docs/reference/commands on a new node, and compares the replies in redis-cli's format.

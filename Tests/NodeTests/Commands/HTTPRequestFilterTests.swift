@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// HTTP requests on the client port are rejected, together with any commands that they contain.

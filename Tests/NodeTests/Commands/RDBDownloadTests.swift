@@ -4,6 +4,7 @@ import Node
 import Structures
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// SYNC for `redis-cli --rdb`, and the tracking option that `kvctl export --follow` needs.

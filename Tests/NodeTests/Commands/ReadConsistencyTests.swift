@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// KV.CONSISTENCY, lease reads and local reads in a cluster of three, where the key `k` is `old`.

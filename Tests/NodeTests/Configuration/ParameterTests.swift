@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Every parameter of CONFIG SET either takes effect or says that it has none.

@@ -6,6 +6,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Defaults, limits and the values that parameters accept, compared with the docs and with Redis.

@@ -5,6 +5,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// A node relies on a file only after it has read it back from disk.

@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Part of the log becomes unreadable while the node runs. Its effects are still in memory, so the node writes a state file.

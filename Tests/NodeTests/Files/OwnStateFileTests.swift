@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// When a node writes a state file by itself, and how much work it has in flight meanwhile.

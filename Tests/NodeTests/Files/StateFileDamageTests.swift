@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Damaged or mismatched state files, at start-up and during transfer. Each case covers a mutant that no other test detected.

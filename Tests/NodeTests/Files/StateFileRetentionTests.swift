@@ -4,7 +4,9 @@ import DistributedSnapshot
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import Storage
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Retention of the log, of files that are being read, and of interrupted fetches. Each case covers a mutant that no other test

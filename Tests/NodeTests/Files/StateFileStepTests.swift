@@ -5,6 +5,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Saving, fetching and replaying a state file step by step. A step that leaves work must ask for the next turn.

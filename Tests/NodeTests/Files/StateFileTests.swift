@@ -5,6 +5,8 @@ import Node
 import Storage
 import Testing
 
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// State files on whole nodes: writing them, loading them at start-up, and sending them to a lagging node.

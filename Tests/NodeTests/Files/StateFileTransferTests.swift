@@ -5,6 +5,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Each side of a state file transfer, with the test as the other side (docs/internals/state-files.md).

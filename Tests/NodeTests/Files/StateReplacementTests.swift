@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Start-up and state file installs both leave a fully working node, and neither needs memory for two states.

@@ -5,6 +5,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Unknown nodes, lost promises, log recovery and shutdown, one condition at a time.

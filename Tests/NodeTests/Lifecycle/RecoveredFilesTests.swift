@@ -7,6 +7,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// What a starting node makes of files that disagree with each other or with its options.

@@ -3,6 +3,8 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 @Suite struct ShutdownTests {

@@ -5,6 +5,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// What a node rebuilds from its files, and what it tells the operator about them.

@@ -2,6 +2,7 @@ import Base
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How commands count towards a key's usage and the keyspace statistics, and what memory pressure does to clients.

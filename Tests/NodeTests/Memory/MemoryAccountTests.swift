@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Whatever clients make a node hold stays within its `MemoryAccount`. Nodes have 16 MiB, and values 200 kB.

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Both sides of the thresholds in docs/internals/memory.md.

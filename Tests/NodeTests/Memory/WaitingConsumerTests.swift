@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Consumers whose replies don't fit into a node's memory together. With two shards, `a` is not in the shard of their node.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Writes wait for the next memory budget while keys can be evicted. Shard 0 has the tag `b`.

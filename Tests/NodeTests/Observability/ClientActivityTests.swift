@@ -2,6 +2,8 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// What INFO, KV.STATUS and the slow log report about a node's clients.

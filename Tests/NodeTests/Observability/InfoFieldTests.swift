@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Applications parse INFO, KV.STATUS and MEMORY STATS, so field names, their order and the value formats must stay stable.

@@ -2,6 +2,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// docs/reference/figures.md describes every INFO field.

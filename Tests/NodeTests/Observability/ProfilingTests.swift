@@ -4,6 +4,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// SLOWLOG, COMMANDLOG, HOTKEYS, CLUSTER SLOT-STATS, KV.TOP and the counts of CLIENT LIST.

@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// What a node measures about its requests and its disk, and what it does when they stall.

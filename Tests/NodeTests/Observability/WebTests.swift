@@ -4,6 +4,7 @@ import HTTP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The HTTP endpoints of a node.

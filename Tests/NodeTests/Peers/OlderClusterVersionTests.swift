@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A node uses a feature of the peer protocol only once the cluster has the version that introduced it.

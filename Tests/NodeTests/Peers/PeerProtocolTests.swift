@@ -5,6 +5,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How a node answers the frames of a peer (docs/internals/peer-messages.md).

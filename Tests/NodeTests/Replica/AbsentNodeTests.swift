@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// When the elements that were popped for the clients of an unreachable node are requeued (docs/internals/blocking.md).

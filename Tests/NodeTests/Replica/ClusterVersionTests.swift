@@ -5,6 +5,7 @@ import Node
 import Storage
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Rolling upgrades: nodes of different releases in one cluster.

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What clients get while a node of an earlier release keeps the cluster at its version.

@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// When the leader proposes entries for expiry. The tag `b` is in shard 0, whose node is machine 0.

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Scripts that run for longer than one turn. Raft keeps running, and no client sees an intermediate state.

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Read-only scripts run on one node. Replies stay in order whether a script runs locally or through the log.

@@ -6,6 +6,8 @@ import Structures
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Digest rounds, cluster upgrades, absent nodes and long scripts: when each leads to an internal command.

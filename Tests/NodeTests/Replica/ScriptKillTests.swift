@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A replicated script waits for the leader's decision after each instruction quota, so SCRIPT KILL stops it at the same

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Scripts in MONITOR, INFO, CLIENT PAUSE and KV.ONCE.

@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// `--hold-version`, and finalizing an upgrade.

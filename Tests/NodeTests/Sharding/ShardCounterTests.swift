@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 @Suite struct ShardCounterTests {

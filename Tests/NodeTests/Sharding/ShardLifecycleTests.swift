@@ -5,6 +5,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Forwarding while a connection closes, a disk is full, or a node stops.

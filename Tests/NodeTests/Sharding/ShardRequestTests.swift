@@ -4,6 +4,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The limits and routing of commands for several shards.

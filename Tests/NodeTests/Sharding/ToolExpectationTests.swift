@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What tools for Redis expect of two shards. The key `b` belongs to shard 0, and `a` to shard 1.

@@ -6,7 +6,9 @@ import Testing
 @testable import Database
 @testable import DistributedSnapshot
 @testable import Node
+@testable import NodeTestSupport
 @testable import Restoring
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Snapshots of two shards. The key `b` belongs to shard 0, and the key `a` to shard 1.

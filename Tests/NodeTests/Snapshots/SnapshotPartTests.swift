@@ -7,6 +7,8 @@ import Testing
 
 @testable import DistributedSnapshot
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Snapshot files: incremental writing, and rejection of invalid files.

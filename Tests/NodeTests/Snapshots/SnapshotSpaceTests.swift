@@ -4,6 +4,8 @@ import Testing
 
 @testable import DistributedSnapshot
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Data has priority over snapshot parts: parts are dropped before a write is refused, and never use the disk reserve.

@@ -8,6 +8,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Distributed snapshots as operators use them, through client commands. The simulator tests them under random faults.

@@ -7,6 +7,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 @Suite struct SnapshotTranscriptTests {

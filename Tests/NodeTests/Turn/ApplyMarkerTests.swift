@@ -6,6 +6,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Only a node that crashes twice in the same entry reports a crash loop.

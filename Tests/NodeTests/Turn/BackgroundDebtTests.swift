@@ -3,6 +3,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Whole nodes whose background work is slow, or falls behind.

@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// When a node encodes, verifies and frees data beside its clients' commands.

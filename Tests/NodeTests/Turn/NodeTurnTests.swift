@@ -6,6 +6,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// How a node runs its components, and what it tells the driver between turns.

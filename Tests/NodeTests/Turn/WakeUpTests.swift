@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A node asks for a turn whenever it has work. Otherwise the work would wait for the next heartbeat.

@@ -2,6 +2,7 @@ import Base
 import JSON
 
 @testable import Database
+@testable import TestSupport
 
 /// JSON documents for the tests of the layers below the JSON commands.
 enum Documents {

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 // What clients and nodes send. `call` chooses the path as a node does, and returns the exact reply. `run` always takes the log,
 // `read` never does, and both join the lines of the reply with `|`.

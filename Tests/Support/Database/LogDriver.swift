@@ -6,6 +6,7 @@ import Testing
 
 @testable import Database
 @testable import Structures
+@testable import TestSupport
 
 /// The driver of a state machine: it builds log entries as nodes do, and applies them.
 ///

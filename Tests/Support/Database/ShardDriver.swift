@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import TestSupport
 
 /// A `LogDriver` for one replica of a shard. Each item is a log entry of its own. The lines of a reply are joined with `|`.
 ///

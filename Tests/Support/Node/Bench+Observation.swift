@@ -3,6 +3,7 @@ import Consensus
 import HTTP
 
 @testable import Node
+@testable import TestSupport
 
 // What the bench's node shows to clients, peers and its operator.
 extension Bench {

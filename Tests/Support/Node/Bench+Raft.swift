@@ -4,7 +4,10 @@ import Database
 import RESP
 import Storage
 
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import StorageTestSupport
+@testable import TestSupport
 
 // The bench plays the other two nodes and the disk.
 extension Bench {

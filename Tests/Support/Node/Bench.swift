@@ -7,6 +7,7 @@ import RESP
 import Storage
 
 @testable import Node
+@testable import StorageTestSupport
 
 /// The components of one node of three, without a `Node`, peers or a disk. No turn runs: a test calls the component that it is about.
 final class Bench: PeerTransportDelegate {

@@ -4,6 +4,7 @@ import HTTP
 import Testing
 
 @testable import Node
+@testable import TestSupport
 
 /// Numbered clients of one node, for tests that are written as transcripts. Client `n` has the id `n` and the address 10.9.9.9:n.
 final class Console {

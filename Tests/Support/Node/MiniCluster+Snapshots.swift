@@ -7,6 +7,8 @@ import Restoring
 import Storage
 import Testing
 
+@testable import StorageTestSupport
+
 extension MiniCluster {
     /// Loads the parts of a snapshot from the machines that have one.
     func parts(of id: SnapshotID) throws -> [SnapshotPartFile] {

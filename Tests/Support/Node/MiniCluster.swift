@@ -6,6 +6,8 @@ import HTTP
 import Node
 import Storage
 
+@testable import StorageTestSupport
+
 /// A minimal driver: a few nodes with reliable links and in-memory disks. Time advances only when a test advances it. Random
 /// fault injection is left to the simulator.
 final class MiniCluster {

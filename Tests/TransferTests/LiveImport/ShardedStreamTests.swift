@@ -5,8 +5,9 @@ import Database
 import RESP
 import Testing
 
-@testable import Transfer
+@testable import DatabaseTestSupport
 @testable import TestSupport
+@testable import Transfer
 
 /// Divides a master's stream among three shards. The keys `b` and `f` belong to shard 0, `c` to shard 1, and `a` to shard 2.
 /// Every command counts as 10 bytes.

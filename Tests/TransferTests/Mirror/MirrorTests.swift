@@ -3,6 +3,7 @@ import Database
 import Testing
 import Transfer
 
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The parts of `kvctl export --follow` that need no server. test_rollback.py tests the rest.

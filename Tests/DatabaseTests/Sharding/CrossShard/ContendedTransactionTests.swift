@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Transactions that wait for each other. Shard 0 has the keys `b` and `f`, shard 1 has `c` and `g`, and shard 2 has `a` and `d`.

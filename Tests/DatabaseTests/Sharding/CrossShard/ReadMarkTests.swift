@@ -4,6 +4,7 @@ import Structures
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The keys `b` and `f` belong to the shard.

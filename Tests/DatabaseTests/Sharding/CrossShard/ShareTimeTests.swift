@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// TIME in transactions across shards. `b` and `f` belong to shard 0, and `c` to shard 1.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Shard 0 has the keys `b` and `f`, shard 1 has `c`, and shard 2 has `a` and `d`. A transaction locks its home as soon as it starts.

@@ -5,6 +5,7 @@ import Structures
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// What travels between shards for a request with `TransactionOptions`. The tag `b` belongs to shard 0, `c` to shard 1, and `a` to

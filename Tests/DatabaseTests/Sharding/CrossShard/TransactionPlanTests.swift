@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The key `b` belongs to shard 0, `c` to shard 1, and `a` and `d` to shard 2.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Shard 0 gets single steps of the two-phase commit, and the test plays shard 2.

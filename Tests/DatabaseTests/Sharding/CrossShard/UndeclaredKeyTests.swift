@@ -3,6 +3,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Scripts that use further keys with the tags of their declared keys. `b` and `f` belong to shard 0, `c` to shard 1, `a` to shard 2.

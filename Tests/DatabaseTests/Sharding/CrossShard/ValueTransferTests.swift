@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Values above `cross-shard-max-bytes`. The tags `b`, `c` and `a` belong to the shards 0, 1 and 2.

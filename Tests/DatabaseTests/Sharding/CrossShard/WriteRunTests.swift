@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// What the state machines do for runs. Shard 0 has the key `b`, shard 1 has `c`, and shard 2 has `a`.

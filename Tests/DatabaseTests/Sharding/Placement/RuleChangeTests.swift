@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Pins the keys `{c}…` of shard 1 to the tag `a` of shard 2. Every shard reloads its state after each entry.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// A script's KEYS and SCAN on a pinned prefix. The tag `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Compact KV.ONCE ids in shards. The slot of the key `a` moves from shard 2 to shard 0, and that of `d` stays.

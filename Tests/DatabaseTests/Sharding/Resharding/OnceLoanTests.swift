@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// The memory for KV.ONCE ids from another shard. The slot of the key `a` moves from shard 2 to shard 0, which has `b`.

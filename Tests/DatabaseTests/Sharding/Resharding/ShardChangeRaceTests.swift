@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Moves and changes of the shards that coincide with other work. The key `a` belongs to shard 2.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import TestSupport
 
 /// Moves the slots of shard 2, with the keys `a` and `d`, to shard 0. Every shard reloads its state after each entry.

@@ -4,6 +4,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// A connection to a node of a `MiniCluster`.

@@ -5,6 +5,7 @@ import Structures
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 @Suite struct AccessTranscriptTests {

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The log lines that say who flushed keys or changed users.

@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What ACL LOAD means for connected clients. As in Redis 7.4, only deleted users and subscribers that lose a channel are closed.

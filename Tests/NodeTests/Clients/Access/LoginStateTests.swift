@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Retries of a login, and what a change of the users means for open connections (docs/internals/access.md).

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A client can't tell whether its request ran on the read path, in the log, or was discarded and ran again.

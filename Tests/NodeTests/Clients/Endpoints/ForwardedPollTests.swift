@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Writes for another shard take no log entry either, if they change nothing. The client is in shard 0, and the tag `a` in shard 1.

@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Writes that change nothing take no log entry, and are linearizable.

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 @Suite struct ShardSessionTests {

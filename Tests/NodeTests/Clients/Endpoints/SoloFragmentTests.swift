@@ -3,6 +3,7 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How many syncs a large command takes, and how much of it another client can wait for.

@@ -4,6 +4,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The cluster port, the Sentinel port and the Unix socket, and the modes of the ordinary port.

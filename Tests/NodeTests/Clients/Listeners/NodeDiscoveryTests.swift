@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Node discovery by Sentinel and Redis Cluster clients.

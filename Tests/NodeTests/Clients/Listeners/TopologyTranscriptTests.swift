@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How node 2 describes its cluster to Redis Cluster and Sentinel clients.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// One connection gets the messages of a subscription in order, or a gap message, also if it subscribes before the cluster knows

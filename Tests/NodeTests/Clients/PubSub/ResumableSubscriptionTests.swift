@@ -3,6 +3,7 @@ import Foundation
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Resumable subscriptions on three nodes.

@@ -2,6 +2,7 @@ import Base
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Messages that do not go through the log.

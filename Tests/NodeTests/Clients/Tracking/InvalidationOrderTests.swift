@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Invalidations that overtake replies, and those that a node sends without a change.

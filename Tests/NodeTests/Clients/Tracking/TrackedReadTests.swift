@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Which reads of a transaction are tracked, and which RESP2 connections can get an invalidation.

@@ -2,6 +2,7 @@ import Base
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// CLIENT TRACKING: a client that caches keys gets invalidations, whichever client changes them.

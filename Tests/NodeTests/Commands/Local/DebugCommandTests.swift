@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The DEBUG subcommands and CONFIG parameters that test suites use, through a follower.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// SLOWLOG, LATENCY, MEMORY, MONITOR, CLIENT PAUSE and other diagnostic and administrative commands.

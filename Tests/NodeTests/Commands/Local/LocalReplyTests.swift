@@ -8,6 +8,8 @@ import Testing
 
 @testable import DistributedSnapshot
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Complete replies and rare refusals of the commands that a node answers itself.

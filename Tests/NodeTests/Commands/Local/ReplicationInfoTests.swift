@@ -3,6 +3,7 @@ import Foundation
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// ROLE and INFO replication. Client libraries use them to choose a node for writes, and connect to the listed addresses.

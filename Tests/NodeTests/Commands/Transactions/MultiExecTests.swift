@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The commands from MULTI to EXEC that a client's node refuses, and the state that they leave.

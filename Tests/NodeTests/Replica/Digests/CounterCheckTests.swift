@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Replicas compare their counters in keepalives. No periodic round of digests is due in these tests.

@@ -6,6 +6,7 @@ import Storage
 import Structures
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Replicas compare digests through the log. One that disagrees with the majority stops serving and resyncs.

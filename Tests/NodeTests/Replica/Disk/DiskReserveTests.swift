@@ -3,6 +3,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The disk reserve, and what a node does and reports without it (docs/guides/sizing.md).

@@ -2,6 +2,8 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 @Suite struct DiskSpaceTests {

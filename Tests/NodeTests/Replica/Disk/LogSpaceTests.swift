@@ -6,6 +6,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// How the log, state files and snapshot parts share a disk, and what follows a log write.

@@ -5,6 +5,8 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Which lane a read takes, and when the node refreshes its read index (docs/internals/read-path.md).

@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Busy keepalives: a node's driver sends them while a command or script runs. Tests when they start and how peers react.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What a node concludes from its peers' clocks, and what it tells the operator (docs/decisions/0054-majority-time.md).

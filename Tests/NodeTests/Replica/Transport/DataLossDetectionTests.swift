@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// What `RejoinGuard` concludes from votes and acknowledgements. `RejoinGuardTests` covers forgotten incarnations.

@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// How the configuration in a node's log decides which peers the node accepts, counts and shows.

@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The limits of peer links, and the input that counts as a heartbeat.

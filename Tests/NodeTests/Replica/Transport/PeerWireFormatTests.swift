@@ -5,6 +5,8 @@ import DistributedSnapshot
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The bytes that nodes exchange, written by hand (docs/internals/peer-messages.md). Nodes of different releases talk to each

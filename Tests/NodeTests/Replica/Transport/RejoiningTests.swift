@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// The precautions of a node that has just started, because its disk may have lost what it had promised.

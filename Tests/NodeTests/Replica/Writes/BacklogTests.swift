@@ -3,6 +3,7 @@ import Consensus
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A node that can't write or apply entries keeps only a bounded part of them in memory, and the other nodes continue.

@@ -4,6 +4,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The sizes at which batches and entries end, and when they are copied. An entry's header has 17 bytes, and a batch's has 28.

@@ -4,6 +4,8 @@ import Storage
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// A healthy cluster does what is needed at once, without waiting for a timer, and does nothing else.

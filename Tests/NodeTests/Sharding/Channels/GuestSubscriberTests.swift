@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Named subscribers on nodes outside the shard of their channel. The shard channel `a` belongs to shard 2.

@@ -2,6 +2,7 @@ import Base
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// PUBLISH in scripts and transactions. Each shard has one node. The key `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Shard channels on the ordinary port. Of three shards, shard 0 has `b`, shard 1 has `c`, and shard 2 has `a` and `d`.

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Two shards of three nodes, with links between them that stay broken. The key `b` belongs to shard 0, and `a` to shard 1.

@@ -3,6 +3,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Which nodes of new and former shards get a link.

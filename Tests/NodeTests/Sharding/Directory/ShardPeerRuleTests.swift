@@ -3,6 +3,8 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// What a node sends to the nodes of other shards, and what it accepts from them. The key `a` belongs to shard 1.

@@ -3,6 +3,8 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// In a cluster of one release, no order of starts makes a command unknown or asks for an upgrade. The key `a` belongs to shard 1.

@@ -2,6 +2,7 @@ import Base
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What a client sees of commands that run in another shard. The key `b` belongs to shard 0, and `a` to shard 1.

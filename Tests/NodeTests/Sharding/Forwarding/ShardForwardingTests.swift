@@ -4,6 +4,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Two shards. The key `b` belongs to shard 0, and the key `a` to shard 1.

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Frames that a node of another shard would never send. Machine 0 is the only node of shard 0, and machine 1 that of shard 1.

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What clients of shard 0 see of shard 1. The key `b` belongs to shard 0, and the key `a` to shard 1.

@@ -2,6 +2,7 @@ import Base
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What clients see when a shard or a link fails, or their node stops. The key `b` belongs to shard 0, and `a` to shard 1.

@@ -4,7 +4,9 @@ import Structures
 import Testing
 
 @testable import Database
+@testable import DatabaseTestSupport
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Moves while an upgrade is held. The key `{b}k` is in slot 3300, which shard 0 owns.

@@ -1,6 +1,7 @@
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// KV.SHARD, and commands for the slot of `c` while it moves from shard 1 to shard 2. The key `g` stays in shard 1.

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// No operator's step costs a KV.ONCE id or reply inside the window. The keys `b`, `c` and `a` belong to the shards 0, 1 and 2.

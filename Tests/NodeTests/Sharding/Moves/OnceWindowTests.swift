@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What operators see of the KV.ONCE window.

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Commands and subscriptions that a shard sends back to the node of shard 1.

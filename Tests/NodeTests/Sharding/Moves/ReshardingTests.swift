@@ -6,6 +6,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What clients see while slots move and shards come and go. The key `a` is in slot 15495, and `b` in slot 3300.

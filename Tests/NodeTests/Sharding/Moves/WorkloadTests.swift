@@ -2,6 +2,7 @@ import Database
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What a node remembers for `kvctl shard check`.

@@ -4,6 +4,7 @@ import RESP
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The limits and the bookkeeping of the paths that a command can take.

@@ -3,6 +3,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// A retry gets its first reply, although a new request like it is refused. The keys `b` and `f` belong to shard 0.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Placement rules, and the keys that scripts may use. The tag `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.

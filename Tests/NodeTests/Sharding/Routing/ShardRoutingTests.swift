@@ -1,5 +1,6 @@
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Where commands run, and which ones are refused. The key `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What a node of a sharded cluster reports about the shards.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// What the node of shard 0 learns about its clients' scripts. The key `b` belongs to shard 0, and `a` to shard 1.

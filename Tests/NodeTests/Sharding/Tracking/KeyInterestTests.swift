@@ -3,6 +3,7 @@ import Database
 import Testing
 
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Key notices on the node of shard 0, as a leader and as a guest. Shard 0 has the key `b`, shard 1 has `c`, and shard 2 has `a`.

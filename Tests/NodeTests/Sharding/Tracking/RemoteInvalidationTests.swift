@@ -1,5 +1,6 @@
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// When the node of shard 0 can't follow a cached key of shard 1. The key `b` belongs to shard 0, and `a` to shard 1.

@@ -5,6 +5,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Three shards of one node each. The keys `b` and `f` belong to shard 0, `c` to shard 1, and `a` and `d` to shard 2.

@@ -3,6 +3,8 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
+@testable import StorageTestSupport
 @testable import TestSupport
 
 /// Values in fragments, between whole nodes. `b` belongs to shard 0, and `a` to shard 1.

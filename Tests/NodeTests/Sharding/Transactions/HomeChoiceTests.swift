@@ -2,6 +2,7 @@ import Testing
 
 @testable import Database
 @testable import Node
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The origin sends a transaction to the shard with its largest values. `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.

@@ -1,6 +1,7 @@
 import Node
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// Sources, keys and long scripts in a sharded cluster. The key `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.

@@ -1,5 +1,6 @@
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 /// The forms and races of blocking commands on keys of two shards. The key `b` belongs to shard 0, and `a` to shard 1.

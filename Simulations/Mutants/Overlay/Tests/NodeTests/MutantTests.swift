@@ -2,6 +2,7 @@ import Base
 import Storage
 import Testing
 
+@testable import NodeTestSupport
 @testable import TestSupport
 
 extension FileReadBackTests {
