@@ -14,6 +14,14 @@ package struct DerivedState: Equatable, Sendable {
 }
 
 /// Accessors for the simulator's checkers and for tests. Use them only between events.
+/// What a node knows of another shard.
+package struct ShardContact: Equatable, Sendable {
+    package let shard: ShardID
+    /// Whether the leader to which the node sends its commands has answered.
+    package let isAttached: Bool
+    package let version: ClusterVersion
+}
+
 extension Node {
     package func hasConnection(_ id: ConnectionID) -> Bool { components.clients.table[id] != nil }
     /// A copy of the Raft state. It retains every array in it, so code that runs in each turn reads the single fields below.
@@ -27,6 +35,7 @@ extension Node {
     package var hasFirstMembers: Bool { components.replication.replica.raft.configuration.newestID == NodeID(0) }
     /// Whether the state machine is unusable until a state file replaces it, and whether that is because it has diverged.
     package var isResyncing: Bool { components.replication.replica.resync != nil }
+    package var isStopping: Bool { context.lifecycle.isStopping }
     package var isDiverged: Bool { components.replication.replica.isDiverged }
     package var hasSeenDigestsDiffer: Bool {
         components.replication.digests.mismatchCount > 0 || components.replication.digests.conflict != nil
@@ -90,6 +99,12 @@ extension Node {
         return true
     }
 
+    package var shardContacts: [ShardContact] {
+        components.clients.endpoints.sessions.map {
+            ShardContact(shard: $0.shard, isAttached: $0.unavailableSince == nil, version: $0.clusterVersion)
+        }
+    }
+
     // MARK: clients
 
     /// Marks a new connection's users as confirmed without a read index, so that a scenario controls the turn of its first
@@ -119,6 +134,7 @@ extension Node {
 
     // MARK: files and snapshots
 
+    package var isLowOnDisk: Bool { components.replication.space.own.level != .sufficient || components.replication.disk.isStuck }
     package var stateFilesWritten: UInt64 { components.files.saver.history.count }
     package var stateFilesInstalled: UInt64 { context.statistics.stateFilesInstalled }
     /// Installed state files, and rebuilds from this node's own files.
