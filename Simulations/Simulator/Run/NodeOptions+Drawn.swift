@@ -84,6 +84,8 @@ extension NodeOptions {
         source.vary(&limits.readFrameBytesMax, 1, 100)
         source.vary(&limits.feedFrameBytesMax, 200, 2_000)
         source.vary(&limits.homeMarginBytes, 0, 100)
+        source.vary(&limits.unconfirmedFeedBytesMax, 200, 2_000)
+        source.vary(&limits.forwardingWindowMin, 1, 2)
     }
 
     private mutating func drawRaft(_ source: inout OptionSource) {
@@ -126,6 +128,7 @@ extension NodeOptions {
         source.vary(&limits.trackedPrefixesMax, 100)
         source.vary(&limits.peerOutputBytesMax, 50_000)
         source.vary(&limits.trackedKeyBytesMax, 0, 20, 200)
+        source.vary(&limits.proposalRoundsMax, 1, 2)
     }
 }
 

@@ -64,7 +64,11 @@ final class LocalWatches {
             if command.kind == .watch && isLikelyUndecided(arguments, in: connection.database) { return nil }
         }
         if !connection.isIdle { return .mustWait }
-        if command.kind == .watch && !isBroken(connection) && !fits(arguments, connection) { return nil }
+        if command.kind == .watch && !isBroken(connection)
+            && (!fits(arguments, connection) || takesRareBranch("watchExceedsLocalLimit"))
+        {
+            return nil
+        }
         if replica.isRefusingCommands { return responder.refuse(connection, replica.refusal) }
         recorder.noteDispatched(command, arguments, from: connection)
         recorder.noteBypassedLog()

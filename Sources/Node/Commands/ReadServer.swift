@@ -290,7 +290,8 @@ final class ReadServer: NodeComponent {
     private func admitsPoll(
         _ command: Command?, _ connection: ClientConnection, database: Int, of batch: ReadQueue.Batch, _ machine: StateMachine
     ) -> Bool {
-        guard machine.changesNothing(command, arguments, pollContext(connection, database, batch)) else {
+        guard machine.changesNothing(command, arguments, pollContext(connection, database, batch)), !takesRareBranch("pollMisses")
+        else {
             pollMissed(command, connection, database: database)
             return false
         }
@@ -311,6 +312,7 @@ final class ReadServer: NodeComponent {
 
     /// Sends the poll in `arguments` through the log, unless that has stopped taking writes since the poll was dispatched.
     private func pollMissed(_ command: Command?, _ connection: ClientConnection, database: Int) {
+        check(connection.hasPolls, "only a poll misses")
         own.polls.noteOutcome(command, arguments, database: database, isHit: false)
         if let error = own.refusal(bytes: 0, isWrite: true, mayGrow: command.map { space.mayGrow($0, arguments) } ?? true) {
             return refuseNext(connection, command == nil ? TransactionItem.abortPrefix + error : error)

@@ -140,6 +140,12 @@ package struct NodeLimits: Sendable {
     /// The frames that carry a guest's reads, and its feed.
     package var readFrameBytesMax: Int = 1 << 20
     package var feedFrameBytesMax: Int = 4 << 20
+    /// A guest confirms its feed at once when it has processed this much, and otherwise after a delay.
+    package var unconfirmedFeedBytesMax: Int = 64 << 10
+    /// How many commands with possibly large replies a connection forwards before the first is answered (`ForwardingWindow`).
+    package var forwardingWindowMin: Int = 16
+    /// Work that remains after this many rounds of a turn waits for the next turn, so that the sockets are served in between.
+    package var proposalRoundsMax: Int = 4
     /// Below this advantage of another shard, the first key's shard stays the home of a transaction (`HomeChooser`).
     package var homeMarginBytes: UInt64 = 4 << 10
     /// All of this node's proposals that are not yet applied. Above this, clients wait.

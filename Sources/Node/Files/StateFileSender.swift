@@ -78,6 +78,7 @@ final class StateFileSender: NodeComponent {
             }
         }
         if found == nil && request.fileID == 0 { prepareFile(through: request.index) }
+        if request.offset <= request.count && takesRareBranch("senderLosesStateFile") { found = nil }
         guard let file = found, request.offset < file.byteCount, !replica.isDiverged else {
             return send(StateFileChunk(fileID: 0, byteCount: 0, offset: 0), .empty, to: peer, on: link)
         }

@@ -85,6 +85,17 @@ final class StateInstaller: NodeComponent {
         disk.noteAppend()
     }
 
+    /// Lets the simulator leave a follower as a failed installation does: without a state, until it has the leader's. An idle
+    /// follower is left alone, so that the cluster can settle.
+    func considerRareResync() {
+        guard takesRareBranch("followerInstallsStateFile"), replica.raft.role == .follower, replica.leader != nil,
+            replica.resync == nil, replica.raft.lastIndex > replica.appliedIndex, context.lifecycle.isActive,
+            !context.lifecycle.isStopping
+        else { return }
+        context.log(.info, "dropping this node's state, to install a state file of the leader")
+        _ = freeCurrentState()
+    }
+
     /// Stops everything that uses the state machine.
     private func beginResync() {
         verifier.abort("ERR a state file from the leader is replacing this node's state; try again")
@@ -104,7 +115,9 @@ final class StateInstaller: NodeComponent {
     /// again later.
     func limitBacklog(_ message: inout Message) {
         guard case .append = message.body, !applier.committed.isEmpty,
-            replica.resync == nil ? replica.isBacklogFull : replica.raft.log.cachedBytes > Resync.backlogBytesMax
+            replica.resync == nil
+                ? replica.isBacklogFull
+                : replica.raft.log.cachedBytes > Resync.backlogBytesMax || takesRareBranch("resyncBacklogIsFull")
         else { return }
         message.body = .heartbeat(.init(commitIndex: .zero, readRound: 0))
     }

@@ -120,7 +120,8 @@ struct MemoryGovernor {
         // Evict a little more than needed, so that not every write causes an eviction entry.
         let bytes: Int = data - target + min(target / 256, 256 << 10)
         let start: Int = output.count
-        pool.choose(bytes: bytes, countMax: limit, from: machine.execution, at: time, random: &random, into: output)
+        let countMax: Int = takesRareBranch("evictionRoundTakesOneKey") ? 1 : limit
+        pool.choose(bytes: bytes, countMax: countMax, from: machine.execution, at: time, random: &random, into: output)
         if (output.count - start) / EvictedKey.byteCount >= limit / 2 { lastFullRound = (data, limit) }
     }
 

@@ -73,7 +73,9 @@ final class MemoryManager: NodeComponent {
     func measured(_ sample: MemorySample) {
         let machine: StateMachine = replica.machine
         let linked: [Peer] = transport.connectedPeers
-        if isLow || account.usedBytes > account.limitBytes / 8 { releaseSpareCapacity() }
+        if isLow || account.usedBytes > account.limitBytes / 8 || takesRareBranch("spareCapacityReleased") {
+            releaseSpareCapacity()
+        }
         if context.now.instant >= idleCheckAt { releaseIdleBuffers() }
         if report.limitBytes > 0 { context.payloads.unusedBytesMax = min(PayloadPool.unusedBytesCeiling, report.limitBytes / 64) }
         // The others have limits of their own, which follow from the node's size.
@@ -103,6 +105,7 @@ final class MemoryManager: NodeComponent {
         if let free = own.measured?.freeBytes, free < min(own.reserveBytes / 4, max(machine.bytesHeldForViews, viewGrowthBytes)) {
             machine.abandonViews()
         }
+        if machine.openViews > 0 && takesRareBranch("viewsAbandoned") { machine.abandonViews() }
         sharding?.links.ownResources.memoryPool = sample.pool
         sharding?.links.ownResources.replyBytes = account.limitBytes / 2
         // A peer that has not reported yet is assumed to be like this node.

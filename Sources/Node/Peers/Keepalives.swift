@@ -20,6 +20,7 @@ final class Keepalives: NodeComponent {
     private let upgrader: ClusterUpgrader
     private let digests: DigestCheck
     private let digestRounds: DigestRounds
+    private let installer: StateInstaller
     private let absentNodes: AbsentNodeTracker
     private let recorder: CommandRecorder
     private let view: NodeView
@@ -39,6 +40,7 @@ final class Keepalives: NodeComponent {
         upgrader = replication.upgrader
         digests = replication.digests
         digestRounds = files.digestRounds
+        installer = files.installer
         absentNodes = replication.absentNodes
         recorder = clients.recorder
         self.view = view
@@ -76,6 +78,7 @@ final class Keepalives: NodeComponent {
         upgrader.raiseVersionIfSupported()
         digestRounds.requestIfDue()
         absentNodes.renewLiveness()
+        installer.considerRareResync()
     }
 
     /// A leader closes a silent link sooner if the peer has blocked clients, because other clients are queued after them.

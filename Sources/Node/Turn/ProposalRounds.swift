@@ -2,9 +2,6 @@
 ///
 /// A reply can let a stalled client continue, whose commands then need another round.
 final class ProposalRounds: NodeComponent {
-    /// Work that remains after this many rounds waits for the next turn, so that the sockets are served in between.
-    private static let roundsMax: Int = 4
-
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -52,7 +49,7 @@ final class ProposalRounds: NodeComponent {
             reads.requestIndex()
             raft.drain()
             dispatcher.resumeClients()
-        } while count < ProposalRounds.roundsMax && hasWork
+        } while count < context.options.limits.proposalRoundsMax && hasWork
         if hasWork || applier.canApply { context.isTurnWanted = true }
     }
 

@@ -1,14 +1,14 @@
 /// Limits a connection's forwarded commands whose replies may be large. Their size can't be estimated, so each pipeline starts with
 /// a few, and the limit doubles with every round trip.
 struct ForwardingWindow {
-    private static let sizes: ClosedRange<Int> = 16...128
+    private static let sizeMax: Int = 128
 
-    private var size: Int = ForwardingWindow.sizes.lowerBound
+    private var size: Int = NodeLimits().forwardingWindowMin
     private var wasFilled: Bool = false
 
     /// Call before the first command of a connection that has none in flight.
-    mutating func beginRound() {
-        size = wasFilled ? min(2 * size, ForwardingWindow.sizes.upperBound) : ForwardingWindow.sizes.lowerBound
+    mutating func beginRound(sizeMin: Int) {
+        size = wasFilled ? min(2 * size, ForwardingWindow.sizeMax) : sizeMin
         wasFilled = false
     }
 

@@ -198,6 +198,7 @@ final class GuestReads: NodeComponent {
     /// Answers a write, a script or a MULTI block if it changes nothing. Without a reply, the guest sends it through the log.
     @inline(never)
     private func executePoll(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
+        if takesRareBranch("pollMisses") { return }
         let client: StateMachine.PollContext = StateMachine.PollContext(database: item.database, time: wall, user: item.user)
         if case .transaction = item.kind {
             if machine.changesNothing(nil, arguments, client) { executeBlock(item, at: wall, limit: limit, machine) }
@@ -251,7 +252,7 @@ final class GuestReads: NodeComponent {
         let begin: Int = replies.count
         let end: Int = begin + (options.contains(.limited) ? min(limit, context.options.limits.readRunReplyBytesMax) : limit)
         var list: ByteReader = ByteReader(arguments[0])
-        guard let old = ReadMark(&list), let mark = currentMark() else { return }
+        guard let old = ReadMark(&list), let mark = currentMark(), !takesRareBranch("readRoundMeetsLock") else { return }
         replies.append(byte: ReadList.tag)
         mark.append(to: replies)
         let first: Int = replies.count
@@ -278,7 +279,9 @@ final class GuestReads: NodeComponent {
     /// commands. Without a reply, the guest sends it through the log.
     @inline(never)
     private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
-        guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
+        guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments),
+            !takesRareBranch("readBlockMeetsLock")
+        else { return }
         let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
         let isPoll: Bool = GuestReadOptions(rawValue: item.connection).contains(.poll)
         writer.array(reader.commands)

@@ -27,7 +27,7 @@ struct Polls {
     /// Rules out most writes in a few instructions.
     @inline(__always)
     func mayTry(_ request: Request) -> Bool {
-        if request.command.runsScript { return predictor.knowsScripts }
+        if request.command.runsScript { return predictor.knowsScripts || takesRareBranch("pollTriedBlindly") }
         return request.hasPollForm
     }
 
@@ -56,13 +56,14 @@ struct Polls {
             database: connection.database, time: context.now.wall, user: connection.login.user)
         guard replica.machine.changesNothing(command, arguments, client) else { return false }
         let key: PollPredictor.Key = PollPredictor.Key(command, arguments, database: connection.database)
-        if predictor.expectsNoChange(key) { return true }
+        if predictor.expectsNoChange(key) || takesRareBranch("pollTriedAtOnce") { return true }
         predictor.noteUnchanged(key)
         return false
     }
 
     /// Call when a poll has entered its connection's queue.
     func noteSent(_ command: Command?, _ arguments: Arguments, of connection: ClientConnection) {
+        check(connection.requests.count <= Polls.pipelinedMax, "a poll follows only a few other polls")
         connection.polls.end = connection.requests.nextPosition
         if command?.mayWait(arguments) == true { connection.requests.hold() }
     }
@@ -81,7 +82,8 @@ struct Polls {
 
     /// Call when a write must wait for its connection's reads. A connection that threads share would do so all the time.
     func noteWriteWaits(on connection: ClientConnection) {
-        if connection.hasPolls { connection.polls.suspendedUntil = connection.requests.nextPosition + Polls.suspendedCount }
+        guard connection.hasPolls, !takesRareBranch("pollsContinueAfterWait") else { return }
+        connection.polls.suspendedUntil = connection.requests.nextPosition + Polls.suspendedCount
     }
 
     // MARK: in another shard
@@ -95,7 +97,9 @@ struct Polls {
         return PollPredictor.Key(command, request.arguments, database: request.item.database)
     }
 
-    func expectsNoChange(_ key: PollPredictor.Key) -> Bool { predictor.expectsNoChange(key) }
+    func expectsNoChange(_ key: PollPredictor.Key) -> Bool {
+        predictor.expectsNoChange(key) || takesRareBranch("pollTriedBlindly")
+    }
 
     /// Learns from the shard's report of a forwarded write, because this node has no state to look at.
     @inline(never)

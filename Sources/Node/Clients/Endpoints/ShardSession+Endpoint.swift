@@ -76,7 +76,7 @@ extension ShardSession: ShardEndpoint {
     /// Nil if the connection's next command may go to the shard now. It is queued while the shard has no leader.
     func backpressure(on connection: ClientConnection, mayReplyLarge: Bool) -> Dispatch? {
         let (ahead, routing): (Int, ConnectionRouting) = (connection.requests.count, connection.shardRouting)
-        if ahead == 0 { routing.window.beginRound() }
+        if ahead == 0 { routing.window.beginRound(sizeMin: context.options.limits.forwardingWindowMin) }
         if ahead >= context.options.limits.clientProposalsMax { return .mustWait }
         if ahead > 0 && mayReplyLarge {
             if ahead * connection.recentReply.bytes > context.aheadBytesMax || !routing.window.admits(ahead) { return .mustWait }

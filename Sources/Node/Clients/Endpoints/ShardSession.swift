@@ -37,8 +37,7 @@ final class ShardSession {
         let term: Term
     }
 
-    /// Unconfirmed records above this size are confirmed at once, and others after `confirmationDelay`.
-    private static let unconfirmedBytesMax: Int = 64 << 10
+    /// How long records stay unconfirmed below `NodeLimits.unconfirmedFeedBytesMax`.
     private static let confirmationDelay: Nanoseconds = .milliseconds(1_000)
     /// How often a node with too many unsent replies checks whether they have left.
     private static let backlogInterval: Nanoseconds = .milliseconds(10)
@@ -352,7 +351,9 @@ final class ShardSession {
         if recordBytes > 0 || header.followsGap {
             confirmationDue = min(confirmationDue, context.now.instant + ShardSession.confirmationDelay)
         }
-        if unconfirmedBytes >= ShardSession.unconfirmedBytesMax { confirmFeed(isBacklogged: context.account.isTight) }
+        if unconfirmedBytes >= context.options.limits.unconfirmedFeedBytesMax {
+            confirmFeed(isBacklogged: context.account.isTight)
+        }
     }
 
     /// Call when a command waits for the confirmation.

@@ -160,6 +160,9 @@ final class ReadIndexQueue: NodeComponent {
     private func grantLocalReads() {
         let now: Instant = context.now.instant
         completeRefresh()
+        if freshness.deadline <= now && !localReaders.isEmpty && takesRareBranch("localReadTurnsStale") {
+            localReaders[0].bound = Nanoseconds(0)
+        }
         // Behind waiting batches, a moved read could overtake an earlier one of its connection.
         if !localLane.hasWaitingBatches, localReaders.contains(where: { !isFresh(within: $0.bound) }) { moveStaleReads() }
         if let bound = localReaders.lazy.map(\.bound).min() {

@@ -16,5 +16,6 @@ struct DeliveryLease {
     func isHeld(appliedThrough: UInt64, _ context: NodeContext) -> Bool {
         appliedThrough > unconfirmedThrough
             && context.now.instant - contactAt < Nanoseconds(context.options.deliveryRequeueTimeout.rawValue / 2)
+            && !takesRareBranch("deliveryLeaseLapses")
     }
 }

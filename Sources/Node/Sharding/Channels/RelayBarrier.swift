@@ -128,6 +128,7 @@ final class RelayBarrier: NodeComponent {
     private func endProbes() {
         probes.removeAll { probe in
             if probe.endpoint.appliedThrough < probe.number && context.now.instant < probe.deadline { return false }
+            check(probe.routing.probeCount > 0, "a connection counts each of its probes")
             probe.routing.probeCount -= 1
             clients.capacityIsFree()
             return true

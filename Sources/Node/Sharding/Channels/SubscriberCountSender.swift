@@ -131,7 +131,8 @@ final class SubscriberCountSender: NodeComponent {
         else { return }
         var words: [[UInt8]] = [[InternalCommand.subscriberCounts.rawValue]]
         var bytes: Int = 0
-        while bytes < SubscriberCountSender.commandBytesMax, let name = copy.unsent.first {
+        let bytesMax: Int = takesRareBranch("subscriberCountSentAlone") ? 1 : SubscriberCountSender.commandBytesMax
+        while bytes < bytesMax, let name = copy.unsent.first {
             copy.unsent.remove(name)
             copy.stored[name] = nil
             words.append(SubscriberCount(name, counts[name] ?? 0).encoded)

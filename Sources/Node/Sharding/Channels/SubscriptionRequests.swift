@@ -84,14 +84,15 @@ final class SubscriptionRequests: NodeComponent {
         }
         if channels.notBefore > context.now.instant { return true }
         confirmWithoutShards(channels, to: connection)
-        if let (epoch, moved) = channels.nextMoved(countMax: SubscriptionRequests.channelsMax) {
+        let countMax: Int = takesRareBranch("channelSentAlone") ? 1 : SubscriptionRequests.channelsMax
+        if let (epoch, moved) = channels.nextMoved(countMax: countMax) {
             let shard: ShardID = owner(of: moved[0])
             send(.resume, moved.filter { owner(of: $0) == shard }, epoch: epoch, to: shard, channels, connection)
         } else if let change = channels.change, let first = change.unconfirmed.first,
             let shard = destination(of: first, in: channels)
         {
             // Only consecutive channels share a request, so that the confirmations have the order of the arguments.
-            let run: ArraySlice<[UInt8]> = change.unconfirmed.prefix(SubscriptionRequests.channelsMax).prefix {
+            let run: ArraySlice<[UInt8]> = change.unconfirmed.prefix(countMax).prefix {
                 destination(of: $0, in: channels) == shard
             }
             send(change.subscribes ? .subscribe : .unsubscribe, Array(run), epoch: 0, to: shard, channels, connection)
@@ -130,6 +131,7 @@ final class SubscriptionRequests: NodeComponent {
         _ kind: SubscriptionRequest.Kind, _ names: [[UInt8]], epoch: UInt64, to shard: ShardID, _ channels: ShardChannels,
         _ connection: ClientConnection
     ) {
+        check(channels.sent == nil && !names.isEmpty, "a connection has one request for channels at a time")
         if let error = refusal(of: kind, by: shard, channels) {
             channels.attempts = 0
             return events.fail(kind, of: connection, error)

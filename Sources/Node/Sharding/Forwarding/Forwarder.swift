@@ -95,7 +95,9 @@ final class Forwarder: NodeComponent {
     private func runTimers() {
         timersDue = .never
         for session in shards.sessions {
-            if session.confirmationDue <= context.now.instant { session.confirmFeed(isBacklogged: clients.isBacklogged) }
+            if session.confirmationDue <= context.now.instant {
+                session.confirmFeed(isBacklogged: clients.isBacklogged || takesRareBranch("feedConfirmedAsBacklogged"))
+            }
             if session.subscribers.reportDue <= context.now.instant { session.reportSubscriberProgress(clients) }
             if session.sentDeliveries.due <= context.now.instant { session.confirmSentDeliveries() }
             timersDue = min(timersDue, session.confirmationDue, session.subscribers.reportDue, session.sentDeliveries.due)

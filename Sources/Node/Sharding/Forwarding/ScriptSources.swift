@@ -78,6 +78,7 @@ final class ScriptSources {
     }
 
     private func add(_ hash: [UInt8], _ source: ByteView) -> Script? {
+        check(scripts[hash] == nil, "a source is counted once")
         if source.count > context.options.limits.unfragmentedBytesMax { return nil }
         while scripts.count >= ScriptSources.countMax || byteCount + source.count > ScriptSources.bytesMax,
             let oldest = scripts.min(by: { $0.value.lastUse < $1.value.lastUse })

@@ -44,6 +44,7 @@ final class ClusterWideCommands: NodeComponent {
 
     /// Takes a setting, or a read whose placement is `allShards`. No other request of the connection precedes it.
     func take(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
+        check(connection.requests.count(before: request.stage) == 0, "a command for all shards overtakes no request")
         let isSetting: Bool = request.command.placement == .setting
         if let error = refusal(of: request.command, request.arguments, in: isSetting ? [.first] : links.slots.owners) {
             throw Refusal(error)
@@ -132,12 +133,13 @@ final class ClusterWideCommands: NodeComponent {
     /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once, by the same rules.
     private func askAll(_ request: Request, for connection: ClientConnection) {
         let (command, stored): (Command, StoredRequest) = (request.command, StoredRequest(request, from: shards.own.shard))
+        let isRepeated: Bool = request.isNew && takesRareBranch("clusterReadRepeated")
         let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: stored.words) }
         rounds.ask(parts, .read(.covered), of: command, item: stored.item, for: connection) {
             [unowned self] answers, connection in
             // The failure of a shard that has lost its slots since does not count.
             let hasFailed: Bool = zip(parts, answers).contains { $1.stamp == nil && links.slots.owners.contains($0.shard) }
-            let isMixed: Bool = Set(answers.compactMap { $0.stamp?.low }).count > 1
+            let isMixed: Bool = isRepeated || Set(answers.compactMap { $0.stamp?.low }).count > 1
             if !hasFailed && (isMixed || answers.reduce(0, { $0 &+ ($1.stamp?.high ?? 0) }) != SlotSet.all.coverage) {
                 return bounced.retry(stored, of: connection.id)
             }

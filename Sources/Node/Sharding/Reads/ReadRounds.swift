@@ -98,7 +98,7 @@ final class ReadRounds: NodeComponent {
     private func send(listFrom first: Int, of round: Round, to shard: ShardID, for connection: ClientConnection) {
         let run: CommandRun = round.run
         let ownMark: ReadMark? = shard.rawValue == context.id.shard.rawValue ? ownReads.currentMark() : nil
-        (ownMark ?? marks[shard.rawValue]).append(to: list)
+        (takesRareBranch("readRoundReportsChange") ? ReadMark() : ownMark ?? marks[shard.rawValue]).append(to: list)
         var next: Int? = first
         while let position = next {
             list.append(byte: run.entries[position].wasExecuted ? 1 : 0)
@@ -145,6 +145,7 @@ final class ReadRounds: NodeComponent {
     // MARK: answers
 
     private func take(_ reply: ShardReply, toListFrom first: Int, of round: Round, from shard: ShardID) {
+        check(round.missing > 0 && listsInFlight >= round.missing, "a list of reads is answered once")
         listsInFlight -= 1
         round.missing -= 1
         if round.completion == nil { return }

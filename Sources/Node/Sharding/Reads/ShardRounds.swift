@@ -83,6 +83,7 @@ final class ShardRounds {
 
     /// Returns whether the round is complete.
     private func take(_ reply: ShardReply, at position: Int, of round: Round, _ id: ConnectionID) -> Bool {
+        check(round.missing > 0, "a part is answered once")
         switch reply {
         case .unknown: responder.giveUp(on: id)
         case .locked: round.answers[position].isLocked = true

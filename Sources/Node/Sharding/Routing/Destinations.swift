@@ -42,6 +42,7 @@ final class Destinations {
     /// The shards that have slots.
     var owners: [ShardID] { slots.owners }
     var mapChanges: UInt64 { context.topology.changes }
+    var hasMovedSlots: Bool { slots.epoch > 0 }
     /// The shards have removed the waiters and subscribers of a node that is stopping, and would keep a later one.
     var isStopping: Bool { context.lifecycle.hasEndedIncarnation }
     var table: CommandTable { replica.table }

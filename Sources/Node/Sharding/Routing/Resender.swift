@@ -83,6 +83,7 @@ final class Resender: NodeComponent {
         if context.lifecycle.hasEndedIncarnation && !context.topology.isSharded && connection.hasReplicatedState {
             return clients.close(connection, .afterOutput)
         }
+        check(connection.requests.currentShard == nil, "requests are routed again only after all have come back")
         localWatches.decide(for: connection)
         attempts.bouncingShard.take()?.propose(.clientResumed, [connection.id.rawValue])
         if attempts.position != connection.requests.answeredCount {

@@ -25,6 +25,9 @@ extension Destinations {
     private func route(ofCommand request: Request, _ connection: ClientConnection) -> Route {
         let command: Command = request.command
         var route: Route = Route(destination: destination(ofCommand: request, connection))
+        if command.placement != .firstKey || command.flags.contains(.blocking) {
+            route.destination = misrouted(route.destination, of: request, from: connection)
+        }
         if route.destination == .anyShard && command.runsScript {
             let slot: Int? = request.bounced?.slot ?? likelySlot(ofScript: request.arguments, from: connection)
             route.destination = slot.map { .shard(owner(ofSlot: $0)) } ?? .anyShard
@@ -73,6 +76,7 @@ extension Destinations {
             scripts: needs.orderedScripts,
             subscribes: needs.subscribes)
         if case .refused = route.destination { return route }
+        route.destination = misrouted(route.destination, of: request, from: connection)
         route.defersCommands = needs.localCommand != nil && !request.hasDeferredCommands && route.destination != .shard(own)
         return route
     }

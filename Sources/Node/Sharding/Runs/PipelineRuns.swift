@@ -56,7 +56,8 @@ final class PipelineRuns {
             clients.waitForCapacity(connection.id)
             return true
         }
-        if order == .strict && !run.isRead && !backoff.admitRun(at: context.now.instant) {
+        if order == .strict && !run.isRead && (takesRareBranch("writeRunHeldBack") || !backoff.admitRun(at: context.now.instant))
+        {
             connection.runs.giveUp(run, at: connection.bytesIn - UInt64(input.count))
             return false
         }
@@ -92,7 +93,9 @@ final class PipelineRuns {
             let count: Int = window.lowerBound == 0 ? run.count : max(PipelineRuns.windowMin, 2 * (end - window.lowerBound))
             run.removeReplies()
             connection.requests.beginWait(for: .run)
-            read(end..<min(end + count, run.count), of: run, isOrdered: isOrdered, for: connection)
+            read(
+                end..<min(end + (takesRareBranch("readRunAsksForOne") ? 1 : count), run.count), of: run, isOrdered: isOrdered,
+                for: connection)
         }
     }
 
@@ -139,6 +142,7 @@ final class PipelineRuns {
         let id: ConnectionID = connection.id
         var missing: Int = run.count - reads + min(reads, 1)
         let countAnswer: () -> Void = { [unowned self] in
+            check(missing > 0, "a command of a run is answered once")
             missing -= 1
             if missing == 0, let connection = clients.open(id.rawValue) { finish(run.entries.indices, of: run, for: connection) }
         }

@@ -23,6 +23,7 @@ struct RunBackoff {
     }
 
     mutating func noteEnd(isRefused: Bool, at now: Instant) {
+        check(inFlight > 0, "only an admitted run ends")
         inFlight -= 1
         window = isRefused ? max(1, window / 2) : min(RunBackoff.windowMax, window + 1)
         if window >= RunBackoff.recoveredWindow { nextPause = RunBackoff.pauseMin }

@@ -93,7 +93,7 @@ final class RunCollector {
         var parser: RequestParser = RequestParser(limits: connection.parser.limits)
         var rest: ByteView = input.slice(0, min(input.count, bytesMax))
         var state: Search = initial
-        if state.order == .perSlot { connection.shardRouting.window.beginRound() }
+        if state.order == .perSlot { connection.shardRouting.window.beginRound(sizeMin: limits.forwardingWindowMin) }
         while run.count < min(CommandRun.commandsMax, limits.clientProposalsMax),
             case .command(let consumed) = parser.next(in: rest, arguments: arguments),
             let command = replica.table.command(for: arguments.views)?.takeUnretainedValue(),

@@ -132,7 +132,7 @@ final class GuestInterests: NodeComponent {
     private func add(_ call: ScriptCalls.Call, of connection: UInt64, to guest: Guest) {
         let room: Int = KeyNotice.namesBytesMax - guest.reports.count - max(0, guest.link.output.count - KeyNotice.namesBytesMax)
         switch call {
-        case .read(let key) where key.count <= min(room, KeyNotice.keyBytesMax):
+        case .read(let key) where key.count <= min(room, KeyNotice.keyBytesMax) && !takesRareBranch("guestToldAllKeysChanged"):
             key.withView { key in
                 if let displaced = keys.add(key, UInt64(guest.node.id.rawValue)) { report(displaced) }
                 ScriptReport(connection: connection, database: nil, bytes: key).append(to: guest.reports)
@@ -167,7 +167,11 @@ final class GuestInterests: NodeComponent {
 
     private func report(_ key: ByteView, to guest: Guest) {
         if guest.hasAllChanged { return }
-        if key.count > KeyNotice.keyBytesMax || guest.changes.count > KeyNotice.namesBytesMax { return reportAllKeys(to: guest) }
+        if key.count > KeyNotice.keyBytesMax || guest.changes.count > KeyNotice.namesBytesMax
+            || takesRareBranch("guestToldAllKeysChanged")
+        {
+            return reportAllKeys(to: guest)
+        }
         KeyNotice.append(key, to: guest.changes)
         list(guest)
     }

@@ -130,7 +130,8 @@ final class RemoteInterests: NodeComponent {
         guard isTracked || mayRead && tracking.options.contains(.broadcasts) || tracking.options.contains(.noLoop) else { return }
         for (index, flags) in command.keys(in: arguments) ?? [] where !flags.contains(.notKey) {
             let key: ByteView = arguments[index]
-            let isStale: Bool = isTracked && (isTransaction || key.count > KeyNotice.keyBytesMax)
+            let isStale: Bool =
+                isTracked && (isTransaction || key.count > KeyNotice.keyBytesMax || takesRareBranch("remoteKeyNotFollowed"))
             tracker.noteRemoteRead(of: key, by: connection, at: position, tracks: isTracked && !isStale, isStale: isStale)
             if isTracked && !isStale { add(key)?.backsCaches = true }
         }

@@ -53,6 +53,7 @@ final class CrossShardCommands {
     func take(_ request: Request, in all: [ShardID], scripts: [[UInt8]], of connection: ClientConnection) throws(Refusal)
         -> Dispatch
     {
+        check(connection.requests.count(before: request.stage) == 0, "a command across shards overtakes no request")
         let command: Command = request.command
         let block: SplitRead? =
             request.isBlock && commonVersion(of: all) >= .readMarks ? reads.split(block: request, from: connection) : nil
@@ -72,7 +73,10 @@ final class CrossShardCommands {
         stored.copiesElements = request.bounced?.copiesElements == true
         let mayBeGrouped: Bool = groups.suits(request, of: connection) && commonVersion(of: all) >= .writeGroups
         if mayBeGrouped && groups.hold(command, stored, in: all, of: connection) { return .taken }
-        if request.isBlock || !waits.begin(command, stored, for: connection) {
+        if !request.isBlock && waits.begin(command, stored, for: connection) { return .taken }
+        if request.isNew && takesRareBranch("transactionRoutedAgain") {
+            bounced.retry(stored, of: connection.id)
+        } else {
             transact(command, stored, scripts: scripts, for: connection)
         }
         return .taken

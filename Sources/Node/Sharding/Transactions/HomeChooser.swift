@@ -31,7 +31,7 @@ final class HomeChooser {
         header.kind = .command
         rounds.ask(parts, .read([.stampOnly, .sizes]), of: command, item: header, for: connection) {
             [marginBytes] answers, connection in
-            let sizes: [UInt64] = answers.map { min($0.stamp?.high ?? 0, 1 << 62) }
+            let sizes: [UInt64] = answers.map { takesRareBranch("homeSizeIsWrong") ? 1 << 40 : min($0.stamp?.high ?? 0, 1 << 62) }
             let usualBytes: UInt64 = shards.firstIndex(of: usual).map { sizes[$0] } ?? 0
             var best: (shard: ShardID, bytes: UInt64) = (usual, usualBytes + marginBytes)
             for (shard, bytes) in zip(shards, sizes) where bytes > best.bytes { best = (shard, bytes) }

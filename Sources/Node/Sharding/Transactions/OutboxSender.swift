@@ -52,7 +52,9 @@ final class OutboxSender: NodeComponent {
         where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
             && proposer.queue.appliedThrough >= session.messages.proposal
         {
-            let isAwaited: Bool = session.shard == .first && replica.machine.shard?.moves.move.awaitsRelay == true
+            let isAwaited: Bool =
+                session.shard == .first && replica.machine.shard?.moves.move.awaitsRelay == true
+                || takesRareBranch("messagesAcknowledgedAtOnce")
             guard isDue || isAwaited || outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax else {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
                 continue
@@ -79,6 +81,7 @@ final class OutboxSender: NodeComponent {
         if state.attachID != attachment.id || state.term != directory.role.term {
             (state.attachID, state.term, state.sentThrough) = (attachment.id, directory.role.term, applied)
         }
+        if state.sentThrough > applied && takesRareBranch("messagesResent") { state.sentThrough = applied }
         let previous: UInt64 = max(state.sentThrough, applied)
         if previous >= box.last || previous > applied && !mayOverlap(box) { return }
         state.sentThrough = previous
@@ -86,6 +89,7 @@ final class OutboxSender: NodeComponent {
             state.sentThrough += 1
             items.append(replica.machine.execution.message(state.sentThrough, to: session.shard))
         }
+        check(state.sentThrough > previous && previous >= box.acknowledged, "a batch has messages, and no acknowledged one")
         let isOld: Bool = session.leaderStatus?.role.clusterVersion ?? .first < .stableKeyVersions
         let sent: ByteBuffer = (isOld ? ExpiryFirstEdits.rewrite(items.view) : nil) ?? items
         links.sendCounted(.proposals, on: attachment.link) { output in
@@ -102,7 +106,7 @@ final class OutboxSender: NodeComponent {
     /// Normally one batch is in flight, which bounds what the receiver must hold. Across zones that would add most of a commit to
     /// each step of a transaction, so batches overlap while together they are no larger than one may be.
     private func mayOverlap(_ box: Outboxes.Box) -> Bool {
-        box.byteCount <= context.options.limits.batchBytesMax && replica.needsDistantVoter
+        box.byteCount <= context.options.limits.batchBytesMax && (replica.needsDistantVoter || takesRareBranch("messagesOverlap"))
     }
 
     var leak: String? { replica.machine.shard?.outboxes.messageCount ?? 0 > 0 ? "messages for other shards" : nil }

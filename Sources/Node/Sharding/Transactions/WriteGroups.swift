@@ -113,10 +113,13 @@ final class WriteGroups: NodeComponent {
 
     private func release() {
         let writes: [WriteGroup.Write] = exchange(&held, with: [])
+        check(!writes.isEmpty && heldBytes > 0, "only held writes are released")
         heldBytes = 0
         expected.count = 0
         // The keys may be in shards now that have not been checked.
-        if heldSince.mapChanges != context.topology.changes { return sendOneByOne(writes) }
+        if heldSince.mapChanges != context.topology.changes || takesRareBranch("writeGroupDissolved") {
+            return sendOneByOne(writes)
+        }
         var groups: [WriteGroup] = []
         for write in writes {
             if let position = groups.firstIndex(where: { $0.admits(write) }) {

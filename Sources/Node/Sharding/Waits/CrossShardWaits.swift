@@ -86,7 +86,8 @@ final class CrossShardWaits: NodeComponent {
 
     private func end(_ wait: CrossShardWait) {
         if exchange(&wait.phase, with: .ended) == .ended { return }
-        _ = waits.removeValue(forKey: wait.connection.rawValue)
+        let removed: CrossShardWait? = waits.removeValue(forKey: wait.connection.rawValue)
+        check(removed === wait && byteCount >= wait.byteCount, "a wait is listed and counted until it ends")
         byteCount -= wait.byteCount
         lines.remove(wait).forEach(wake)
     }
@@ -119,6 +120,7 @@ final class CrossShardWaits: NodeComponent {
 
     /// Unlike a round of `ShardRounds`, the first key with data does not wait for the probes of later keys.
     private func probe(_ wait: CrossShardWait, _ connection: ClientConnection) {
+        check(wait.phase == .woken || wait.round == 0, "only a new or woken wait probes")
         let keys: [[UInt8]] = Array(wait.command.keys)
         let owners: [ShardID] = keys.map { $0.withView { context.topology.owner(of: $0) } }
         (wait.phase, wait.isOutdated, wait.round) = (.probing, false, wait.round + 1)
@@ -171,6 +173,7 @@ final class CrossShardWaits: NodeComponent {
 
     /// `Resender` routes the attempt, and follows a move of its slot.
     private func attempt(_ positions: [Int], of wait: CrossShardWait, _ connection: ClientConnection) {
+        check(wait.phase == .probing && !positions.isEmpty, "an attempt follows a probe, and has a key")
         // Its user has been deleted.
         if connection.login.isRevoked { return close(wait, connection) }
         wait.phase = .attempting
@@ -200,7 +203,11 @@ final class CrossShardWaits: NodeComponent {
         attempting.removeAll { $0 === wait }
         (wait.phase, wait.misses) = (.sleeping, wait.misses + 1)
         if wait.isBlocked { timersDue = min(timersDue, wait.deadline) }
-        if wait.misses < CrossShardWaits.missesMax { wake(wait) } else { sleep(wait, connection) }
+        if wait.misses < CrossShardWaits.missesMax && !takesRareBranch("waitPausesAfterMiss") {
+            wake(wait)
+        } else {
+            sleep(wait, connection)
+        }
         return true
     }
 
@@ -221,6 +228,7 @@ final class CrossShardWaits: NodeComponent {
     // MARK: sleeping
 
     private func sleep(_ wait: CrossShardWait, _ connection: ClientConnection) {
+        check(wait.phase != .ended && wait.phase != .attempting, "a wait sleeps only between its attempts")
         let now: Instant = context.now.instant
         if wait.deadline <= now { return finish(wait) { $0.nullArray() } }
         if connection.flow.hasInputEnded || connection.login.isRevoked { return close(wait, connection) }

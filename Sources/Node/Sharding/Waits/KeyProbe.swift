@@ -38,7 +38,7 @@ struct KeyProbe {
         guard arguments.count >= 2, let command = replica.table.find(ByteView("type")) else { return }
         let typeArguments: Arguments = Arguments()
         typeArguments.take(arguments.views, from: 0, count: 2)
-        if replica.machine.isLocked(command, typeArguments) { return }
+        if replica.machine.isLocked(command, typeArguments) || takesRareBranch("probeMeetsLock") { return }
         var probe: KeyProbe = KeyProbe()
         if let entry = replica.machine.entry(of: arguments[1], database), entry.expiryTime ?? .max > time.milliseconds {
             let idleMin: Int64? = arguments.count > 3 ? parseInteger(arguments[3]).map { max($0, 0) } : nil
