@@ -239,11 +239,13 @@ import Base
     func _checkInvariants() {
         for tree in [byName, byProducer, byAge] { tree._checkInvariants() }
         check(byName.count == count && byProducer.count == count, "an idempotent id is in all three trees")
-        var (producers, bytes): (Int, Int) = (0, 0)
+        var (producers, bytes, ids): (Int, Int, Int) = (0, 0, 0)
         var last: ByteView?
         forEach { record in
             check(find(producer: record.producer, name: record.name)?.id == record.id, "an idempotent id has one entry")
-            if last?.equals(record.producer) != true { producers += 1 }
+            ids = last?.equals(record.producer) == true ? ids + 1 : 1
+            if ids == 1 { producers += 1 }
+            check(ids <= summary.idsMax, "a producer has at most IDMP-MAXSIZE ids")
             last = record.producer
             bytes += record.producer.count + record.name.count
             return true

@@ -272,6 +272,31 @@ package final class WaiterIndex {
         return line
     }
 
+    // MARK: invariants
+
+    /// Checks the tables against each other between entries. Returns the wait lists with a client that can be served.
+    func checkInvariants() -> [KeyWaitList] {
+        let all: [Waiter] = inOrder
+        let lists: [KeyWaitList] = lines.values.flatMap { $0 }
+        check(byClient.count == all.count && countByNode.values.reduce(0, +) == all.count, "each blocked client counts once")
+        check(byteCount == all.reduce(0) { $0 + $1.byteCount }, "the bytes of blocked commands are counted")
+        let withID: Int = byOnceID.values.flatMap(\.values).reduce(0) { $0 + $1.count }
+        check(withID == all.count { $0.once != nil }, "the blocked commands with a KV.ONCE id are found by it")
+        check(
+            lists.reduce(0) { $0 + $1.members } == all.reduce(0) { $0 + $1.lines.count },
+            "the index has the wait lists of the blocked commands")
+        for list in lists {
+            let members: [Waiter] = all.filter { $0.lines.contains { $0 === list } }
+            check(!members.isEmpty && list.members == members.count, "a wait list counts its members")
+            check(list.claimers == members.count { $0.group?.idleMin != nil }, "a wait list counts its members with CLAIM")
+            check(
+                list.sequences == members.filter { !absent.contains($0.client.owner) }.map(\.sequence),
+                "exactly the clients of present nodes are queued")
+            check(!list.isReady || list.isEmpty, "the clients of a changed key are tried before the entry ends")
+        }
+        return lists.filter { !$0.isEmpty }
+    }
+
     // MARK: absent nodes
 
     /// Skips a node's clients until `unpark`. They keep their places in the order.

@@ -56,8 +56,13 @@ extension StateMachine {
         return digest.high ^ digest.low
     }
 
-    /// Checks that tables, heaps and counters are consistent. Slow; for tests.
+    /// Checks that all values, tables, heaps and counters are consistent. Slow; for tests.
     package func checkAccounting() {
+        checkTables()
+        DataAudit.checkValues(of: execution, changedAfter: 0)
+    }
+
+    func checkTables() {
         for keyspace in execution.keyspaces { keyspace.checkInvariants() }
         execution.indexes.watches.checkInvariants()
         execution.indexes.localWatches.checkInvariants()

@@ -87,6 +87,7 @@ import RESP
     private var newIncarnations: [(owner: NodeID, incarnation: Incarnation)] = []
     var fragments = FragmentTable()
     var expiryQuota: ExpiryQuota = ExpiryQuota()
+    var dataAudit: DataAudit = DataAudit()
     /// Whether the last entry used up its `ExpiryQuota` and left expired keys. Like the next field, it only guides proposals, and
     /// is not stored.
     package internal(set) var isExpiryBehind: Bool = false

@@ -85,6 +85,13 @@ package final class DocumentValue: ValueObject, CollectionValue {
 
     package func discard(budget: inout Int) -> Bool { large?.discard(budget: &budget) ?? true }
 
+    /// Crashes if an invariant is violated.
+    func _checkInvariants() {
+        check((large == nil) != page.isNone && large?.compactEncoding == nil, "exactly the small documents are packed")
+        if large == nil { PackedList(page: page)._checkInvariants() }
+        document._checkInvariants()
+    }
+
     /// A value for the rest of a large document that has been partly discarded.
     package init(remains: JSONDocument) {
         large = remains
