@@ -166,6 +166,7 @@ final class ScriptHost {
                 answer = try error(rejection, heap)
             } else {
                 if exchange(&host.isOutOfMemory, with: false) { throw .limit(.memory) }
+                if host.hasWritten { try host.stopOnRequest() }
                 let reply = host.reply.view
                 if exchange(&host.hasFreedMemory, with: false) { heap.raiseLimit(to: host.execution.scriptBytesMax) }
                 try call.charge(host.commandCost + reply.count / 16)
@@ -181,6 +182,13 @@ final class ScriptHost {
             if raises { throw .value(answer) }
         }
         return answer
+    }
+
+    /// The rare branches of the limits of a run.
+    @inline(__always)
+    private func stopOnRequest() throws(Failure) {
+        if execution.takesRareRefusal("heapFull") { throw .limit(.memory) }
+        if execution.takesRareRefusal("instructionsUsed") { throw .limit(.instructions) }
     }
 
     /// Copies the arguments of `redis.call` into `arguments`. Returns an error text if they are invalid.

@@ -192,6 +192,8 @@ import Base
             new = nil
         }
         var extra = sibling
+        // The shape of a list's tree is part of the state.
+        let maySplitEarly: Bool = sibling?.kind == .keyedLeaf || sibling?.kind == .streamNode
         var level = path.depth
         while level > 0 {
             level -= 1
@@ -211,7 +213,9 @@ import Base
                 extra = nil
             }
             if mayShrink && new != nil { mergeIfSmall(node, at: index) }
-            if node.count > CountedNode.childrenMax { extra = CountedTree.split(&node, atEnd: path.isLast) }
+            if node.count > CountedNode.childrenMax || maySplitEarly && CountedTree.splitsEarly(node) {
+                extra = CountedTree.split(&node, atEnd: path.isLast)
+            }
             old = step.node
             isOldShared = step.isShared
             new = node.page
@@ -247,6 +251,11 @@ import Base
             root.release()
             root = only
         }
+    }
+
+    /// Only the lowest levels do, so that the tree stays within its depth limit.
+    private static func splitsEarly(_ node: CountedNode) -> Bool {
+        node.count == 5 && node.page.level <= 2 && takesRareBranch("narrowTrees")
     }
 
     /// Splits an overfull node and returns the right part. At the end of the tree the left part stays nearly full, because

@@ -233,7 +233,9 @@ import Base
             return .replaced(valueBytes: before)
         }
         let bytes = leaf.bytes(of: member, value, inlineMax: inlineMax) + 10
-        let fits = leaf.liveBytes + bytes <= KeyedLeaf.bytesMax || leaf.count < 2
+        let hasRoom: Bool = leaf.liveBytes + bytes <= KeyedLeaf.bytesMax || leaf.count < 2
+        // Few real leaves have exactly four entries, so few insertions pay for the call.
+        let fits: Bool = hasRoom && !(leaf.count == 4 && takesRareBranch("smallLeaves"))
         if fits && !treePath.isShared && (found.index > 0 || treePath.depth == 0) {
             leaf.insert(at: found.index, key: key, member: member, value: value, inlineMax: inlineMax)
             tree.commit(treePath, leaf: leaf.page, change: 1)

@@ -56,6 +56,8 @@ package final class LazyFreeQueue {
 
     /// Frees about `budget` entries and elements.
     func free(budget: inout Int) {
+        // A caller without a limit relies on an empty queue.
+        if !isEmpty && budget > 1 && budget != .max && takesRareBranch("slowFreeing") { budget = 1 }
         while budget > 0, let collection = collections.last {
             if collection.discard(budget: &budget) { collections.removeLast() }
         }

@@ -238,7 +238,9 @@ extension Execution {
     package func reserve(_ bytes: @autoclosure () -> Int) -> Bool {
         if clusterVersion < .memoryBudget { return true }
         let bytes: Int = bytes()
-        if bytes > growthBytesMax { return !refuseGrowth(growthError(needed: bytes)) }
+        if bytes > growthBytesMax || bytes > 0 && takesRareRefusal("growthRefused") {
+            return !refuseGrowth(growthError(needed: bytes))
+        }
         budget.charged += bytes
         return true
     }
@@ -277,6 +279,10 @@ extension Execution {
 
     /// Whether the running command may use this much temporary memory. Returns false after replying with `OOM`.
     package func allowsTemporaryMemory(_ bytes: @autoclosure () -> Int) -> Bool {
+        // In a transaction, the forecast would have met the limit first.
+        if item.kind == .command && takesRareRefusal("workRefused") {
+            return !refuse(workError(needed: bytes(), available: 0), reply)
+        }
         if budget.workBytes == MemoryBudget.unlimited { return true }
         let bytes: Int = bytes()
         return bytes <= budget.workBytes || !refuse(workError(needed: bytes, available: budget.workBytes), reply)

@@ -147,16 +147,20 @@ extension Execution {
             reply.reserve(bytes)
             return true
         }
-        if !takeReplyAllowance(bytes: bytes) { return !refuse(replyRefusal(bytes: bytes), reply) }
+        if !takeReplyAllowance(bytes: bytes) || isInScript && takesRareRefusal("replyRefused") {
+            return !refuse(replyRefusal(bytes: bytes), reply)
+        }
         if isOnlyCopy && !isReplyReplicated { reply.raiseLimit(by: bytes + Execution.replyOverheadBytes) }
         return true
     }
 
     /// Returns false after replying with `OOM`, or if the write will be retried.
     private func hasRoom(forReply bytes: Int, removes: Bool) -> Bool {
-        if bytes <= indexes.replyAllowances.room(for: item.owner, removes: removes, self) { return true }
+        let isTooLarge: Bool = takesRareRefusal("replyRefused")
+        let mustWait: Bool = isTooLarge || takesRareRefusal("replyWaits")
+        if !mustWait && bytes <= indexes.replyAllowances.room(for: item.owner, removes: removes, self) { return true }
         let limit: Int = ReplyAllowances.bytesMax(limit: budget.workBytes, removes: removes)
-        if bytes > limit { return !refuse(ErrorText.replyWouldNotFit(bytes: bytes, limit: limit), reply) }
+        if bytes > limit || isTooLarge { return !refuse(ErrorText.replyWouldNotFit(bytes: bytes, limit: limit), reply) }
         waitForOtherReplies(reasonToWait(forReply: bytes, removes: removes))
         return false
     }

@@ -64,8 +64,8 @@ extension Execution {
         if forecast.bytes > room || !forecast.isExact && !hasReplyRoom(for: item.owner) {
             return .mustWait(reasonToWait(forReply: forecast.bytes, removes: removes))
         }
-        allowances.transaction = TransactionReplies(
-            .whole, limit: budget.workBytes, exactBytes: forecast.isExact ? forecast.bytes : nil)
+        let isExact: Bool = forecast.isExact && !takesRareBranch("inexactForecast")
+        allowances.transaction = TransactionReplies(.whole, limit: budget.workBytes, exactBytes: isExact ? forecast.bytes : nil)
         return .admitted
     }
 
@@ -163,7 +163,7 @@ extension Execution {
     /// A script may return all that its heap may hold. Returns false after replying with `OOM`.
     package func admitsScriptReply(bytes: Int, _ reply: ReplyWriter) -> Bool {
         let limit: Int = max(MemoryAccount.shareBytesMin, budget.workBytes + scriptHeapCredit)
-        if bytes > limit {
+        if bytes > limit || takesRareRefusal("replyRefused") {
             refuseScriptReply(limit: limit, reply)
             return false
         }

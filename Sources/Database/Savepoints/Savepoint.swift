@@ -118,7 +118,7 @@ package final class Savepoint {
                 collections: holdsMore ? held.collections.count : 0)
         }
         execution.databaseSet.selected._withUnsafeGuaranteedRef { cover($0) }
-        return hasRoom(for: 0)
+        return hasRoom(for: 0) && !(execution.changes != changes && execution.takesRareRefusal("savepointFull"))
     }
 
     @inline(never)

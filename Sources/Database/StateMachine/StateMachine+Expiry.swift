@@ -136,17 +136,25 @@ extension StateMachine {
             if step > 0 && step % StateMachine.expiredKeysPerEntry == 0 { execution.endCommand() }
             if let record = execution.system.heap.first, record.expiryTime <= time.milliseconds {
                 execution.systemKeyExpired(record.entry)
-            } else if !removeFirstExpiredData() {
-                return true
+                continue
             }
+            guard let first = firstExpiredData else { return true }
+            if execution.takesRareBranch("expiryBehind") { return false }
+            remove(first)
         }
         return false
     }
 
-    /// Takes one step among the user keys. Returns false if none has expired.
-    private func removeFirstExpiredData() -> Bool {
+    /// Nil if no user key or field has expired.
+    private var firstExpiredData: (expiryTime: Int64, keyspace: Keyspace)? {
+        guard let first = earliest(below: Execution.databases), first.expiryTime <= time.milliseconds else { return nil }
+        return first
+    }
+
+    /// Takes one step among the user keys.
+    private func remove(_ expired: (expiryTime: Int64, keyspace: Keyspace)) {
         let now: Int64 = time.milliseconds
-        guard let (expiryTime, keyspace) = earliest(below: Execution.databases), expiryTime <= now else { return false }
+        let (expiryTime, keyspace): (Int64, Keyspace) = expired
         if hasLocks(in: keyspace), let (_, key, isField) = execution.nextUnlockedExpiry(in: keyspace, time: now) {
             key.withView {
                 if !isField { return execution.expire($0, in: keyspace) }
@@ -157,7 +165,6 @@ extension StateMachine {
         } else if let key = keyspace.nextFieldKey {
             key.withView { execution.expireFields($0, in: keyspace, limit: StateMachine.expiredFieldsPerStep) }
         }
-        return true
     }
 
     // MARK: at a memory limit
@@ -188,7 +195,8 @@ extension StateMachine {
         while min(execution.budget.maxmemoryRemaining, execution.budget.nodeRemaining) < bytes {
             if expiryQuota.reclaimingSteps == 0 { return false }
             let changes: UInt64 = execution.changes
-            if !removeFirstExpiredData() { break }
+            guard let first = firstExpiredData else { break }
+            remove(first)
             execution.endCommand()
             expiryQuota.noteReclaimingStep(changes: execution.changes - changes)
         }

@@ -86,11 +86,12 @@ struct TreeEditor {
     /// Spreads `count` entries over leaves. A leaf exceeds its size limit by less than one entry.
     func appendLeaves(_ layout: Layout, _ pieces: Pieces, count: Int, to pages: inout [JSONPage]) {
         if count == 0 { return }
-        if count == 1 || (pieces.count <= layout.leafBytesMax && count <= layout.leafEntriesMax) {
+        let entriesMax: Int = takesRareBranch("smallJSONPages") ? layout.leafEntriesMax / 16 : layout.leafEntriesMax
+        if count == 1 || (pieces.count <= layout.leafBytesMax && count <= entriesMax) {
             return pages.append(pool.add(.leaf(layout, pieces, count: count)))
         }
         let bytesEach: Int = share(of: pieces.count, limit: layout.leafBytesMax)
-        let entriesEach: Int = share(of: count, limit: layout.leafEntriesMax)
+        let entriesEach: Int = share(of: count, limit: entriesMax)
         var rest: ByteView = pool.joined(pieces)
         var left: Int = count
         while left > 0 {
@@ -107,7 +108,8 @@ struct TreeEditor {
     }
 
     func appendParents(of children: [JSONPage], to pages: inout [JSONPage]) {
-        let parents: Int = (children.count + JSONPage.branchesMax - 1) / JSONPage.branchesMax
+        let branchesMax: Int = takesRareBranch("smallJSONPages") ? JSONPage.branchesMax / 4 : JSONPage.branchesMax
+        let parents: Int = (children.count + branchesMax - 1) / branchesMax
         for index in 0..<parents {
             let range: Range<Int> = index * children.count / parents..<(index + 1) * children.count / parents
             pages.append(pool.add(.inner(children[range])))

@@ -1,0 +1,16 @@
+extension Execution {
+    /// Clients notice a refusal, so the simulator asks for one only in this database, whose clients expect it. Commands in other
+    /// databases pay one comparison.
+    @inlinable package static var rareRefusalDatabase: Int { 2 }
+
+    /// Whether the running command takes the rare branch of a limit, although it has not reached that limit.
+    @inline(__always)
+    package func takesRareRefusal(_ name: StaticString) -> Bool {
+        database == Execution.rareRefusalDatabase && isRefusedOnRequest(name)
+    }
+
+    @inline(never)
+    private func isRefusedOnRequest(_ name: StaticString) -> Bool {
+        !isRead && item.kind != .internalCommand && takesRareBranch(name, occasion: Int(truncatingIfNeeded: changes))
+    }
+}
