@@ -36,6 +36,8 @@ package struct Violation: Error, Equatable, Sendable, CustomStringConvertible {
         case model
         /// A transaction is atomic, and executes only if its watched keys are unchanged.
         case transaction
+        /// A write that is answered without the log has the reply and the effects that the log would give it.
+        case poll
         /// A subscriber gets all messages of its channel, in log order.
         case channel
         /// A tracking client gets an invalidation when a key that it cached changes.

@@ -17,6 +17,7 @@ struct Checkers {
 final class GroupCheckers {
     let raft: RaftChecker
     let state: StateChecker
+    let shadow: ShadowReplica
     let divergence: DivergenceChecker
     let budgets: BudgetChecker
     let whiteBox: WhiteBoxChecker
@@ -31,6 +32,7 @@ final class GroupCheckers {
         members = MembershipTracker(world, shard: shard, network: network, factory: factory, crashes: crashes)
         state = StateChecker(world, shard: shard, raftChecker: raft, divergence: divergence, membershipTracker: members)
         state.modelAudit = ModelAudit(workloads.composed.timeline)
+        shadow = ShadowReplica(world, shard: shard, stateChecker: state)
         budgets = BudgetChecker(world, shard: shard, generated: workloads.generated, raftChecker: raft)
         whiteBox = WhiteBoxChecker(world, shard: shard, raftChecker: raft, budgets: budgets, membershipTracker: members)
     }

@@ -5,6 +5,7 @@ import Database
 import Forms
 import Node
 import Storage
+import Structures
 
 /// Checks that the same log gives the same state, in memory and in state files. A value encoding counts as covered once a file
 /// with such a value has been read back.
@@ -33,6 +34,7 @@ final class StateChecker: GroupComponent {
     }
 
     func observeState(_ machine: Machine, _ node: Node) throws(Violation) {
+        let isNew: Bool = machine.digestCache?.machine !== node.machine
         let cache = machine.digestCache.flatMap { $0.machine === node.machine ? $0 : nil } ?? DigestCache(node.machine)
         machine.digestCache = cache
         let digest = cache.digest()
@@ -50,9 +52,16 @@ final class StateChecker: GroupComponent {
         if options.planted == .otherState, machine.index == 0, raftChecker.committed.lastIndex > LogIndex(50) { value ^= 1 }
         world.trace.add(value)
         if divergence.isCorrupted(node) { return }
-        if options.planted == nil && node.raftRole == .leader { node.machine.checkInvariants() }
+        // `ShadowReplica` does this after each entry, but has never loaded its indexes from a state file.
+        if options.planted == nil && (isNew || node.machine.appliedIndex.rawValue % 16 == 0) { node.machine.checkInvariants() }
         try digests.applied(machine.id, through: node.machine.appliedIndex, digest: value)
         try modelAudit?.compareCounts(node.machine, named: "node \(machine.id)")
+    }
+
+    /// Compares the state of the `ShadowReplica`, which counts as node 0.
+    func compareShadow(_ state: StateMachine) throws(Violation) {
+        let digest: Digest = state.digest()
+        try digests.applied(NodeID(0), through: state.appliedIndex, digest: digest.high ^ digest.low)
     }
 
     /// Reads a sample of the state files that a node has just written.

@@ -81,6 +81,7 @@ final class TurnObserver: Component {
             try checkers[machine].members.observeMembers(machine, raft)
         }
         try checkers.formats.checkLog(of: machine, raft)
+        try checkers[machine].shadow.observe(raft, committed: checkers[machine].raft.committed)
         try workloads.composed.observe(node, raft, on: machine, committed: checkers[machine].raft.committed)
         if options.planted == nil { try checkers[machine].divergence.checkAlarms(machine, node) }
         if node.machine.appliedIndex > machine.seen.appliedIndex && !node.machine.isSuspended && !node.isResyncing {

@@ -75,7 +75,7 @@ package struct Omission: Sendable {
         setting("readModes", \.readModeClientCount, 0),
         setting("archive", \.wantsArchive, false), setting("ballast", \.memoryLimit, nil),
         setting("inspector", \.inspects, false), setting("procedure", \.endsWithProcedure, false),
-        setting("otherClients", \.clientCount, 1),
+        setting("shadow", \.wantsShadowReplica, false), setting("otherClients", \.clientCount, 1),
     ]
 
     private static func setting<Value: Equatable & Sendable>(

@@ -163,6 +163,7 @@ package struct RunOptions: Sendable {
     var wantsArchive: Bool = false
     var archivesLog: Bool { wantsArchive && takesSnapshots && !isSharded }
 
+    var wantsShadowReplica: Bool = true
     /// Whether the `Inspector` visits the nodes.
     package var inspects: Bool = false
 

@@ -21,6 +21,9 @@ package struct RunStatistics: Equatable, Sendable {
     package var compared: Int = 0
     /// Replies that the applications of a sharded run have checked.
     package var applicationReplies: Int = 0
+    /// Requests that a `ShadowReplica` has run both as a poll and in the log, and rollbacks that it has checked.
+    package var auditedPolls: Int = 0
+    package var auditedRollbacks: Int = 0
     /// Scans that completed while their collection was changing.
     package var scans = 0
     /// Replies with popped elements that were sent, and those whose elements were requeued too because the node failed.
@@ -125,6 +128,9 @@ package struct RunReport: Sendable {
         if s.memoryPercent > 0 { text += ", \(s.memoryPercent) % of the memory limit" }
         if s.compared > 0 { text += ", \(s.compared) compared with the model" }
         if s.applicationReplies > 0 { text += ", \(s.applicationReplies) replies to applications" }
+        if s.auditedPolls + s.auditedRollbacks > 0 {
+            text += ", \(s.auditedPolls) polls and \(s.auditedRollbacks) rollbacks audited"
+        }
         if s.scans > 0 { text += ", \(s.scans) scans" }
         if s.given > 0 { text += ", \(s.given) elements delivered (\(s.redelivered) redelivered)" }
         if s.transactions > 0 {

@@ -1,4 +1,4 @@
 extension Tolerance {
     /// Replies and values that a model can't predict exactly.
-    static let data: [Tolerance] = []
+    static let data: [Tolerance] = [pollSkipsSeenTime]
 }
