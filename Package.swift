@@ -40,11 +40,10 @@ func profileFlags() -> [String] {
     return ["-Xfrontend", frontend, "-Xfrontend", "-disable-llvm-merge-functions-pass"] + llvm.flatMap { ["-Xllvm", $0] }
 }
 
-/// CI sets CORACLE_STRICT=1. Elsewhere, a new compiler's warning must not fail the build.
-let warnings: [SwiftSetting] = Context.environment["CORACLE_STRICT"] == "1" ? [.treatAllWarnings(as: .error)] : []
-
+// The quick start, `make` and `.ci/run` share object files, so all three must get the same settings. That is why warnings are
+// not errors here; `.ci/warnings` finds them after the build.
 let settings: [SwiftSetting] = [
-    [.swiftLanguageMode(.v6)], warnings,
+    [.swiftLanguageMode(.v6)],
     // In Swift 6.3.1, one of these passes drops assignments (docs/decisions/0003-code-motion.md).
     tuning(["-Xllvm", "-sil-disable-pass=early-codemotion", "-Xllvm", "-sil-disable-pass=late-codemotion"]),
     // Each compiler process reads its whole module and expands every @Test in it, so few large batches are faster than many small.
@@ -64,6 +63,14 @@ let settings: [SwiftSetting] = [
 let linking: LinkerSetting =
     Context.environment["CORACLE_STATIC"] == "1"
     ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
+
+/// Release builds have TLS if the headers of OpenSSL 3 are installed. CORACLE_TLS=1 or 0 (`make`) decides it by hand. The trait
+/// TLS works too, but changes the command line of every module.
+let tls: [SwiftSetting] = {
+    let isWanted: Bool =
+        Context.environment["CORACLE_TLS"].map { $0 != "0" } ?? (access("/usr/include/openssl/provider.h", R_OK) == 0)
+    return isWanted ? [.define("TLS", .when(configuration: .release))] : []
+}()
 
 /// For code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
 let unoptimized: [SwiftSetting] =
@@ -123,10 +130,10 @@ func fuzzer() -> Target {
 /// Tests compile faster with little debug information.
 let testSettings: [SwiftSetting] = settings + tuning(["-Xfrontend", "-gline-tables-only"])
 
-func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] = []) -> Target {
+func tests(_ name: String, _ dependencies: [Target.Dependency], _ own: [SwiftSetting] = [], data: [String] = []) -> Target {
     .testTarget(
         name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", exclude: data,
-        swiftSettings: testSettings)
+        swiftSettings: testSettings + own)
 }
 
 func support(_ layer: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -176,7 +183,7 @@ let package = Package(
     traits: [
         .trait(
             name: "Simulation", description: "For kvsim: counts coverage marks."),
-        .trait(name: "TLS", description: "Encrypts connections of kvd and kvctl; needs OpenSSL 3."),
+        .trait(name: "TLS", description: "Builds kvd and kvctl with TLS, also in debug builds; needs OpenSSL 3."),
     ],
     targets: [
         // CPU instructions that Swift does not expose.
@@ -206,8 +213,7 @@ let package = Package(
         // The I/O layer and the server. The pure modules above do no I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
         .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
-        library(
-            "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
+        library("Posix", ["Base", "CLinux", "COpenSSL", "Storage"], tls),
         library("Server", ["Base", "CLinux", "RESP", "HTTP", "Database", "Storage", "Node", "Posix"]),
         server(),
 
@@ -303,7 +309,7 @@ let package = Package(
                 "Restoring", "Compression", "StorageTestSupport", "DatabaseTestSupport", "NodeTestSupport",
             ]),
         tests("PosixTests", ["Base", "CLinux", "Storage", "Posix"]),
-        tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
+        tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"], tls),
         tests(
             "SimulatorTests",
             [

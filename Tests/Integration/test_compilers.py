@@ -22,7 +22,7 @@ def test_the_check_at_start_notices_the_miscompilation(tmp_path, flags, passes):
 
 @pytest.mark.full
 def test_an_untested_compiler_gets_no_internal_flags_and_no_errors_for_warnings(tmp_path):
-    environment = os.environ | {"CORACLE_TUNED": "0", "CORACLE_STRICT": "0"}
+    environment = os.environ | {"CORACLE_TUNED": "0"}
     command = ["swift", "package", "--package-path", ROOT, "--scratch-path", tmp_path, "dump-package"]
     manifest = subprocess.check_output(command, env=environment, text=True)
     assert "-enforce-exclusivity" in manifest

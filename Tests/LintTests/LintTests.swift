@@ -142,6 +142,21 @@ import Testing
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
     }
 
+    /// The whole `swift test` builds every module, so only `CORACLE_TESTS` would show a missing dependency.
+    @Test func testTargetsDependOnWhatTheyImport() throws {
+        let manifest = try String(contentsOf: Tree.root.appending(path: "Package.swift"), encoding: .utf8)
+        let targets = manifest.matches(of: #/tests\(\s*"(\w+)",\s*\[([^\]]*)\]/#)
+        #expect(targets.count > 20, "the test targets must be found")
+        let implied: Set<Substring> = ["Foundation", "Glibc", "Synchronization", "Testing", "TestSupport"]
+        for target in targets {
+            let declared = Set(target.2.matches(of: #/\w+/#).map(\.output)).filter { !$0.hasPrefix("kv") }
+            let lines = try Tree.files(["Tests/\(target.1)"]).flatMap(\.lines)
+            let imports = lines.filter { $0.hasPrefix("import ") || $0.hasPrefix("@testable import ") }
+            let imported = Set(imports.compactMap { $0.split(separator: " ").last }).subtracting(implied)
+            expectEqual(declared.symmetricDifference(imported), [], "the dependencies of \(target.1) in Package.swift")
+        }
+    }
+
     @Test func pureModulesStayPure() throws {
         let files = try Tree.files(
             LintTests.pure.map { "Sources/\($0)" } + [

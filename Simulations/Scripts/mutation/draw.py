@@ -40,8 +40,7 @@ def write_copy(root: Path, copy: Path, mutants: list[Site]) -> None:
     files = tree.read_package(root) | tree.read(root / tree.OVERLAY, "Sources")
     for file in {mutant.file for mutant in mutants}:
         files[file] = sites.render(files[file], [mutant for mutant in mutants if mutant.file == file])[0]
-    # Mutants cause warnings, such as unused results.
-    files["Package.swift"] = tree.manifest(root, TEST_TARGETS, "").replace(b"Warnings(as: .error)", b"Warnings(as: .warning)")
+    files["Package.swift"] = tree.manifest(root, TEST_TARGETS, "")
     # Some tests compare the product with its documentation.
     tree.write(copy, files | tree.read(root, "docs"))
 
