@@ -1,7 +1,8 @@
 import Harness
 import Simulator
 
-/// Plants each bug in turn, and counts the seeds until a check fails.
+/// Plants each bug in turn, and counts the seeds until a check fails. The runs have no procedures, because a script that was
+/// written for a known bug says nothing about the next one.
 struct Catalogue {
     /// If this many seeds do not find a bug, the simulator has a gap.
     static let seedsMax: UInt64 = 300
@@ -11,7 +12,9 @@ struct Catalogue {
     private let starts: [UInt64]
 
     init(_ request: Request) {
-        self.request = request
+        var random: Request = request
+        if request.procedure == nil { random.without.append("procedure") }
+        self.request = random
         starts = (0..<request.count).map { request.first + $0 * 10_000 }
     }
 
@@ -27,7 +30,9 @@ struct Catalogue {
             if median == nil { missed += 1 }
             if fault.switched == nil { finders[fault.isSharded, default: []].formUnion(found.map(\.failure.seed)) }
             if request.isJSON {
-                tell("{\"bug\":\"\(fault.name)\",\"seeds\":\(median ?? "null"),\"by\":\"\(ways)\"}\n")
+                tell(
+                    "{\"bug\":\"\(fault.name)\",\"seeds\":\(median ?? "null"),\"by\":\"\(ways)\",\"within\":\(request.seedsMax)}\n"
+                )
             } else {
                 tell("| `\(fault.name)` | \(median ?? "> \(request.seedsMax)") | \(ways) | \(fault.effect) |\n")
             }

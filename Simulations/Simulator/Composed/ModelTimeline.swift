@@ -6,10 +6,7 @@ import ReferenceModel
 /// Applies the committed log to the reference model, and keeps the model's recent states and its outputs.
 final class ModelTimeline: Component {
     private var decoder: LogDecoder = LogDecoder()
-    /// The entries that leaders have appended and the model has not applied, by index. A node may drop an entry from memory
-    /// before it is seen committed.
-    private var proposed: [LogIndex: [Entry]] = [:]
-    private var recorded: (term: Term, through: LogIndex) = (.zero, .zero)
+    private var log: CommittedEntries = CommittedEntries()
     private var applied: LogIndex = .zero
     /// The states from `firstVersion` on. Each entry with commands makes a version.
     private var states: RingBuffer<Model> = RingBuffer()
@@ -78,19 +75,8 @@ final class ModelTimeline: Component {
 
     /// Call after each turn of a node.
     func observe(_ raft: Raft, committed: CommittedLog) throws(Violation) {
-        if raft.role == .leader, (raft.term, raft.lastIndex) != recorded {
-            let first: LogIndex = max((raft.term == recorded.term ? recorded.through : applied).next, raft.firstCachedIndex)
-            for entry in first > raft.lastIndex ? [] : raft.entries(from: first, through: raft.lastIndex) ?? [] {
-                if entry.index > applied { proposed[entry.index, default: []].append(entry) }
-            }
-            recorded = (raft.term, raft.lastIndex)
-        }
-        while applied < committed.lastIndex {
-            applied = applied.next
-            let term: Term? = committed.term(at: applied)
-            guard let entry = proposed.removeValue(forKey: applied)?.first(where: { $0.term == term }) else {
-                throw Violation(.committedEntryChanged, "entry \(applied) is committed, but no leader has appended it")
-            }
+        for entry in try log.take(from: raft, committed: committed) {
+            applied = entry.index
             if entry.kind == .command { try apply(entry) }
         }
     }
