@@ -84,6 +84,7 @@ final class CompactIDStore {
 
     private func oldest(of user: UInt64) -> Age {
         guard let age = ages.first(skipping: { $0.page.user < user }) else { unreachable("a counted id has a page") }
+        check(age.page.user == user, "a counted id has a page of its user")
         return age
     }
 
@@ -99,7 +100,9 @@ final class CompactIDStore {
     /// The user's last page may not exist yet.
     private func page(of user: UInt64, for hash: UInt64) -> Name {
         let (wanted, last): (Name, Name) = (Name(user: user, bound: hash), Name(user: user, bound: .max))
-        return min(pages.first(skipping: { $0 < wanted }) ?? last, last)
+        let found: Name = min(pages.first(skipping: { $0 < wanted }) ?? last, last)
+        check(found.user == user && found.bound >= hash, "an id belongs to a page of its user that covers its hash")
+        return found
     }
 
     private func change(_ name: Name, _ execution: Execution, _ edit: (inout [CompactID]) -> Void) {
@@ -112,13 +115,18 @@ final class CompactIDStore {
             ids += self.ids(in: next, execution)
             name = next
         }
-        if ids.count > CompactIDStore.pageSizes.upperBound, case let bound = ids[ids.count / 2].hash,
+        if isTooLarge(ids, execution), case let bound = ids[ids.count / 2].hash,
             let end = ids.firstIndex(where: { $0.hash > bound })
         {
             write(Array(ids[..<end]), to: Name(user: name.user, bound: bound), execution)
             ids.removeFirst(end)
         }
         write(ids, to: name, execution)
+    }
+
+    private func isTooLarge(_ ids: [CompactID], _ execution: Execution) -> Bool {
+        ids.count > CompactIDStore.pageSizes.upperBound
+            || ids.count > 2 && execution.takesRareBranch("oncePageSplitsEarly", occasion: ids.count)
     }
 
     private func write(_ ids: [CompactID], to page: Name, _ execution: Execution) {
@@ -160,6 +168,26 @@ final class CompactIDStore {
     func loaded(_ page: StoredKey) { reindex(Name(page.key.dropFirst(1)), from: [], to: CompactID.decode(page.bytes)) }
 
     func willExpire(_ page: StoredKey) { reindex(Name(page.key.dropFirst(1)), from: CompactID.decode(page.bytes), to: []) }
+}
+
+extension CompactIDStore {
+    func checkInvariants(_ execution: Execution) {
+        let fresh: CompactIDStore = CompactIDStore()
+        execution.system.forEachEntry { (entry: StoredKey) in
+            if entry.key[0] != SystemKeyKind.onceIDPage.rawValue { return }
+            let (name, ids): (Name, [CompactID]) = (Name(entry.key.dropFirst(1)), CompactID.decode(entry.bytes))
+            check(!ids.isEmpty && ids.count <= CompactIDStore.pageSizes.upperBound, "a page is neither empty nor too large")
+            check(entry.expiryTime == ids.map(\.expiryTime).max(), "a page expires with its newest id")
+            check(ids.allSatisfy { page(of: name.user, for: $0.hash) == name }, "a lookup finds each id's page")
+            check(
+                zip(ids, ids.dropFirst()).allSatisfy { $0.hash <= $1.hash && !$0.hasName(of: $1) },
+                "a page has each id once, in order")
+            fresh.loaded(entry)
+        }
+        check(pages.elementsEqual(fresh.pages) && ages.elementsEqual(fresh.ages), "exactly the stored pages are indexed")
+        check(counts == fresh.counts, "each user's compact ids are counted")
+        check(oldestHolders == fresh.oldestHolders && census == fresh.census, "the compact ids' ages and slots are counted")
+    }
 }
 
 extension CompactIDStore.Name {

@@ -1,7 +1,7 @@
 import Base
 
 /// How much memory KV.ONCE replies or compact ids take, by age and by slot. It tells what a move would bring to its target.
-struct OnceCensus {
+struct OnceCensus: Equatable {
     private static let periodMilliseconds: Int64 = 4096
     /// Stands for the ids from before sharding.
     private static let anySlot: Int = -1
@@ -18,6 +18,11 @@ struct OnceCensus {
         check(total >= 0, "the census removes only what it has counted")
         if total == 0 { periods.remove(period) } else if total == bytes { periods.insert(period) }
         byPeriod[period] = total == 0 ? nil : total
+    }
+
+    static func == (a: OnceCensus, b: OnceCensus) -> Bool {
+        a.byPeriod == b.byPeriod && a.periods.elementsEqual(b.periods)
+            && a.bySlot.filter { $0.value != 0 } == b.bySlot.filter { $0.value != 0 }
     }
 
     /// The range is widened to whole periods.

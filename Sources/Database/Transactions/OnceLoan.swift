@@ -41,6 +41,7 @@ struct OnceLoan {
         if bytes <= 0 || retention.isOlderThanWindow(expiryTime) { return }
         let span: Int64 = Int64(retention.promisedSeconds) * 1000 / OnceLoan.partsPerWindow
         let end: Int64 = (min(expiryTime, 1 << 48) / span + 1) * span
+        check(end > min(expiryTime, 1 << 48), "memory is lent for as long as its id is inside the window")
         let index: Int = parts.firstIndex { $0.expiryTime >= end } ?? parts.count
         if index == parts.count || parts[index].expiryTime != end { parts.insert((end, 0), at: index) }
         parts[index].bytes += bytes
@@ -51,6 +52,7 @@ struct OnceLoan {
     }
 
     func save(_ execution: Execution) {
+        check(parts.count <= OnceLoan.partsMax, "a loan can be loaded again")
         let value: [UInt8] = ByteBuffer.bytes { value in
             for part in parts {
                 value.append(integer: part.expiryTime)
@@ -58,6 +60,18 @@ struct OnceLoan {
             }
         }
         value.withView { execution.setSystemKey(.onceLoan, .empty, $0, expiryTime: retention.newExpiryTime) }
+    }
+}
+
+extension OnceLoan {
+    static func checkInvariants(_ execution: Execution) {
+        guard let value = execution.systemValue(.onceLoan, .empty) else { return }
+        check(execution.isSharded && execution.clusterVersion >= .onceLoans, "only a shard at cluster version 8 lends memory")
+        var (reader, previous): (ByteReader, Int64) = (ByteReader(value), 0)
+        while let time = reader.integer(Int64.self), let bytes = reader.integer(Int64.self) {
+            check(time > previous && bytes > 0, "a loan's parts are in order, and none is empty")
+            previous = time
+        }
     }
 }
 

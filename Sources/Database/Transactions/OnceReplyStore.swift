@@ -99,6 +99,8 @@ final class OnceReplyStore {
         _ execution: Execution
     ) {
         let keepsWindow: Bool = kind == .userOnceReply && execution.clusterVersion >= .onceWindow
+        check(kind == .onceReply || kind == .userOnceReply, "a reply is stored as one")
+        check(value.count >= Execution.onceHeadBytes, "a reply has its head")
         value.overwrite(at: 16, integer: (execution.changes + 1) | (keepsWindow ? UserOnceWindows.timeOrderFlag : 0))
         execution.setSystemKey(kind, key, value.view, expiryTime: expiryTime)
         guard let entry = execution.systemEntry(kind, key) else { unreachable("a system key exists after it was set") }
@@ -125,6 +127,7 @@ final class OnceReplyStore {
 
     /// Removes a system key of kind `userOnceReply`.
     func remove(_ reply: StoredKey, _ execution: Execution) {
+        check(reply.key[0] == SystemKeyKind.userOnceReply.rawValue, "only a user's reply is removed from its window")
         userWindows.remove(reply, in: execution.system)
         execution.removeSystemKey(.userOnceReply, reply.key.dropFirst(1))
     }
@@ -205,6 +208,18 @@ final class OnceReplyStore {
         if entry.key[0] == SystemKeyKind.userOnceReply.rawValue { return userWindows.add(entry, in: execution.system) }
         compactIDs.loaded(entry)
         return true
+    }
+
+    func checkInvariants(_ execution: Execution) {
+        userWindows.checkInvariants(in: execution.system)
+        compactIDs.checkInvariants(execution)
+        OnceLoan.checkInvariants(execution)
+        var (count, bytes): (Int, Int) = (0, 0)
+        execution.forEachSystemKey(.onceReply) { id, value, _ in
+            count += 1
+            bytes += id.count + value.count
+        }
+        check(count == sharedWindow.count && bytes == sharedWindow.byteCount, "the replies of all users are counted")
     }
 
     func loadShared(_ execution: Execution) {

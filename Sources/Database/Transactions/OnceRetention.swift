@@ -27,7 +27,13 @@ package struct OnceRetention {
 
     /// The memory for replies and ids; `MemoryBudget.unlimited` if there is no limit.
     package var shareBytes: Int {
-        isNodeSizeKnown || !isActive ? execution.share(of: .onceReplies) : store.limits.fallbackShareBytes
+        isNodeSizeKnown || !isActive ? execution.share(of: .onceReplies) : fallbackShareBytes
+    }
+
+    /// The cluster's seed decides the branch, so that the share stays the same.
+    private var fallbackShareBytes: Int {
+        let bytes: Int = store.limits.fallbackShareBytes
+        return execution.isSharded && takesRareBranch("onceShareIsSmall", seed: execution.seed) ? min(bytes, 32 << 10) : bytes
     }
 
     /// For the simulator, whose runs are too short to fill a real share. All replicas must get it at the same index.
@@ -136,6 +142,7 @@ package struct OnceRetention {
     }
 
     private func dropOldestReply(of user: UInt64) {
+        check(store.userWindows.replies[user] > 0, "only a user with replies loses one")
         let reply: StoredKey = store.userWindows.oldest(of: user, in: execution.system)
         let id: CompactID = CompactID(reply, seed: execution.seed)
         store.remove(reply, execution)
@@ -144,6 +151,7 @@ package struct OnceRetention {
     }
 
     private func forgetOldestID(of user: UInt64) {
+        check(store.compactIDs.counts[user] > 0, "only a user with compact ids loses one")
         note(.id, expiryTime: store.compactIDs.firstExpiryTime(of: user))
         store.compactIDs.removeOldest(of: user, execution)
     }

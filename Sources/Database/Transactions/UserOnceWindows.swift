@@ -88,6 +88,21 @@ struct UserOnceWindows {
     }
 }
 
+extension UserOnceWindows {
+    /// The index is the one that loading the system keys would give.
+    func checkInvariants(in system: Keyspace) {
+        var fresh: UserOnceWindows = UserOnceWindows()
+        system.forEachEntry { (entry: StoredKey) in
+            if entry.key[0] != SystemKeyKind.userOnceReply.rawValue { return }
+            check(entry.expiryTime != nil, "a KV.ONCE reply expires")
+            check(fresh.add(entry, in: system), "each reply has a place of its own")
+        }
+        check(places.elementsEqual(fresh.places), "exactly the stored replies are indexed")
+        check(replies == fresh.replies && bytes == fresh.bytes, "each user's replies are counted")
+        check(oldestHolders == fresh.oldestHolders && census == fresh.census, "the replies' ages and slots are counted")
+    }
+}
+
 /// The replies of KV.ONCE from cluster version 4 on, when ids belong to a user. Values are those of `OnceSystemTable`.
 struct UserOnceSystemTable: SystemTable {
     static let kind: SystemKeyKind = .userOnceReply

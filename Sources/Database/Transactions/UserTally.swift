@@ -1,7 +1,7 @@
 import Base
 
 /// How much of one resource, such as replies or bytes, each user of KV.ONCE holds.
-struct UserTally {
+struct UserTally: Equatable {
     private struct Holder: Comparable {
         let amount: Int
         let user: UInt64
@@ -34,10 +34,14 @@ struct UserTally {
         amounts[user] = after > 0 ? after : nil
         total += change
     }
+
+    static func == (a: UserTally, b: UserTally) -> Bool {
+        a.total == b.total && a.amounts == b.amounts && a.ranking.elementsEqual(b.ranking)
+    }
 }
 
 /// Finds the user that has the oldest of all replies, or of all compact ids.
-struct OldestHolders {
+struct OldestHolders: Equatable {
     private static let timeEnd: Int64 = 1 << 48
 
     /// An earlier time is a larger amount.

@@ -86,8 +86,13 @@ final class PlacementStore {
     }
 
     func save(_ execution: Execution) {
+        encoded(execution).withView { execution.setSystemKey(.placement, .empty, $0) }
+        follow(execution)
+    }
+
+    private func encoded(_ execution: Execution) -> [UInt8] {
         let isExtended: Bool = generation != 0 || change.movesKeys
-        let value: [UInt8] = ByteBuffer.bytes { value in
+        return ByteBuffer.bytes { value in
             value.append(byte: isExtended ? 2 : 1)
             execution.rules.append(to: value)
             value.append(integer: staleRepliesExpiry)
@@ -96,8 +101,15 @@ final class PlacementStore {
             value.append(integer: generation)
             change.appendMove(to: value)
         }
-        value.withView { execution.setSystemKey(.placement, .empty, $0) }
-        follow(execution)
+    }
+
+    func checkInvariants(_ execution: Execution) {
+        let stored: [UInt8]? = execution.systemValue(.placement, .empty)?.array
+        check(stored.map { $0 == encoded(execution) } ?? (change.id == 0), "the rules and their change are saved")
+        guard let shard = execution.shard else { return }
+        check(shard.isChangingRules == (change.phase != .finished), "the shard knows that its rules are changing")
+        check(shard.proposedRules == (change.holdsKeys ? change.proposed : nil), "the affected keys are held until the decision")
+        check(shard.moves.ruleTimeout == change.nextTimeout, "the leader knows when the change needs an entry")
     }
 
     fileprivate func load(_ execution: Execution) {

@@ -34,7 +34,7 @@ package struct RuleChange: Equatable {
     /// In shard 0: how many shards have not voted in this round.
     var missingVotes: Int = 0
     /// The rules that are not in force: while cleaning after a success, the earlier ones.
-    var proposed: PlacementRules = PlacementRules()
+    package internal(set) var proposed: PlacementRules = PlacementRules()
     /// Empty unless it has failed.
     package var failure: String = ""
 

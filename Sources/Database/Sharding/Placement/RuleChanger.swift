@@ -52,6 +52,7 @@ struct RuleChanger {
     func abandon(_ reason: String) { if store.change.isUndecided { finish(failure: reason) } }
 
     private func countVote(failure: [UInt8]) {
+        check(own == .first && store.change.isUndecided, "shard 0 counts the votes until it decides")
         if !failure.isEmpty { return announce(.rulesDecided, payload: failure) }
         store.change.missingVotes = max(0, store.change.missingVotes - 1)
         if store.change.missingVotes > 0 { return store.save(execution) }
@@ -66,6 +67,7 @@ struct RuleChanger {
 
     /// Sends a message to all shards. This one comes last, because its answer may lead to the next message.
     private func announce(_ kind: ShardMessage.Kind, payload: [UInt8]) {
+        check(own == .first, "only shard 0 leads a change of the rules")
         let message: ShardMessage = ShardMessage(kind: kind, number: store.change.id, payload: payload)
         let shards: [ShardID] = execution.shardState.record.slots.shards
         store.change.missingVotes = shards.count
@@ -78,7 +80,7 @@ struct RuleChanger {
     func receive(_ message: ShardMessage, from sender: ShardID) {
         if execution.clusterVersion < .placementRules { return }
         let movesKeys: Bool = message.kind == .rulesPrepare && execution.clusterVersion >= .movingRuleChanges
-        if (message.kind == .rulesProposed || movesKeys) && sender == .first { return check(message, movesKeys: movesKeys) }
+        if (message.kind == .rulesProposed || movesKeys) && sender == .first { return join(message, movesKeys: movesKeys) }
         guard message.number == store.change.id, store.change.isUndecided else { return }
         switch (message.kind, store.change.phase) {
         case (.rulesVote, _) where own == .first: countVote(failure: message.payload)
@@ -121,7 +123,7 @@ struct RuleChanger {
         }
     }
 
-    private func check(_ message: ShardMessage, movesKeys: Bool) {
+    private func join(_ message: ShardMessage, movesKeys: Bool) {
         let proposed: PlacementRules? = message.payload.withView { payload in
             var reader: ByteReader = ByteReader(payload)
             return PlacementRules(&reader)
@@ -180,6 +182,7 @@ struct RuleChanger {
     }
 
     private func hold() {
+        check(store.change.phase == .checked, "keys are held only after all shards have voted")
         if !store.change.failure.isEmpty { return }
         store.change.phase = .draining
         store.change.heldSince = execution.changes
@@ -213,6 +216,7 @@ struct RuleChanger {
         }
         if !store.change.failure.isEmpty { return refuse(store.change.failure) }
         if let reason = RuleMove(execution).overduePause { return refuse(reason) }
+        if RuleMove(execution).takesCopies && execution.takesRareBranch("ruleChangeIsRefused") { return refuse("it was aborted") }
         // Their plans and locks were made by the current rules.
         if store.change.phase == .draining
             && !execution.shardState.transactions.hasAny(begunBy: store.change.heldSince, execution)
@@ -237,6 +241,7 @@ struct RuleChanger {
     func saveFailure() { if !store.change.failure.isEmpty && store.change.isUndecided { store.save(execution) } }
 
     private func vote(_ phase: RuleChange.Phase) {
+        check(phase == .checked || phase == .holding && !store.change.movesKeys, "a change that moves keys ends with seals")
         if !store.change.failure.isEmpty { return }
         store.change.phase = phase
         store.save(execution)
@@ -272,6 +277,28 @@ struct RuleChanger {
         }
         store.save(execution)
         execution.shard?.transactions.deferred.retry(execution)
+    }
+}
+
+extension RuleChanger {
+    func checkInvariants() {
+        let change: RuleChange = store.change
+        let moves: SlotMoves = execution.shardState.moves
+        check(change.deadline == 0 || change.holdsKeys && change.movesKeys, "only held keys have a pause limit")
+        check(change.missingVotes == 0 || own == .first, "only shard 0 counts votes")
+        if !change.isUndecided { return }
+        check(change.id != 0, "a change has an id")
+        check(moves.isIdle || moves.isMovingForRules, "no slot moves during a change of the rules")
+        check(change.missingVotes > 0 || own != .first, "shard 0 begins the next round with the last vote")
+        if !change.movesKeys { return }
+        check(change.failure.isEmpty, "a shard that refuses a change ends it")
+        if change.phase == .draining || change.phase == .sealed {
+            check(change.deadline > 0, "a shard holds keys without a limit only after its last vote")
+        }
+        if change.phase == .holding {
+            check(change.missingSeals == 0, "the last vote follows all seals")
+            check(change.sealTime <= execution.now.microseconds, "no key that its source has found expired comes back")
+        }
     }
 }
 

@@ -23,10 +23,14 @@ struct RuleMove {
 
     var targets: [ShardID] { receivers.filter { $0 != record.shard } }
 
+    /// Whether the shard has a part in the change, and can still refuse it.
+    var takesCopies: Bool { moves.isMovingForRules && moves.transfer.isOpenForRules }
+
     // MARK: copying
 
     /// From here on the shard takes copies. Returns the reason if it can't.
     func prepare() -> String? {
+        check(placement.change.phase == .preparing && moves.isIdle, "a change of the rules begins in a shard without a move")
         if execution.shardState.isRejoining { return "shard \(record.shard) is being replaced" }
         if execution.shardState.ownsAllSlots || record.slots.slots(of: record.shard).isEmpty { return nil }
         if execution.shardState.transactions.locks.isWholeShardHeld { return "FLUSHALL, FLUSHDB or SWAPDB is running" }
@@ -36,6 +40,7 @@ struct RuleMove {
 
     /// Returns false if no key can leave this shard.
     func beginCopy() -> Bool {
+        check(placement.change.phase == .checking, "the walk begins when all owners are known")
         if !moves.isMovingForRules { return false }
         placement.change.missingSeals = receivers.contains(record.shard) ? record.slots.owners.count - 1 : 0
         moves.store.targets = targets
@@ -85,9 +90,7 @@ struct RuleMove {
 
     /// Takes a message `keys` or `edits`.
     func receive(_ message: ShardMessage, from source: ShardID) {
-        guard message.number == placement.change.id | RuleMove.flag, moves.isMovingForRules, moves.transfer.isOpenForRules else {
-            return
-        }
+        guard message.number == placement.change.id | RuleMove.flag, takesCopies else { return }
         moves.target.take(copies: message, from: source, execution)
     }
 
@@ -97,6 +100,7 @@ struct RuleMove {
     private var pauseMilliseconds: Int { max(1000, execution.crossShard.timeoutMilliseconds / 2) }
 
     func freeze() {
+        check(placement.change.phase == .draining && placement.change.movesKeys, "the pause begins when keys are held")
         placement.change.deadline = execution.now.microseconds + Int64(pauseMilliseconds) * 1000
         if !moves.isMovingForRules { return }
         moves.store.move.phase = .frozen
@@ -115,6 +119,7 @@ struct RuleMove {
     ///
     ///     Int64 log time, or 0 if nothing was sent | varint length, `PlacementStore.sealPayload` | `MovedSubscribers`
     func seal() -> Bool {
+        check(placement.change.phase == .draining, "a shard seals once, while it holds its keys")
         if !moves.isMovingForRules { return true }
         // A script may have written a held key that it has not declared, and that write is staged until its transaction commits.
         let staging: [Participant.Name] = execution.shardState.transactions.transfers.staged.transactions
@@ -122,6 +127,7 @@ struct RuleMove {
         // KV.ONCE continues on the other keys, so under load no entry would end with all of its replies sent.
         if moves.changed.hasOnlyReplies { moves.source.step(MoveBudget(), execution) }
         if !moves.changed.isEmpty || moves.transfer.phase != .frozen { return false }
+        if moves.transfer.byteCount > 0 && execution.takesRareBranch("ruleChangeDelaysSeal") { return false }
         moves.sender.verifyOutdated(execution)
         let (leaving, slots, rules): (KeySelection, SlotMap, PlacementRules) = (
             moves.store.leaving, record.slots, placement.change.proposed
@@ -149,6 +155,8 @@ struct RuleMove {
         else { return }
         placement.change.missingSeals -= 1
         placement.change.sealTime = max(placement.change.sealTime, Int64(time))
+        // As if the source's clock were further ahead.
+        if time > 0 && execution.takesRareBranch("ruleChangeWaitsForClock") { placement.change.sealTime += 20_000 }
         placement.receive(sealPayload: once.array, execution)
         let (arriving, slots): (KeySelection, SlotMap) = (moves.store.arriving, record.slots)
         subscribers.arrive(execution) { arriving.contains($0) && slots.owner(of: $0, execution.rules) == source }
@@ -156,6 +164,7 @@ struct RuleMove {
 
     /// Call when all copies are complete. From here on only shard 0 can abort.
     func promise() {
+        check(placement.change.phase == .sealed && placement.change.missingSeals == 0, "the last vote follows all seals")
         if !moves.isMovingForRules { return }
         moves.receiver.seal(execution)
         moves.store.move.phase = .ready
@@ -177,8 +186,30 @@ struct RuleMove {
 
     /// Shows the copies, and hides the keys that have left.
     func switchRules() {
+        check(placement.change.phase == .holding && placement.change.movesKeys, "a shard switches only after its last vote")
         placement.commit(execution)
         if !moves.isMovingForRules { return }
         for keyspace in execution.databases { keyspace.moving = keyspace.moving?.leaving }
+    }
+}
+
+extension RuleMove {
+    func checkInvariants() {
+        guard moves.isMovingForRules else { return }
+        let change: RuleChange = placement.change
+        let phases: [SlotMove.Phase] =
+            switch change.phase {
+            case .finished: []
+            case .preparing: [.receiving]
+            case .checking: [.copying, .catchingUp]
+            case .checked: [.catchingUp]
+            case .draining: [.frozen]
+            case .sealed: [.sealed]
+            case .holding: [.ready]
+            case .cleaning: [.cleaning]
+            }
+        check(change.movesKeys && phases.contains(moves.transfer.phase), "the keys move in step with their change of the rules")
+        check(moves.transfer.isSource && moves.transfer.peer == record.shard, "a change of the rules has no single peer")
+        check(!moves.store.targets.contains(record.shard), "a shard sends no keys to itself")
     }
 }

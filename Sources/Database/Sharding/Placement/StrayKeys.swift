@@ -116,7 +116,8 @@ final class StrayKeys {
     }
 
     private func walk(_ execution: Execution) {
-        var visits: Int = StrayKeys.visitsMax
+        check(isWalking && rules != nil, "the walk continues until all keys are counted")
+        var visits: Int = execution.takesRareBranch("strayWalkIsShort") ? 4 : StrayKeys.visitsMax
         for keyspace in execution.databases {
             guard let counter = keyspace.strays, counter.extent < Keyspace.positionEnd, visits > 0 else { continue }
             let next: UInt64 = keyspace.scan(from: counter.extent) { (entry: StoredKey) -> Bool in
@@ -224,6 +225,24 @@ final class StrayKeys {
         }
         isWalking = record.databases.contains { $0.extent < Keyspace.positionEnd }
         mayWithdraw = record.reported.count > prefixes(execution).count
+    }
+}
+
+extension StrayKeys {
+    func checkInvariants(_ shard: ShardState, _ execution: Execution) {
+        // After a restore has settled a change of the rules, the next entry counts again.
+        guard let rules, rules == execution.rules, shard.record.status != .left else { return }
+        for keyspace in execution.databases {
+            guard let counter = keyspace.strays else { unreachable("every database has a counter of stray keys") }
+            let fresh: Counter = Counter(rules)
+            fresh.extent = counter.extent
+            keyspace.forEachEntry { fresh.note($0.key, hash: keyspace.hashOf($0.key), change: 1) }
+            check(fresh.counts == counter.counts, "the counts of the stray keys are exact")
+        }
+        let isComplete: Bool = execution.databases.allSatisfy { $0.strays?.extent == Keyspace.positionEnd }
+        check(isWalking != isComplete, "the walk continues until all keys are counted")
+        check(prefixes(execution).allSatisfy { reported?.contains($0) == true }, "each prefix with stray keys is reported")
+        check(execution.systemValue(.strayKeys, .empty).flatMap(Record.init)?.reported == reported, "the report is saved")
     }
 }
 

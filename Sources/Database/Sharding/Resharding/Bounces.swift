@@ -109,6 +109,17 @@ final class Bounces {
         }
         execution.hasBouncedClients = !clients.isEmpty
     }
+
+    func checkInvariants(_ execution: Execution) {
+        check(execution.hasBouncedClients == !clients.isEmpty, "items are looked at while a client is bounced")
+        var stored: Int = 0
+        execution.forEachSystemKey(.bouncedClient) { key, _, _ in
+            var reader: ByteReader = ByteReader(key)
+            check(ClientReference(&reader).map(clients.contains) == true, "a stored bounced client is indexed")
+            stored += 1
+        }
+        check(stored == clients.count, "a bounced client is stored")
+    }
 }
 
 struct BouncedClientSystemTable: SystemTable {

@@ -24,6 +24,7 @@ final class ChangedKeys {
         guard let name = names.first(skipping: { $0 <= KeyName(bytes: previous) }) else { return nil }
         names.remove(name)
         byteCount -= ChangedKeys.cost(of: name)
+        check(byteCount >= 0 && names.isEmpty == (byteCount == 0), "each changed key is counted once")
         name.bytes.withView { _ = execution.removeSystemKey(.changedKey, $0) }
         return name.bytes
     }
@@ -47,6 +48,20 @@ final class ChangedKeys {
     }
 
     private static func cost(of name: KeyName) -> Int { 2 * name.bytes.count + 128 }
+
+    /// - Parameter leaving: nil once the move is decided.
+    func checkInvariants(leaving: KeySelection?, _ execution: Execution) {
+        check(unsaved.isEmpty, "an entry saves the names of its changed keys")
+        var (stored, bytes): (Int, Int) = (0, 0)
+        execution.forEachSystemKey(.changedKey) { key, _, _ in
+            let name: KeyName = KeyName(bytes: key.array)
+            check(names.contains(name), "a stored changed key is indexed")
+            check(name.database == Execution.databases || leaving?.contains(key.dropFirst(1)) != false, "a changed key leaves")
+            stored += 1
+            bytes += ChangedKeys.cost(of: name)
+        }
+        check(stored == count && bytes == byteCount, "the changed keys are stored and counted")
+    }
 }
 
 struct ChangedKeySystemTable: SystemTable {

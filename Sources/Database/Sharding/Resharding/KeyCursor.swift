@@ -25,6 +25,7 @@ package struct KeyCursor: Equatable, Sendable {
             }
             if position == 0 { database += 1 }
         }
+        check(database <= KeyCursor.end.database && position < Keyspace.positionEnd, "a walk stays within the keyspaces")
     }
 }
 

@@ -59,6 +59,7 @@ final class MoveChunk {
         }
         guard let wholeBytes else { return refuse("the key '\(MoveChunk.shown(key))'", limit: MoveChunk.keyBytesMax) }
         values.truncate(to: start)
+        check(database < Execution.databases && entry != nil, "only a user's key that exists travels in fragments")
         if entry?.isString == false { discardedBytes += wholeBytes }
         largeKeys.append(KeyName(key, in: database))
     }

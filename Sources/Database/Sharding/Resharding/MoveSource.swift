@@ -22,6 +22,7 @@ final class MoveSource {
 
     /// Returns the reason if the move can't begin.
     func begin(_ slots: SlotSet, to target: ShardID, rate: UInt64, pauseLimit: UInt64, _ execution: Execution) -> String? {
+        check(!slots.isEmpty && SlotMove.pauseLimits.contains(pauseLimit), "a move's request has been validated")
         let record: ShardRecord = execution.shardState.record
         if target == record.shard { return "shard \(target) is both the source and the target" }
         if !record.isOther(target) { return "there is no shard \(target): the last one is \(record.slots.shardCount - 1)" }
@@ -37,6 +38,7 @@ final class MoveSource {
 
     /// Call for a key of the moving slots, or a reply of KV.ONCE that belongs to them.
     func noteChange(_ key: ByteView, in database: Int, _ execution: Execution) {
+        check(database <= Execution.databases, "a changed key is a user's key or a system key")
         if let journal = large.journal(of: key, in: database) { return journal.noteChange() }
         let position: UInt64 = Keyspace.position(execution.keyspaces[database].hashOf(key))
         // After the seal only expiry changes the keys, and the target has the same expiry times.
@@ -48,9 +50,10 @@ final class MoveSource {
     /// Sends the next keys.
     func step(_ budget: MoveBudget, _ execution: Execution) {
         if isVoid { return }
+        check(store.move.phase != .finished, "a step belongs to a move")
         let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
         large.sendEdits(execution)
-        if isWalking && execution.clusterVersion >= .earlyCatchUp && changed.byteCount > changedBytesMax(execution) / 2 {
+        if isWalking && execution.clusterVersion >= .earlyCatchUp && hasManyChanges(execution) {
             guard send(catchUpEarly(budget, execution), execution) else { return }
         }
         // The keys of the first walk are verified after it, which covers the edits until then. Later passes wait for each check.
@@ -64,15 +67,25 @@ final class MoveSource {
                 store.move.phase = .catchingUp
                 store.move.lastChangedKey = []
             }
-            if store.move.phase == .catchingUp && (changed.isEmpty || store.move.passes == MoveSource.passesMax) {
+            if store.move.phase == .catchingUp && hasCaughtUp(execution) {
                 if store.move.isForRules { keepUp(execution) } else { freeze(execution) }
             }
         }
         store.save(execution)
     }
 
+    private func hasManyChanges(_ execution: Execution) -> Bool {
+        changed.byteCount > changedBytesMax(execution) / 2 || !changed.isEmpty && execution.takesRareBranch("moveCatchesUpEarly")
+    }
+
+    private func hasCaughtUp(_ execution: Execution) -> Bool {
+        if store.move.passes == MoveSource.passesMax { return true }
+        return changed.isEmpty ? !execution.takesRareBranch("moveDelaysFreeze") : execution.takesRareBranch("moveFreezesEarly")
+    }
+
     /// All shards freeze together in a change of the rules. Until then this one sends each change.
     private func keepUp(_ execution: Execution) {
+        check(store.move.isForRules && !large.hasWork, "a shard votes only with complete and verified large keys")
         store.move.passes = 0
         RuleChanger(execution).noteCopied()
     }
@@ -83,6 +96,10 @@ final class MoveSource {
         let excesses: [String] = store.peers.compactMap { execution.shardState.outboxes.excess(ofBytes: chunk.byteCount, to: $0) }
         if let failure = chunk.failure ?? excesses.first {
             abort(failure, execution)
+            return false
+        }
+        if execution.takesRareBranch("moveSourceAborts") {
+            abort("it was aborted", execution)
             return false
         }
         if !chunk.values.isEmpty {
@@ -100,6 +117,7 @@ final class MoveSource {
     /// A long walk sees more changed keys than their names have room. They get a budget of their own, so the walk still advances.
     /// Large keys and KV.ONCE replies wait for its end.
     private func catchUpEarly(_ budget: MoveBudget, _ execution: Execution) -> MoveChunk {
+        check(isWalking, "after the walk, `lastChangedKey` has other uses")
         let chunk: MoveChunk = MoveChunk(budget, seed: execution.seed)
         while !chunk.isFull {
             let next: [UInt8]? = changed.take(after: store.move.lastChangedKey, execution)
@@ -128,6 +146,7 @@ final class MoveSource {
     }
 
     private func copy(into chunk: MoveChunk, _ execution: Execution) {
+        check(store.move.phase == .copying && !chunk.isFull, "the walk continues only with a budget")
         var cursor: KeyCursor = store.move.cursor
         let (leaving, onceSlots): (KeySelection, SlotSet) = (store.leaving, store.onceSlots(execution))
         cursor.advance(in: execution) { entry, database in
@@ -138,6 +157,7 @@ final class MoveSource {
             }
             return chunk.noteVisit()
         }
+        check(cursor.database >= store.move.cursor.database, "the walk never goes back")
         // `MovingIDs` takes this field over from `catchUpEarly`.
         if cursor == .end && isWalking { store.move.lastChangedKey = [] }
         store.move.cursor = cursor
@@ -145,6 +165,7 @@ final class MoveSource {
     }
 
     private func catchUp(into chunk: MoveChunk, _ execution: Execution) {
+        check(store.move.phase != .copying && !chunk.isFull, "changed keys follow the walk, within the budget")
         while !changed.isEmpty {
             guard let name = changed.take(after: store.move.lastChangedKey, execution) else {
                 (store.move.lastChangedKey, store.move.passes) = ([], min(store.move.passes + 1, MoveSource.passesMax))
@@ -167,6 +188,8 @@ final class MoveSource {
 
     /// From here on commands for the slots are bounced. A transaction must not rely on a watch that can't see the next changes.
     private func freeze(_ execution: Execution) {
+        check(store.move.phase == .catchingUp && !store.move.isForRules, "a slot move freezes after catching up")
+        check(!large.hasWork, "the source never freezes in the middle of a key or of its check")
         let slots: SlotSet = store.move.slots
         (store.move.phase, store.move.time) = (.frozen, execution.now.microseconds)
         execution.indexes.watches.changedAny { $0.name.withView { slots.contains($0, execution.rules) } }
@@ -205,7 +228,9 @@ final class MoveSource {
             store.save(execution)
         }
         if execution.shardState.outboxes[.first].acknowledged + 1 < store.move.relayedEnd { return }
+        if execution.takesRareBranch("moveDelaysSeal") { return }
         large.verifyOutdated(execution)
+        check(changed.isEmpty && !large.hasWork, "the seal follows all changes")
         store.move.phase = .sealed
         store.send(.seal, payload: execution.indexes.placement.sealPayload(execution), execution)
         store.save(execution)
@@ -233,6 +258,7 @@ final class MoveSource {
 
     /// The target takes the slots only when its log time has reached this shard's, and by then the move can't be aborted.
     private func commit(targetTime: Int64, _ execution: Execution) {
+        check(store.move.phase == .sealed && !isVoid, "only a sealed move with valid copies commits")
         let lag: Int64 = (store.move.time - max(0, targetTime)) / 1000
         if lag <= store.move.pauseLimit {
             if execution.clusterVersion >= .expiriesAtMoveSwitch { reportExpiries(by: targetTime / 1000, execution) }
@@ -263,6 +289,7 @@ final class MoveSource {
 
     /// This is the commit point of the move.
     private func giveUpSlots(_ execution: Execution) {
+        check(store.move.phase == .sealed && store.move.isSource, "the source gives up its slots after the seal")
         var record: ShardRecord = execution.shardState.record
         store.move.epoch = record.slots.epoch + 1
         record.slots = record.slots.assigning(store.move.slots, to: store.move.peer, epoch: store.move.epoch)
@@ -297,6 +324,31 @@ final class MoveSource {
         execution.statistics.movesAborted += 1
         store.send(.abort, payload: Array(reason.utf8), execution)
         store.beginCleaning(failure: reason, execution)
+        check(deadline == nil, "an aborted move pauses no writes")
         execution.shardState.transactions.deferred.retry(execution)
+    }
+}
+
+extension MoveSource {
+    func checkInvariants(_ execution: Execution) {
+        let move: SlotMove = store.move
+        check(!isVoid, "a flush ends the move in its own entry")
+        if move.phase == .catchingUp || move.isFrozen { check(move.cursor == .end, "the source catches up after its walk") }
+        if move.phase == .sealed || move.isPromised {
+            check(changed.isEmpty && !large.hasWork, "nothing is left to send after the seal")
+        }
+        if move.phase == .finished || move.phase == .receiving || !move.isSource {
+            check(changed.isEmpty && large.isEmpty, "only a source that has begun its walk follows keys")
+        }
+        guard move.isOutgoing, !move.isForRules else { return }
+        let record: ShardRecord = execution.shardState.record
+        check(move.isSource && record.isOther(move.peer), "a move leads to another shard")
+        check(record.slots.owns(move.slots, record.shard), "the source owns the slots until the commit point")
+        check(move.epoch == 0 && move.failure.isEmpty, "a move that can be aborted has no outcome")
+        check(move.lastMessage <= execution.shardState.outboxes[move.peer].last, "the pacer waits for a message that exists")
+        if move.isFrozen { check(move.time <= execution.now.microseconds, "the pause has begun in the past") }
+        if move.phase == .sealed {
+            check(!execution.shardState.transactions.coordinator.store.hasID(in: move.slots), "no KV.ONCE is open after the seal")
+        }
     }
 }

@@ -39,6 +39,7 @@ final class MoveStore {
     }
 
     func begin(_ move: SlotMove, _ execution: Execution) {
+        check(move.phase == .copying || move.phase == .receiving, "a move begins in its first phase")
         self.move = move
         selectKeys(execution)
         save(execution)
@@ -85,6 +86,7 @@ final class MoveStore {
     }
 
     func beginCleaning(failure: String = "", _ execution: Execution) {
+        check(move.phase != .finished && move.phase != .taking, "a move ends once, and a target keeps slots that it was given")
         (move.phase, move.failure, move.cursor, move.lastChangedKey) = (.cleaning, failure, KeyCursor(), [])
         targets = []
         save(execution)
@@ -112,6 +114,34 @@ final class MoveStore {
         for keyspace in execution.databases {
             guard let moving = keyspace.moving else { continue }
             keyspace.forEachSubtable { $0.forEachEntry { moving.note($0.key, hash: keyspace.hashOf($0.key), change: 1) } }
+        }
+    }
+}
+
+extension MoveStore {
+    func checkInvariants(_ execution: Execution) {
+        let stored: [UInt8]? = execution.systemValue(.slotMove, .empty)?.array
+        check(stored.map { $0 == move.encoded } ?? (move == .none), "the move is saved after each change")
+        check(
+            execution.changeTracker.observers.contains(.moves) == (move.isOutgoing || move.phase == .receiving),
+            "changes are observed exactly while they can spoil a copy")
+        check(targets.isEmpty || move.isForRules, "only a change of the rules has several targets")
+        for keyspace in execution.databases {
+            check(keyspace.moving == nil || move.phase != .finished, "no key is hidden after a move")
+            check(keyspace.moving != nil || move.phase == .finished || move.phase == .cleaning, "a move counts its keys")
+            keyspace.moving?.checkInvariants(in: keyspace)
+        }
+    }
+
+    /// A key is visible exactly if the shard owns its slot.
+    func checkOwnership(_ execution: Execution) {
+        let (shard, rules): (ShardState, PlacementRules) = (execution.shardState, execution.rules)
+        for keyspace in execution.databases where keyspace.count > 0 {
+            keyspace.forEachEntry { (entry: StoredKey) in
+                let isOwn: Bool = shard.owns(rules.slot(of: entry.key))
+                check(isOwn || keyspace.hides(entry.key), "the visible key '\(MoveChunk.shown(entry.key))' belongs to this shard")
+                check(!isOwn || !keyspace.hides(entry.key), "the hidden key '\(MoveChunk.shown(entry.key))' is another shard's")
+            }
         }
     }
 }

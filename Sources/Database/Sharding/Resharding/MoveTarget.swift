@@ -20,6 +20,7 @@ final class MoveTarget {
         case (.keys, .receiving), (.edits, .receiving): take(copies: message, from: source, execution)
         case (.seal, .receiving):
             large.seal(execution)
+            check(large.isEmpty(execution), "all copies have their expiry times at the seal")
             execution.indexes.placement.receive(sealPayload: message.payload, execution)
             store.move.phase = .ready
             store.send(.ready, payload: ByteBuffer.bytes { $0.append(integer: execution.now.microseconds) }, execution)
@@ -40,6 +41,7 @@ final class MoveTarget {
         if let reason = refusal(of: slots, execution) {
             return execution.send(ShardMessage(kind: .failed, number: id, payload: Array(reason.utf8)), to: source)
         }
+        check(store.move.phase == .finished || store.move.isForRules, "a shard is in one move at a time")
         store.begin(SlotMove(phase: .receiving, peer: source, id: id, slots: slots), execution)
     }
 
@@ -55,6 +57,9 @@ final class MoveTarget {
 
     /// Takes a message `keys` or `edits`.
     func take(copies message: ShardMessage, from source: ShardID, _ execution: Execution) {
+        check(message.kind == .keys || message.kind == .edits, "copies arrive as keys or edits")
+        check(store.move.phase == .receiving || store.move.isForRules, "the target of a slot move takes no copy after the seal")
+        if execution.takesRareBranch("moveTargetIsFull") { return fail(outOfMemory: execution.budget.refusal, execution) }
         message.payload.withView { message.kind == .keys ? storeKeys($0, execution) : applyEdits($0, from: source, execution) }
     }
 
@@ -124,10 +129,13 @@ final class MoveTarget {
     }
 
     private func take(_ payload: ByteView, _ execution: Execution) {
+        check(store.move.phase == .ready, "only a ready target gets the slots")
         guard payload.count >= 16, let subscribers = MovedSubscribers(payload.dropFirst(16)) else { return }
         let (time, epoch): (UInt64, UInt64) = (payload.integer(at: 0, as: UInt64.self), payload.integer(at: 8, as: UInt64.self))
         if max(time, epoch) >= StateLoader.counterLimit { return }
         (store.move.phase, store.move.time, store.move.epoch) = (.taking, Int64(time), epoch)
+        // As if the source's clock were further ahead.
+        if execution.takesRareBranch("moveTargetWaitsForClock") { store.move.time += 20_000 }
         store.save(execution)
         subscribers.arrive(execution, store.arriving.contains)
         SlotArrivals.add(store.move.slots, epoch: epoch, to: execution)
@@ -136,6 +144,7 @@ final class MoveTarget {
 
     /// Takes the slots of a source that was lost after it had sent everything.
     func take(epoch: UInt64, _ execution: Execution) {
+        check(store.move.phase == .ready && epoch > 0, "only a ready target gets the slots, with a new epoch")
         (store.move.phase, store.move.time, store.move.epoch) = (.taking, execution.now.microseconds, epoch)
         store.save(execution)
     }
@@ -154,6 +163,7 @@ final class MoveTarget {
     func advance(_ execution: Execution) {
         failIfVoid(execution)
         guard let deadline, deadline <= execution.now.microseconds else { return }
+        check(store.move.phase == .taking, "the target takes only slots that the source has given up")
         var record: ShardRecord = execution.shardState.record
         record.slots = record.slots.assigning(store.move.slots, to: record.shard, epoch: store.move.epoch)
         execution.setShardRecord(record)
@@ -176,6 +186,21 @@ final class MoveTarget {
         if store.move.phase != .receiving { return }
         store.send(.failed, payload: Array(reason.utf8), execution)
         store.beginCleaning(failure: reason, execution)
+    }
+}
+
+extension MoveTarget {
+    func checkInvariants(_ execution: Execution) {
+        let move: SlotMove = store.move
+        check(!isVoid, "a flush ends the move in its own entry")
+        if move.phase != .cleaning && move.phase != .receiving && !(move.isForRules && move.isOutgoing) {
+            check(large.isEmpty(execution), "only a target before the seal has incomplete copies")
+        }
+        guard move.phase == .receiving || move.isPromised, !move.isForRules else { return }
+        let record: ShardRecord = execution.shardState.record
+        check(!move.isSource && move.failure.isEmpty, "a target that takes keys has not failed")
+        check(!record.slots.slots(of: record.shard).overlaps(move.slots), "the target owns none of the slots before the switch")
+        check((move.epoch > 0) == (move.phase == .taking), "the epoch arrives with the slots")
     }
 }
 

@@ -21,6 +21,7 @@ struct MovingIDs {
 
     /// Continues the walk until the step is over.
     func copy(_ move: inout SlotMove, slots: SlotSet, into chunk: MoveChunk) {
+        check(move.cursor == .end, "the pages follow the replies, so an id that loses its reply is not missed")
         while !chunk.isFull, let page = nextPage(of: move) {
             let ids: [CompactID] = store.ids(in: page, execution).filter {
                 OnceReplyStore.travels(slot: $0.slot, expiryTime: $0.expiryTime, with: slots, execution)

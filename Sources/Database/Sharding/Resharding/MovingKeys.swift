@@ -23,6 +23,15 @@ final class MovingKeys {
         if Keyspace.position(hash) < extent && contains(key) { count += change }
         leaving?.note(key, hash: hash, change: change)
     }
+
+    func checkInvariants(in keyspace: Keyspace) {
+        var found: Int = 0
+        keyspace.forEachEntry { if Keyspace.position(keyspace.hashOf($0.key)) < extent && contains($0.key) { found += 1 } }
+        check(count == found, "the count of the moving keys is exact")
+        check(!areHidden || extent == Keyspace.positionEnd, "all hidden keys are counted")
+        check(areHidden || !areMuted, "the owner of a key reports its expiry")
+        leaving?.checkInvariants(in: keyspace)
+    }
 }
 
 extension Keyspace {

@@ -30,6 +30,11 @@ struct SlotArrivals {
             .flatMap { $0.epoch == epoch ? $0.sequence : nil }
     }
 
+    func checkInvariants(_ execution: Execution) {
+        let sequences: [UInt64] = [execution.changes] + moves.map(\.sequence)
+        check(zip(sequences, sequences.dropFirst()).allSatisfy { $0 >= $1 }, "the arrivals are in the past, newest first")
+    }
+
     /// Call on the target, before it serves the slots.
     static func add(_ slots: SlotSet, epoch: UInt64, to execution: Execution) {
         var arrivals: SlotArrivals = SlotArrivals(of: execution)

@@ -93,11 +93,20 @@ package final class SlotMoves {
 
     func step(of id: UInt64, _ budget: MoveBudget, _ execution: Execution) {
         guard id == store.move.id, wantsStep(execution) else { return }
+        check(budget.visits > 0, "every step makes progress")
+        if sender.hasWork && store.move.isOutgoing && execution.takesRareBranch("moveWaitsInLargeKey") { return }
+        var budget: MoveBudget = budget
+        if execution.takesRareBranch("moveStepIsTiny") {
+            budget.visits = min(budget.visits, 2)
+            budget.bytes = min(budget.bytes, 100)
+            budget.checkBytes = budget.checkBytes.map { min($0, 100) }
+        }
         if store.move.phase == .cleaning { clean(budget, execution) } else { source.step(budget, execution) }
     }
 
     /// Removes the names of changed and large keys, and the keys that another shard owns.
     private func clean(_ budget: MoveBudget, _ execution: Execution) {
+        check(store.move.phase == .cleaning, "keys are removed only after the move is decided")
         var visits: Int = budget.visits
         while visits > 0,
             changed.take(after: [], execution) != nil || sender.removeFirst(execution) || receiver.removeFirst(execution)
@@ -132,6 +141,7 @@ package final class SlotMoves {
         source.advance(execution)
         target.advance(execution)
         if store.move.phase != .cleaning || wantsStep(execution) || store.move.isSource && store.move.epoch != 0 { return }
+        check(changed.isEmpty && sender.isEmpty && !hasHiddenKeys(execution), "a finished move leaves nothing behind")
         store.move.phase = .finished
         store.save(execution)
     }
@@ -164,6 +174,9 @@ extension StateMachine {
     }
 
     package var keyInTransit: KeyInTransit? { shard?.moves.sender.keyInTransit(execution) }
+
+    /// The keys that the shard is sending in fragments, or whose changes it sends.
+    package var largeKeysInMove: [LargeKeyInMove] { shard?.moves.sender.keys ?? [] }
 
     /// Prepares a stored state for reading its keys: removes those that it does not own. The state can't be restored afterwards.
     ///

@@ -66,6 +66,7 @@ final class EditJournal: ValueJournal {
         noteChange()
         if isBroken || cursor.stage == .start { return false }
         if batch.byteCount + bytes > Batch.bytesMax { giveUp() }
+        if execution.takesRareBranch("moveJournalOverflows", occasion: batch.byteCount) { giveUp() }
         return !isBroken
     }
 
@@ -79,6 +80,12 @@ final class EditJournal: ValueJournal {
     }
 
     private var isDone: Bool { cursor.stage == .done }
+
+    func checkInvariants() {
+        Base.check(edits == nil && !isInBatch, "a journal holds no edits between entries")
+        Base.check(check == nil || isDone, "only a complete copy is verified")
+        Base.check(check?.cursor.isAttached ?? cursor.isAttached == cursor.isAttached, "a check follows its key's journal")
+    }
 
     // MARK: strings, hashes, sets and sorted sets
 

@@ -59,6 +59,7 @@ final class LargeKeyReceiver {
 
     private func assemble(_ slice: ValueEdit, in key: ByteView, for editor: ValueEditor, _ execution: Execution) throws(Failure) {
         let (offset, total): (Int, Int) = try slice.place()
+        check(slice.kind == .slice && offset + slice.first.count <= total, "a slice lies within its element")
         if offset == 0 {
             removeSlices(key, execution)
             // The element is copied once more when it is complete, and a stream's node twice.
@@ -129,6 +130,25 @@ final class LargeKeyReceiver {
         execution.forEachSystemKey(.arrivingKey) { key, _, _ in
             let name: KeyName = KeyName(bytes: key.array)
             if LargeKeyReceiver.namesSlices(key) { assembling.insert(name) } else { expiring.insert(name) }
+        }
+    }
+}
+
+extension LargeKeyReceiver {
+    /// - Parameter isOpen: whether the shard still takes copies.
+    func checkInvariants(arriving: KeySelection, isOpen: Bool, _ execution: Execution) {
+        var stored: Int = 0
+        execution.forEachSystemKey(.arrivingKey) { key, _, _ in
+            let index: OrderedSet<KeyName> = LargeKeyReceiver.namesSlices(key) ? assembling : expiring
+            check(index.contains(KeyName(bytes: key.array)), "a stored part of a copy is indexed")
+            stored += 1
+        }
+        check(stored == expiring.count + assembling.count, "an indexed part of a copy is stored")
+        for name in expiring where isOpen {
+            check(name.withKey(arriving.contains), "only an arriving key waits for its expiry time")
+            // A hash is gone when all its fields have expired.
+            guard let entry = name.withKey({ execution.keyspaces[name.database].find($0) }) else { continue }
+            check(entry.expiryTime == ValueEditor.distantTime, "a copy does not expire before the seal")
         }
     }
 }

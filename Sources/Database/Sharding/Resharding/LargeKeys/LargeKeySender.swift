@@ -38,6 +38,14 @@ final class LargeKeySender {
         return KeyInTransit(name: journal.name.bytes, memoryBytes: entry.memoryBytes, isBusy: journal.isBusy)
     }
 
+    var keys: [LargeKeyInMove] {
+        names.compactMap { journals[$0] }.map {
+            LargeKeyInMove(
+                key: Array($0.name.bytes.dropFirst()), database: $0.name.database, isComplete: $0.cursor.stage == .done,
+                isBusy: $0.isBusy)
+        }
+    }
+
     private func entry(_ name: KeyName, _ execution: Execution) -> StoredKey? {
         name.withKey { execution.keyspaces[name.database].find($0) }
     }
@@ -69,6 +77,7 @@ final class LargeKeySender {
             var slicer: ValueSlicer = ValueSlicer(entry, from: journal.cursor, into: chunk)
             EditedKey(entry, in: journal.name.database).append(to: chunk.edits, of: entry) { slicer.run() }
             journal.cursor = slicer.cursor
+            check(journal.cursor.stage != .start, "a key's first fragment clears the target's copy")
             if slicer.cursor.stage == .done {
                 unfinished.remove(journal.name)
                 if chunk.budget.checkBytes != nil { setCheck(CopyCheck(after: journal.cursor), of: journal) }
@@ -96,6 +105,7 @@ final class LargeKeySender {
     /// Call just before the seal. Verifies the keys again that have changed since their check began, as far as one budget goes.
     func verifyOutdated(_ execution: Execution) {
         var budget: CopyCheck.Budget = .atSeal
+        if !outdated.isEmpty && execution.takesRareBranch("moveSealVerifiesPart") { budget.visits = 3 }
         let payload: [UInt8] = ByteBuffer.bytes { output in
             for name in outdated {
                 guard !budget.isSpent, let journal = journals[name] else { break }
@@ -120,6 +130,7 @@ final class LargeKeySender {
     }
 
     private func setCheck(_ check: CopyCheck, of journal: EditJournal) {
+        Base.check(journal.cursor.stage == .done, "only a complete copy is verified")
         journal.check = check
         if check.isDone { unverified.remove(journal.name) } else { unverified.insert(journal.name) }
         if check.isOutdated { outdated.insert(journal.name) }
@@ -134,7 +145,8 @@ final class LargeKeySender {
         let backlog: Int = store.peers.compactMap { execution.shard?.outboxes[$0].byteCount }.max() ?? 0
         // The other half of the outbox is for the clients' transactions and messages.
         let backlogMax: Int = min(LargeKeySender.backlogBytesMax, execution.share(of: .outboxes) / 2)
-        let limit: Int = min(EditJournal.Batch.bytesMax, backlogMax - backlog)
+        let isBacklogged: Bool = isWanted && execution.takesRareBranch("moveEditsAreBacklogged")
+        let limit: Int = min(EditJournal.Batch.bytesMax, isBacklogged ? 100 : backlogMax - backlog)
         let output: ByteBuffer = ByteBuffer()
         batch.byteCount = 0
         for journal in exchange(&batch.journals, with: []) {
@@ -198,6 +210,7 @@ final class LargeKeySender {
     }
 
     private func remove(_ journal: EditJournal, _ execution: Execution) {
+        check(journals[journal.name] === journal, "a key has one journal")
         // A value that has been renamed keeps the journal, which records nothing from here on.
         journal.close()
         if let entry = entry(journal.name, execution), !entry.isString, entry.collection.journal === journal {
@@ -212,6 +225,7 @@ final class LargeKeySender {
     }
 
     private func save(_ journal: EditJournal, _ execution: Execution) {
+        check(journals[journal.name] === journal, "only a key's current journal is saved")
         let value: [UInt8] = journal.check?.encoded ?? journal.cursor.encoded
         journal.name.bytes.withView { name in value.withView { execution.setSystemKey(.largeKey, name, $0) } }
     }
@@ -237,6 +251,48 @@ final class LargeKeySender {
             setCheck(check, of: index(KeyName(bytes: name.array), done, execution))
         }
     }
+}
+
+extension LargeKeySender {
+    func checkInvariants(_ execution: Execution) {
+        check(batch.journals.isEmpty && batch.byteCount == 0, "an entry sends its edits")
+        var stored: Int = 0
+        execution.forEachSystemKey(.largeKey) { name, value, _ in
+            guard let journal = journals[KeyName(bytes: name.array)] else { unreachable("a stored large key has a journal") }
+            checkInvariants(of: journal, storedAs: value, execution)
+            stored += 1
+        }
+        check(stored == journals.count && stored == names.count, "each journal is stored")
+        for subset in [unfinished, unverified, outdated] {
+            check(subset.allSatisfy(names.contains), "a listed key has a journal")
+        }
+    }
+
+    private func checkInvariants(of journal: EditJournal, storedAs value: ByteView, _ execution: Execution) {
+        let (name, isDone): (KeyName, Bool) = (journal.name, journal.cursor.stage == .done)
+        journal.checkInvariants()
+        check(names.contains(name) && unfinished.contains(name) == !isDone, "the unfinished keys are listed")
+        check(unverified.contains(name) == (journal.check?.isDone == false), "the unverified keys are listed")
+        check(outdated.contains(name) == (journal.check?.isOutdated == true), "the keys with an outdated check are listed")
+        // Later changes are not sent, so the journal need not follow them.
+        guard store.move.isOutgoing && store.move.phase != .sealed else { return }
+        check(name.withKey(store.leaving.contains), "a large key leaves")
+        check(entry(of: journal, execution) != nil, "a key that has changed unseen by its journal starts again in that entry")
+        let isSaved: Bool =
+            isDone && journal.check == nil
+            ? ValueCursor(value)?.stage == .done : value.array == journal.check?.encoded ?? journal.cursor.encoded
+        check(isSaved, "a large key's cursor is saved after each change")
+    }
+}
+
+/// A key that travels in fragments, as one replica sees it.
+package struct LargeKeyInMove {
+    package let key: [UInt8]
+    package let database: Int
+    /// Whether its last fragment has been sent.
+    package let isComplete: Bool
+    /// Whether it has changed since its first fragment.
+    package let isBusy: Bool
 }
 
 /// The large key that a move is sending, as one replica sees it.

@@ -47,6 +47,7 @@ final class ValueEditor {
 
     func finish() {
         close()
+        check(value == nil, "no collection stays open after a message")
         guard let entry = keyspace.find(head.key), entry.expiryTime != expiryTime else { return }
         keyspace.setExpiry(head.key, expiryTime, stamp: execution.stamp())
     }
@@ -58,6 +59,7 @@ final class ValueEditor {
     }
 
     private func verify(_ edit: ValueEdit) throws(Failure) {
+        check(edit.kind.isCheck, "only a digest or a size is verified")
         if execution.clusterVersion < .verifiedLargeKeyMoves { throw .malformed }
         close()
         if !CopyCheck.holds(edit, for: keyspace.find(head.key), execution) { throw .differs(key: MoveChunk.shown(head.key)) }

@@ -35,6 +35,7 @@ struct ValueSlicer {
         let total: Int = head.count + edit.payloadBytes
         let start: Int = min(cursor.offset, total)
         let end: Int = min(total, start + chunk.sliceBytes)
+        check(end > start || end == total, "each slice of an element makes progress")
         head.withView { head in
             var passed: Int = 0
             for bytes in [head, edit.first, edit.second] {
@@ -53,6 +54,7 @@ struct ValueSlicer {
         let bytes: ByteView = entry.bytes
         let start: Int = min(Int(clamping: cursor.position), bytes.count)
         let count: Int = min(chunk.sliceBytes, bytes.count - start)
+        check(count > 0 || start == bytes.count, "each slice of a string makes progress")
         ValueEdit(.bytes, at: start, count: bytes.count, bytes.slice(start, count)).append(to: chunk.edits)
         chunk.noteVisit()
         cursor.position = UInt64(start + count)
