@@ -53,10 +53,25 @@ package final class GuestFeed {
     fileprivate func dropFirst() -> Int {
         guard let first = entries.popFirst() else { return 0 }
         let count: Int = first.end - bytes.passed
+        check(count > 0 && count <= bytes.count, "a listed entry has records in the feed")
         bytes.consume(count)
         if bytes.isEmpty { bytes.removeAll() } else if bytes.capacity > max(1 << 20, 4 * bytes.count) { bytes.shrink() }
         droppedThrough = first.index
         return count
+    }
+
+    fileprivate func checkInvariants(through applied: LogIndex) {
+        check(
+            !isInOpenEntry && !hasMessage && !hasLostMessage && bytes.count == completeBytes, "a feed has only complete entries")
+        check(droppedThrough <= applied && lostThrough <= applied, "a feed's gaps are in applied entries")
+        guard let last = entries.last else { return }
+        check(last.index <= applied && last.appliedNumber <= appliedNumber, "a feed has only applied entries")
+        check(droppedThrough < entries[0].index && entries[0].end > bytes.passed, "a feed is trimmed by whole entries")
+        // The earlier entries were checked when they were the last.
+        let previous: LogIndex = entries.count > 1 ? entries[entries.count - 2].index : droppedThrough
+        check(previous < last.index, "a feed has its entries in order")
+        var reader: ByteReader = ByteReader(records(after: previous))
+        repeat { check(FeedRecord(&reader) != nil, "an entry's records can be decoded") } while reader.remaining > 0
     }
 }
 
@@ -129,6 +144,7 @@ package final class GuestFeeds {
     func remove(_ node: NodeID) {
         guard let feed = feeds.removeValue(forKey: UInt64(node.rawValue)) else { return }
         byteCount -= feed.completeBytes
+        check(byteCount >= 0, "a feed's bytes are counted")
         inOpenEntry.removeAll { $0 === feed }
         changed.removeAll { $0 === feed }
     }
@@ -194,6 +210,7 @@ package final class GuestFeeds {
                 feed.appliedNumber = session.lastApplied
             }
             let added: Int = feed.bytes.count - feed.completeBytes
+            check(added >= 0, "an entry only appends to a feed")
             if added > 0 { feed.entries.append((index, feed.bytes.passed + feed.bytes.count, feed.appliedNumber)) }
             byteCount += added
             if !feed.isListedAsChanged { changed.append(feed) }
@@ -224,6 +241,22 @@ package final class GuestFeeds {
     private func largestFeed(withRecordsBefore index: LogIndex) -> GuestFeed? {
         feeds.values.lazy.filter { $0.entries.first?.index ?? index < index }.max {
             ($0.bytes.count, $0.guest) < ($1.bytes.count, $1.guest)
+        }
+    }
+
+    // MARK: invariants
+
+    func checkInvariants(_ machine: StateMachine) {
+        check(inOpenEntry.isEmpty && replying == nil && deferred.isEmpty, "a reply ends in its entry")
+        check(byteCount == feeds.values.reduce(0) { $0 + $1.completeBytes }, "the bytes of all feeds are counted")
+        check(
+            changed.count == feeds.values.count(where: \.isListedAsChanged) && changed.allSatisfy { self[$0.guest] === $0 },
+            "a changed feed is listed once")
+        for feed in feeds.values {
+            check(isGuest(feed.guest), "only a guest has a feed")
+            feed.checkInvariants(through: machine.appliedIndex)
+            guard let session = machine.sessions[feed.guest], session.incarnation == feed.incarnation else { continue }
+            check(feed.appliedNumber == session.lastApplied, "a feed tells its guest how many of its commands were applied")
         }
     }
 }

@@ -36,6 +36,28 @@ package final class Outboxes {
             "\(self[shard].byteCount + bytes) bytes of messages would wait for shard \(shard), and the limit is \(Outboxes.bytesMax)"
     }
 
+    func checkInvariants(_ stored: SystemKeyListing, _ record: ShardRecord) {
+        check(boxes.count == record.slots.shardCount && item.isEmpty, "there is an outbox for each shard")
+        var found: [(acknowledged: UInt64, count: UInt64, bytes: Int)] = boxes.map { _ in (0, 0, 0) }
+        for entry in stored[.outbox] {
+            let (target, number): (Int, UInt64) = (Int(entry.key[1]), entry.key.integer(at: 2, as: UInt64.self).bigEndian)
+            check(record.isOther(ShardID(target)), "messages wait only for the other shards of the cluster")
+            if number == 0 {
+                found[target].acknowledged = entry.bytes.integer(at: 0, as: UInt64.self).bigEndian
+                continue
+            }
+            check(number > boxes[target].acknowledged && number <= boxes[target].last, "only unacknowledged messages are stored")
+            found[target].count += 1
+            found[target].bytes += entry.bytes.count + Outboxes.overheadBytes
+        }
+        for (box, found) in zip(boxes, found) {
+            check(box.acknowledged == found.acknowledged, "an acknowledgement is stored")
+            check(box.acknowledged + found.count == box.last, "messages are numbered without gaps")
+            check(box.byteCount == found.bytes, "the bytes of an outbox are counted")
+        }
+        check(messageCount == found.reduce(0) { $0 + Int($1.count) }, "the messages of all outboxes are counted")
+    }
+
     /// A message's system key: the shard, then its number. The key with the number 0 holds `Box.acknowledged`.
     fileprivate static func key(_ shard: ShardID, _ number: UInt64) -> NumberedKey {
         NumberedKey(UInt8(shard.rawValue), then: number)
@@ -99,6 +121,7 @@ extension Execution {
         }
         outboxes.boxes[target.rawValue].acknowledged = number
         outboxes.messageCount -= Int(number - box.acknowledged)
+        check((outboxes[target].byteCount == 0) == (number == box.last), "an outbox has bytes exactly while it has messages")
         Outboxes.key(target, 0).withView { setSystemKey(.outbox, $0, sequenceKey(number)) }
     }
 }

@@ -49,6 +49,7 @@ final class Coordinator {
         let id: UInt64? = execution.clusterVersion >= .logPositionTransactionIDs ? position : execution.changes + 1
         // The origin sends the request again, and it gets into a later entry.
         guard let id, store[id] == nil else { return .moved }
+        if execution.takesRareBranch("transactionIDsUsedUp", occasion: Int(truncatingIfNeeded: id)) { return .moved }
         let encoded: [UInt8] = OpenTransaction.encode(item, arguments, once: once?.digest ?? Digest())
         let opened: Result<OpenTransaction?, TransactionPlan.Refusal> = encoded.withView { value in
             Result { () throws(TransactionPlan.Refusal) in
@@ -224,6 +225,12 @@ final class Coordinator {
     }
 
     private func ask(_ position: Int, of transaction: OpenTransaction, _ kind: TransactionMessage.Kind, _ execution: Execution) {
+        check(!transaction.isCommitted, "a transaction takes no lock after its decision")
+        // A second vote waits for nothing.
+        check(
+            kind != .lock || transaction.steps[position] == .locked
+                || transaction.steps[(position + 1)...].allSatisfy { $0 == .unasked },
+            "a transaction gives up the higher shards before it waits for a lock")
         let target: ShardID = transaction.plan.shards[position]
         transaction.steps[position] = .asked
         mail.send(
@@ -232,6 +239,7 @@ final class Coordinator {
     }
 
     private func release(_ position: Int, of transaction: OpenTransaction, _ execution: Execution) {
+        check(!transaction.isCommitted, "a shard of a committed transaction unlocks by executing its share")
         let (target, step): (ShardID, OpenTransaction.Step) = (transaction.plan.shards[position], transaction.steps[position])
         transaction.steps[position] = .unasked
         guard step == .asked || step.holdsLocks else { return }
@@ -242,6 +250,7 @@ final class Coordinator {
     // MARK: deciding
 
     private func decide(_ transaction: OpenTransaction, _ execution: Execution) {
+        check(transaction.isDecidable, "a transaction is decided once all its shards have locked")
         let (plan, request): (TransactionPlan, TransactionRequest) = (transaction.plan, transaction.request)
         if mustWaitForReplies(transaction, execution) {
             return abort(transaction, ErrorText.otherReplies(limit: execution.budget.workBytes), execution)
@@ -284,6 +293,7 @@ final class Coordinator {
             execution, home: shard, keys: transaction.gatheredKeys, votes: votes, limit: limit,
             ownLimit: request.options.map { TransactionLimit(execution, announced: request.limit, bytesMax: $0.bytesMax) }, mail)
         gathering.largeValuesName = transaction.allowsFragments ? transaction.name : nil
+        gathering.isUndone = mayStartAgain(transaction) && execution.takesRareBranch("gatheredCommandsUndone")
         gathering.include(transaction.fetchedKeys(execution), standIns: transaction.standIns)
         let random: RandomGenerator? = replaceRandomGenerator(for: transaction, execution)
         let (hits, misses): (UInt64, UInt64) = (execution.statistics.hits, execution.statistics.misses)
@@ -303,6 +313,9 @@ final class Coordinator {
             }
         }
     }
+
+    /// Undoing a write breaks the watches on its key, so the second attempt of a transaction with watches could fail.
+    private func mayStartAgain(_ transaction: OpenTransaction) -> Bool { transaction.request.watched.isEmpty }
 
     /// A script that makes up a key's name must find the same name in each round. Returns the entry's generator, if it is replaced.
     private func replaceRandomGenerator(for transaction: OpenTransaction, _ execution: Execution) -> RandomGenerator? {
@@ -344,6 +357,7 @@ final class Coordinator {
     /// Whether the origin or this shard holds too many other replies. The origin then retries the transaction.
     private func mustWaitForReplies(_ transaction: OpenTransaction, _ execution: Execution) -> Bool {
         guard execution.admitsWholeReplies, !transaction.replyingSteps.isEmpty else { return false }
+        if mayStartAgain(transaction) && execution.takesRareBranch("homeWaitsForReplies") { return true }
         return !execution.hasReplyRoom(for: transaction.item.owner)
             || store.byteCount > execution.transactionBytesMax
                 && store.byteCount - store.largestBytes > execution.transactionBytesMax
@@ -353,6 +367,7 @@ final class Coordinator {
         _ transaction: OpenTransaction, _ elements: ElementWork, replies: [UInt8], changes: [ShardID: [UInt8]],
         _ execution: Execution
     ) {
+        check(transaction.isDecidable, "a transaction commits once, while it holds all its locks")
         execution.statistics.transactionsCommitted += 1
         transaction.isCommitted = true
         transaction.startTimeout(at: execution.now)
@@ -376,6 +391,7 @@ final class Coordinator {
     }
 
     private func finish(_ transaction: OpenTransaction, _ execution: Execution) {
+        check(transaction.isCommitted && !transaction.steps.contains(.asked), "the reply follows the execution of all shares")
         let reply: [UInt8] =
             transaction.reply(execution) { store.payload($0, of: transaction, execution) }
             ?? ByteBuffer.bytes { ReplyWriter($0).error(text: lostRepliesError(of: transaction, execution)) }
@@ -394,6 +410,7 @@ final class Coordinator {
     // MARK: large values
 
     private func fetch(from senders: [ShardID], for transaction: OpenTransaction, _ execution: Execution) {
+        check(transaction.isDecidable && !transaction.hasFetched, "values are fetched once in a round, under all locks")
         markCoverage("valuesFetched")
         transaction.hasFetched = true
         for (position, sender) in transaction.plan.shards.enumerated() where senders.contains(sender) {
@@ -408,6 +425,7 @@ final class Coordinator {
     private func send(
         _ prepared: PreparedCommit, to receivers: Set<ShardID>, for transaction: OpenTransaction, _ execution: Execution
     ) {
+        check(transaction.isDecidable && !receivers.isEmpty, "large results are sent under all locks")
         markCoverage("commitPrepared")
         store.setPayload(OpenTransaction.preparedField, of: transaction, to: prepared.encoded, execution)
         // The commands may have run for longer than the timeout.
@@ -452,6 +470,9 @@ final class Coordinator {
         default: return
         }
         if let error { return abort(transaction, error, execution) }
+        if isLast && mayStartAgain(transaction) && execution.takesRareBranch("transferAborted") {
+            return abort(transaction, .moved, execution)
+        }
         if isLast { transaction.steps[position] = .locked }
         noteProgress(of: transaction, execution)
         if transaction.steps.allSatisfy({ $0 == .locked }) { decide(transaction, execution) }

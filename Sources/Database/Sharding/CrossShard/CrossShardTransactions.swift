@@ -11,6 +11,8 @@ package final class CrossShardTransactions {
     let participant: Participant
     let coordinator: Coordinator
     private let mail: TransactionMail
+    /// Only `checkInvariants` creates it.
+    private(set) lazy var audit: TransactionAudit = TransactionAudit()
 
     init(_ record: ShardRecord) {
         mail = TransactionMail(shard: record.shard)
@@ -99,6 +101,46 @@ package final class CrossShardTransactions {
     func forgetClients(of owner: NodeID, before incarnation: Incarnation, _ execution: Execution) {
         parked.drop(of: owner, before: incarnation, execution)
         coordinator.forgetOrigin(owner, before: incarnation, execution)
+    }
+
+    // MARK: invariants
+
+    func checkInvariants(_ stored: SystemKeyListing, _ machine: StateMachine) {
+        let execution: Execution = machine.execution
+        check(!mail.hasLocal, "a shard's messages to itself are executed in their entry")
+        let shares: [Participant.Status] = participant.statuses
+        var waiters: [UInt64: LockSet] = parked.wantedLocks(execution)
+        for share in shares where !share.isLocked {
+            check(waiters.updateValue(share.locks, forKey: share.sequence) == nil, "waiters have distinct sequence numbers")
+        }
+        locks.checkInvariants(
+            holders: shares.filter(\.isLocked).map(\.locks), ids: coordinator.store.lockedIDs(execution), waiters: waiters)
+        participant.checkInvariants(stored, machine)
+        parked.checkInvariants(stored, machine)
+        deferred.checkInvariants(stored)
+        coordinator.store.checkInvariants(stored, execution)
+        MessageParts.checkInvariants(stored)
+        transfers.checkInvariants(stored, lockedShares: Set(shares.filter(\.isLocked).map(\.name)))
+        checkOwnShares(shares.filter { $0.name.home == execution.shardState.record.shard })
+        let cutoff: Int64 = machine.time.microseconds - timeoutMicroseconds(execution)
+        check(
+            coordinator.store.oldest?.time ?? .max > cutoff && parked.oldestTime ?? .max > cutoff,
+            "a timeout takes effect in the first entry after it")
+    }
+
+    /// No message is in flight between the home and its own participant, so the two agree.
+    private func checkOwnShares(_ shares: [Participant.Status]) {
+        for share in shares { check(coordinator.store[share.name.id] != nil, "the home's share ends with its transaction") }
+        for transaction in coordinator.store.all {
+            guard let position = transaction.plan.shards.firstIndex(of: transaction.plan.home) else { continue }
+            let step: OpenTransaction.Step = transaction.steps[position]
+            let isLocked: Bool? = shares.first { $0.name.id == transaction.id }?.isLocked
+            check(!transaction.isCommitted || step == .done, "the home executes its share in the entry of the commit")
+            check(isLocked == (step == .locked ? true : step == .asked ? false : nil), "the home knows how far its own share is")
+            check(
+                step != .asked || transaction.steps[(position + 1)...].allSatisfy { $0 == .unasked },
+                "a transaction that waits for a lock holds none in a higher shard")
+        }
     }
 }
 

@@ -62,6 +62,11 @@ final class DeferredWork {
     }
 
     func load(_ execution: Execution) { execution.forEachSystemKey(.skippedKey) { key, _, _ in skipped.insert(key.array) } }
+
+    func checkInvariants(_ stored: SystemKeyListing) {
+        check(skipped == Set(stored.names(.skippedKey).map(\.array)), "the index has the skipped keys, and no others")
+        check(skipped.isEmpty || locks.hasHolders, "blocked clients stay skipped only until the last unlock")
+    }
 }
 
 struct SkippedKeySystemTable: SystemTable {

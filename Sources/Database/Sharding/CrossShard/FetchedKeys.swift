@@ -12,6 +12,7 @@ struct FetchedKeys {
     private(set) var names: [[UInt8]] = []
 
     mutating func addRound(_ keys: [[UInt8]]) {
+        check(rounds < FetchedKeys.roundsMax && !keys.isEmpty, "each of a limited number of rounds finds a key")
         rounds += 1
         names += keys
     }

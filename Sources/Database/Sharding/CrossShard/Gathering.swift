@@ -85,6 +85,8 @@ final class Gathering {
     private var transfers: ValueTransfers { execution.shardState.transactions.transfers }
     /// Set if a command was refused for lack of memory.
     var memoryError: String?
+    /// Set by a rare branch: the commands are undone whatever they do, and the origin sends them again.
+    var isUndone: Bool = false
     /// Whether a command with `Command.addsData` has run.
     private var hasAddedData: Bool = false
     /// Whether the commands have only consumed or moved elements and set TTLs. One shard accepts that at its limit, so several do too.
@@ -183,6 +185,7 @@ final class Gathering {
 
     /// - Parameter share: the gathered commands.
     func run(_ share: Share, at time: WallTime, _ completion: @escaping (Outcome) -> Void) {
+        check(execution.shard?.gathering == nil, "the home runs the gathered commands of one transaction at a time")
         if let error = share.memoryRefusal(execution) {
             execution.statistics.memoryRefusals += 1
             return completion(.refused(error))
@@ -199,7 +202,7 @@ final class Gathering {
             execution.changeTracker.set(.gathering, isActive: false)
             let outcome: Outcome = collect(replies, at: time)
             execution.shard?.gathering = nil
-            let runsAgain: Bool = hasUsedHeldKey || !missing.isEmpty
+            let runsAgain: Bool = hasUsedHeldKey || isUndone || !missing.isEmpty
             execution.shardState.scriptCalls.endGathering(runsAgain: runsAgain)
             finish(outcome, for: share.client)
             completion(outcome)
@@ -262,7 +265,7 @@ final class Gathering {
     // MARK: afterwards
 
     private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
-        if hasUsedHeldKey { return .moved }
+        if hasUsedHeldKey || isUndone { return .moved }
         if !missing.isEmpty { return .needsKeys(missing) }
         if let memoryError { return .refused(memoryError) }
         guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }
@@ -273,6 +276,7 @@ final class Gathering {
         var changes: [ShardID: [UInt8]] = [:]
         var (room, totalGrowth): (Int, Int) = (limit.bytes, 0)
         var packer: ValuePacker? = largeValuesName == nil ? nil : ValuePacker(wholeBytesMax: room)
+        if packer != nil && execution.takesRareBranch("resultsInFragments") { packer = ValuePacker(wholeBytesMax: 0) }
         if packer != nil { room += min(ValuePacker.namesBytesMax, ownLimit?.bytes ?? 0) }
         for vote in votes {
             guard let (values, growth) = changedValues(of: vote.shard, limit: room, &packer, at: time) else {
@@ -392,6 +396,7 @@ final class Gathering {
     }
 
     private func finish(_ outcome: Outcome, for client: ClientReference) {
+        check(execution.shard?.gathering == nil, "the held messages are published only after the commands have ended")
         for vote in votes {
             forEachSlot(of: vote.shard) { _, key, keyspace in
                 if keyspace.find(key) != nil { execution.replace(key, in: keyspace, with: nil) }

@@ -87,6 +87,7 @@ final class LockTable {
     }
 
     func release(id tag: UInt64) {
+        check(idCount > 0, "only a locked id is released")
         idCount -= 1
         free(tag)
     }
@@ -154,4 +155,36 @@ final class LockTable {
     }
 
     private func wakeAll() { for sequence in waiters.keys { wake(sequence) } }
+
+    // MARK: invariants
+
+    /// Compares the index with what the shares, transactions and parked commands have stored.
+    func checkInvariants(holders: [LockSet], ids: [UInt64], waiters wanted: [UInt64: LockSet]) {
+        check(candidates.isEmpty && !hasUnlocked, "an unlock takes effect in its entry, because no state file has it")
+        check(holderCount == holders.count && idCount == ids.count, "the holders of locks are counted")
+        let exclusive: [UInt64] = holders.flatMap(\.tags) + ids
+        check(Set(exclusive).count == exclusive.count, "an exclusive lock has one holder")
+        check(
+            held.count == exclusive.count && exclusive.allSatisfy { held.position(of: $0) != nil },
+            "the exclusive locks are those of the locked shares and the open ids")
+        var readers: [UInt64: [Int64]] = [:]
+        for locks in holders { for tag in locks.readTags { readers[tag, default: []].append(locks.sharedUntil) } }
+        check(shared == readers.mapValues { $0.ordered() }, "the shared locks are those of the locked shares")
+        check(exclusive.allSatisfy { shared[$0] == nil }, "no tag is both shared and locked exclusively")
+        check(isWholeShardHeld == holders.contains(where: \.isWholeShard), "a lock on the whole shard has a holder")
+        check(!isWholeShardHeld || holders.count { !$0.isEmpty } == 1, "a lock on the whole shard excludes all others")
+        check(waiters == wanted, "the waiters are the waiting shares and the first parked command of each connection")
+        checkQueues(queues, of: \.tags)
+        checkQueues(readQueues, of: \.readTags)
+        check(
+            Array(wholeShardQueue) == waiters.filter(\.value.isWholeShard).keys.ordered(),
+            "the queue for the whole shard has its waiters, and no others")
+    }
+
+    private func checkQueues(_ queues: [UInt64: OrderedSet<UInt64>], of tags: (LockSet) -> [UInt64]) {
+        var expected: [UInt64: [UInt64]] = [:]
+        for (sequence, locks) in waiters { for tag in tags(locks) { expected[tag, default: []].append(sequence) } }
+        check(
+            queues.mapValues { Array($0) } == expected.mapValues { $0.ordered() }, "a tag's queue has its waiters, and no others")
+    }
 }

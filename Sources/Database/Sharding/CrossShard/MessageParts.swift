@@ -45,6 +45,14 @@ enum MessageParts {
         while key(sender, number).withView({ execution.removeSystemKey(.messagePart, $0) }) { number += 1 }
     }
 
+    static func checkInvariants(_ stored: SystemKeyListing) {
+        let names: [ByteView] = stored.names(.messagePart)
+        for name in names {
+            let number: Int = Int(name[1]) << 8 | Int(name[2])
+            check(number < names.count { $0[0] == name[0] }, "the parts of a message are numbered without gaps")
+        }
+    }
+
     private static func key(_ sender: ShardID, _ number: UInt64) -> [UInt8] {
         [UInt8(sender.rawValue), UInt8(number >> 8), UInt8(number & 255)]
     }

@@ -126,10 +126,39 @@ final class OpenTransaction {
         return steps.count == plan.shards.count
     }
 
+    /// Whether it is undecided, holds all its locks and waits for no shard.
+    var isDecidable: Bool { !isCommitted && steps.allSatisfy { $0 == .locked } }
     var isRun: Bool { request.options?.isRun == true }
     var isGroup: Bool { request.options?.isGroup == true }
     var allowsFragments: Bool { request.options?.allowsFragments == true }
     var name: Participant.Name { Participant.Name(home: plan.home, id: id) }
+
+    /// - Parameter fields: those of its system keys, apart from the request and the progress.
+    func checkInvariants(fields: [UInt8]) {
+        check(plan.shards.elementsEqual(Set(plan.shards).ordered()), "shards are locked in ascending order")
+        check(steps.contains { $0 == .asked || $0.isTransferring }, "an open transaction waits for an answer")
+        let isTransferring: Bool = steps.contains(where: \.isTransferring)
+        if isCommitted {
+            check(steps.allSatisfy { $0 == .asked || $0 == .done }, "a committed transaction waits only for replies")
+        } else {
+            check(!steps.contains(.done) && !hasLostReplies, "no share is executed before the commit")
+            check(!isTransferring || allowsFragments && steps.allSatisfy(\.holdsLocks), "values travel under all locks")
+            check(!isRun || !steps.contains(.busy), "a run waits for no lock")
+        }
+        check(!steps.contains(.sending) || hasFetched, "a shard sends only the values that the home has asked for")
+        check(
+            fields.contains(OpenTransaction.preparedField) == steps.contains(.receiving),
+            "a commit stays prepared while its results travel")
+        check(
+            fields.contains(OpenTransaction.fetchedField) == (fetched.rounds > 0 && !isCommitted),
+            "the fetched keys are stored until the commit")
+        check(
+            isCommitted || !fields.contains(OpenTransaction.gatheredField) && !fields.contains(OpenTransaction.elementField),
+            "only a committed transaction has replies")
+        for (shard, step) in zip(plan.shards, steps) where fields.contains(UInt8(shard.rawValue)) {
+            check(isCommitted ? step == .done : step.holdsLocks, "a vote is kept only while its shard holds the locks")
+        }
+    }
 
     // MARK: shares
 

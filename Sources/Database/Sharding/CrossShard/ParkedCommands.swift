@@ -49,9 +49,13 @@ final class ParkedCommands {
     func park(_ item: StateMachine.Item, _ command: Command?, _ arguments: Arguments, _ execution: Execution) -> Bool {
         guard let client = ParkedCommands.client(of: item, arguments) else { return false }
         var wanted: LockSet = LockSet()
+        var isDue: Bool = false
         if byClient.isEmpty || byClient[client] == nil {
-            guard let blocking = blockingLocks(item, command, arguments, execution) else { return false }
-            wanted = blocking
+            let blocking: LockSet? = blockingLocks(item, command, arguments, execution)
+            if blocking == nil && !parksBriefly(item, command, execution) { return false }
+            // No unlock would wake it.
+            isDue = blocking == nil
+            wanted = blocking ?? wanted
         }
         let isRefused: Bool =
             byteCount + arguments.byteCount > execution.transactionBytesMax
@@ -69,9 +73,15 @@ final class ParkedCommands {
             index(record, as: sequence)
         }
         // The connection that exceeds the limit loses its own waiting commands.
-        if isRefused || isOverLimit(execution), let first = byClient[client]?.first { locks.wake(first) }
+        if isRefused || isDue || isOverLimit(execution), let first = byClient[client]?.first { locks.wake(first) }
         execution.statistics.lockWaits += 1
         return true
+    }
+
+    /// Whether an item is parked as if its locks were released right after it. Commands on one key meet real locks often enough.
+    private func parksBriefly(_ item: StateMachine.Item, _ command: Command?, _ execution: Execution) -> Bool {
+        command?.placement != .firstKey && item.kind != .internalCommand
+            && execution.takesRareBranch("commandParked", occasion: Int(truncatingIfNeeded: item.number))
     }
 
     /// The connection whose order the item must keep; nil for none.
@@ -206,14 +216,16 @@ final class ParkedCommands {
     private func index(_ record: Record, as sequence: UInt64) {
         if byClient[record.client] == nil { locks.enqueue(sequence, for: record.locks) }
         byClient[record.client, default: RingBuffer()].append(sequence)
-        order.insert(sequence)
+        let isNew: Bool = order.insert(sequence)
+        check(isNew, "a parked command has a sequence number of its own")
         times[sequence] = record.since
         byteCount += record.item.count + ParkedCommands.overheadBytes
     }
 
     private func remove(_ sequence: UInt64, _ execution: Execution) {
         byteCount -= record(sequence, execution).item.count + ParkedCommands.overheadBytes
-        order.remove(sequence)
+        let wasParked: Bool = order.remove(sequence)
+        check(wasParked && byteCount >= 0, "a parked command is removed once")
         times[sequence] = nil
         locks.dequeue(sequence)
         execution.removeSystemKey(.parkedCommand, execution.sequenceKey(sequence))
@@ -224,6 +236,37 @@ final class ParkedCommands {
         execution.forEachSystemKey(.parkedCommand) { key, _, _ in sequences.append(key.integer(at: 0, as: UInt64.self).bigEndian)
         }
         for sequence in sequences.ordered() { index(record(sequence, execution), as: sequence) }
+    }
+
+    // MARK: invariants
+
+    /// What the first command of each connection waits for, by its sequence number.
+    func wantedLocks(_ execution: Execution) -> [UInt64: LockSet] {
+        Dictionary(uniqueKeysWithValues: byClient.values.compactMap(\.first).map { ($0, record($0, execution).locks) })
+    }
+
+    func checkInvariants(_ stored: SystemKeyListing, _ machine: StateMachine) {
+        check(stored[.parkedCommand].count == count && times.count == count, "the index has the parked commands, and no others")
+        check(byClient.values.reduce(0) { $0 + $1.count } == count, "each parked command is in its connection's queue")
+        var (bytes, latest): (Int, Int64) = (0, .min)
+        var places: [ClientReference: Int] = [:]
+        for sequence in order {
+            let record: Record = record(sequence, machine.execution)
+            let place: Int = places[record.client] ?? 0
+            places[record.client] = place + 1
+            check(byClient[record.client]?[place] == sequence, "a connection's commands are parked in order")
+            check(times[sequence] == record.since && record.since >= latest, "the first parked command is the oldest")
+            if place == 0 {
+                check(!record.isRefused, "a command that did not fit gets its error when its turn has come")
+                check(locks.excludes(record.locks, at: machine.time), "a parked command waits for a lock that is held")
+            } else {
+                check(record.locks.isEmpty, "only the first parked command of a connection wants locks")
+            }
+            latest = record.since
+            bytes += record.item.count + ParkedCommands.overheadBytes
+        }
+        check(places.count == byClient.count, "only a connection with parked commands has a queue")
+        check(bytes == byteCount, "the bytes of parked commands are counted")
     }
 }
 

@@ -31,6 +31,17 @@ final class Participant {
         let id: UInt64
 
         var key: NumberedKey { NumberedKey(UInt8(home.rawValue), then: id) }
+        /// For `Execution.takesRareBranch`.
+        var occasion: Int { Int(truncatingIfNeeded: id) }
+    }
+
+    /// A share's record, for the invariants.
+    struct Status: Equatable {
+        let name: Name
+        let sequence: UInt64
+        let time: Int64
+        let isLocked: Bool
+        let locks: LockSet
     }
 
     private let shard: ShardID
@@ -113,10 +124,17 @@ final class Participant {
             return refuse(name, execution.refusal(ofStoring: "open transactions", in: shard), execution)
         }
         if let refusal = refusal(of: share, execution) { return vote(refusal, name, execution) }
+        if execution.takesRareBranch("shareBounced", occasion: name.occasion) { return vote(.moved, name, execution) }
         let record: Record = Record(
             sequence: execution.changes + 1, time: execution.now.microseconds, isLocked: false,
             locks: wantedLocks(of: share, execution),
             encodedShare: encoded)
+        if execution.takesRareBranch("shareMeetsLock", occasion: name.occasion) {
+            if !mayWait { return vote(.busy, name, execution) }
+            store(record, name, execution)
+            // No unlock may be due that would wake it.
+            return locks.wake(record.sequence)
+        }
         if !mustWait(record, execution) { return lock(record, share, name, execution) }
         if !mayWait { return vote(.busy, name, execution) }
         execution.statistics.lockWaits += 1
@@ -125,6 +143,7 @@ final class Participant {
 
     /// The share has more gathered keys now (`FetchedKeys`). Its locks cover them, and the stored share need not name them.
     private func voteAgain(on encoded: [UInt8], _ record: Record, _ name: Name, _ execution: Execution) {
+        check(record.isLocked, "only a share that holds its locks votes again")
         guard let share = encoded.withView(Share.init) else {
             return refuse(name, "ERR shard \(shard) can't read the transaction", execution)
         }
@@ -141,6 +160,7 @@ final class Participant {
     private func wantedLocks(of share: Share, _ execution: Execution) -> LockSet {
         // Deferred work is in no queue, so overlapping reads could keep it waiting for ever.
         let mayShare: Bool = execution.clusterVersion >= .sharedLocks && !share.watches && deferred.isEmpty(execution)
+        if mayShare && execution.takesRareBranch("readsLockExclusively") { return share.locks(execution) }
         return mayShare ? share.locksWithSharedReads(execution) : share.locks(execution)
     }
 
@@ -151,6 +171,7 @@ final class Participant {
     /// Lets a waiting share take its locks, if it can.
     func resume(_ sequence: UInt64, _ execution: Execution) {
         guard let name = waiting[sequence], var record = records[name], !mustWait(record, execution) else { return }
+        check(!record.isLocked, "only a waiting share resumes")
         let share: Share = record.share
         // A gathered key may have been given a TTL meanwhile.
         if !record.locks.readTags.isEmpty && !share.gatheredKeys.isEmpty {
@@ -193,6 +214,9 @@ final class Participant {
         if share.isRun && share.hasBlockedClient(execution) {
             return refuse(name, "ERR a client is blocked on a key; nothing was executed", execution)
         }
+        if share.isRun && execution.takesRareBranch("runRefused", occasion: name.occasion) {
+            return refuse(name, ErrorText.maxmemory, execution)
+        }
         var locked: Record = record
         if let error = reserveReplies(of: share, for: name.home, in: &locked, execution) { return refuse(name, error, execution) }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
@@ -228,6 +252,7 @@ final class Participant {
             execution.statistics.memoryRefusals += 1
             return forecast.error ?? ErrorText.repliesWouldNotFit(limit: limit)
         }
+        if execution.takesRareBranch("shareWaitsForReplies") { return ErrorText.otherReplies(limit: limit) }
         let bytes: Int = forecast.bytes + (forecast.hasScript ? min(limit / 4, Participant.scriptReplyBytes) : 0)
         if bytes > MemoryAccount.shareBytesMin {
             let state: ShardState = execution.shardState
@@ -261,6 +286,7 @@ final class Participant {
         of share: Share, to buffer: ByteBuffer, bytesMax: Int, leavingOut large: inout [KeyName], _ execution: Execution
     ) -> Bool {
         var packer: ValuePacker? = share.wholeBytesMax.map { ValuePacker(wholeBytesMax: min($0, bytesMax)) }
+        if packer != nil && execution.takesRareBranch("valuesInFragments") { packer = ValuePacker(wholeBytesMax: 0) }
         let limit: Int = buffer.count + bytesMax + (packer == nil ? 0 : min(ValuePacker.namesBytesMax, share.bytesMax ?? 0))
         return execution.databases.indices.allSatisfy { database in
             let keyspace: Keyspace = execution.keyspaces[database]
@@ -294,6 +320,7 @@ final class Participant {
     }
 
     private func vote(_ kind: TransactionMessage.Kind, _ name: Name, payload: [UInt8] = [], _ execution: Execution) {
+        check(!kind.isFromHome, "a participant only answers")
         mail.send(TransactionMessage(kind: kind, id: name.id, payload: payload), to: name.home, execution)
     }
 
@@ -326,6 +353,7 @@ final class Participant {
     // MARK: committing
 
     private func commit(_ record: Record, _ name: Name, _ payload: [UInt8], _ execution: Execution) {
+        check(record.isLocked, "a share is executed under its locks")
         var share: Share = record.share
         payload.withView { payload in
             var reader: ByteReader = ByteReader(payload)
@@ -378,6 +406,7 @@ final class Participant {
     // MARK: storage
 
     private func store(_ record: Record, _ name: Name, _ execution: Execution) {
+        check(record.isLocked || record.replies == nil, "only a locked share reserves memory for its replies")
         let value: [UInt8] = ByteBuffer.bytes { value in
             value.append(integer: record.sequence)
             value.append(integer: record.time)
@@ -391,7 +420,9 @@ final class Participant {
     }
 
     private func index(_ record: Record, _ name: Name) {
-        if records.updateValue(record, forKey: name) == nil { byteCount += record.encodedShare.count }
+        let old: Record? = records.updateValue(record, forKey: name)
+        check(old?.isLocked != true, "a share takes its locks once")
+        if old == nil { byteCount += record.encodedShare.count }
         waiting[record.sequence] = record.isLocked ? nil : name
         if !record.isLocked { return locks.enqueue(record.sequence, for: record.locks) }
         reservedBytes += record.replies?.bytes ?? 0
@@ -403,6 +434,7 @@ final class Participant {
         guard let record = records.removeValue(forKey: name) else { return }
         byteCount -= record.encodedShare.count
         reservedBytes -= record.replies?.bytes ?? 0
+        check(byteCount >= 0 && reservedBytes >= 0, "a share gives back only the bytes that it has taken")
         name.key.withView { _ = execution.removeSystemKey(.share, $0) }
         waiting[record.sequence] = nil
         if !record.isLocked { return locks.dequeue(record.sequence) }
@@ -417,6 +449,37 @@ final class Participant {
             index(record, Name(key: key))
         }
     }
+
+    // MARK: invariants
+
+    /// In the order of arrival.
+    var statuses: [Status] { records.map { $1.status(as: $0) }.ordered { $0.sequence < $1.sequence } }
+
+    func checkInvariants(_ stored: SystemKeyListing, _ machine: StateMachine) {
+        check(stored[.share].count == records.count, "the index has the stored shares, and no others")
+        for entry in stored[.share] {
+            let name: Name = Name(key: entry.key.dropFirst(1))
+            guard let record = records[name], let saved = Record(entry.bytes) else { unreachable("a stored share is indexed") }
+            check(
+                saved.status(as: name) == record.status(as: name) && saved.encodedShare == record.encodedShare
+                    && saved.replies?.bytes == record.replies?.bytes && saved.replies?.isExact == record.replies?.isExact,
+                "the index has a share as it is stored")
+            check(waiting[record.sequence] == (record.isLocked ? nil : name), "a waiting share is found by its sequence number")
+            check(record.time <= machine.time.microseconds, "a share has arrived by the log's time")
+        }
+        check(waiting.count == records.values.count { !$0.isLocked }, "only the waiting shares are listed as such")
+        check(byteCount == records.values.reduce(0) { $0 + $1.encodedShare.count }, "the bytes of shares are counted")
+        check(reservedBytes == records.values.reduce(0) { $0 + ($1.replies?.bytes ?? 0) }, "the reserved bytes are counted")
+        // A restored state may have other waiting shares until `wakeUnblockedShares`.
+        if machine.clusterVersion < .restoredShareWakeUp || machine.nodesWithSessions.allSatisfy(machine.isSenderOfMessages) {
+            return
+        }
+        for record in records.values where !record.isLocked {
+            check(
+                locks.mustWait(for: record.locks, sequence: record.sequence, at: machine.time),
+                "a share waits for a holder or an earlier waiter")
+        }
+    }
 }
 
 extension Participant.Name {
@@ -425,6 +488,10 @@ extension Participant.Name {
 }
 
 extension Participant.Record {
+    fileprivate func status(as name: Participant.Name) -> Participant.Status {
+        Participant.Status(name: name, sequence: sequence, time: time, isLocked: isLocked, locks: locks)
+    }
+
     fileprivate init?(_ value: ByteView) {
         var reader: ByteReader = ByteReader(value)
         guard let sequence = reader.integer(UInt64.self), let time = reader.integer(Int64.self),

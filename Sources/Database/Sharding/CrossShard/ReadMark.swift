@@ -42,6 +42,8 @@ extension StateMachine {
         epoch.append(shard?.directoryChanges ?? 0)
         epoch.append(UInt64(execution.configuration.isExpirySuspended ? 1 : 0))
         mark.epoch = (epoch.high ^ epoch.low) | 1
+        // As after a failover, everything has changed since the last mark, and will have since this one.
+        if takesRareBranch("readMarkDiffers") { mark.epoch ^= 2 }
         mark.changes = execution.changes
         mark.time = time.milliseconds
         if execution.system.removals.version != mark.changes + 1 {

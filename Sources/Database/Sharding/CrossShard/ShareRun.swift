@@ -32,6 +32,7 @@ final class ShareRun {
     ///   - time: when the keys were locked. They don't expire in between, or a command could miss a key whose watch has held.
     ///   - completion: gets the replies, or nil if they are too large.
     func start(at time: WallTime, _ completion: @escaping ([UInt8]?) -> Void) {
+        check(execution.shard?.isRunningShare != true, "one share runs at a time")
         let (outer, now): (StateMachine.Item, WallTime) = (execution.item, execution.now)
         execution.origin.setItem(
             StateMachine.Item(

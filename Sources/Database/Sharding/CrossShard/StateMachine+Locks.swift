@@ -116,6 +116,7 @@ extension StateMachine {
         if command?.placement == .firstKey { return locks.excludesReads(of: LockSet.tag(of: arguments[1], execution), at: time) }
         var wanted: LockSet = LockSet()
         if let command { wanted.add(command, arguments, execution) } else { wanted.add(transaction: arguments, execution) }
+        if !wanted.tags.isEmpty && takesRareBranch("readMeetsLock") { return true }
         return locks.excludes(LockSet(isWholeShard: wanted.isWholeShard, readTags: wanted.tags), at: time)
     }
 

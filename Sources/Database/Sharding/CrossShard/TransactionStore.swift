@@ -49,6 +49,7 @@ final class TransactionStore {
 
     /// Call after changing a transaction.
     func saveProgress(of transaction: OpenTransaction, _ execution: Execution) {
+        check(transaction.steps.count == transaction.plan.shards.count, "a transaction has a step for each shard")
         progress.removeAll()
         transaction.appendProgress(to: progress)
         set(transaction.id, OpenTransaction.progressField, progress.view, execution)
@@ -59,7 +60,9 @@ final class TransactionStore {
         removePayloads(of: transaction, execution)
         for field in [OpenTransaction.requestField, OpenTransaction.progressField] { set(transaction.id, field, nil, execution) }
         byteCount -= transaction.cost
-        transactions[transaction.id] = nil
+        let removed: OpenTransaction? = transactions.removeValue(forKey: transaction.id)
+        check(removed === transaction, "a transaction ends once")
+        check(transaction.payloadBytes == 0 && byteCount >= 0, "a transaction leaves no bytes behind")
         if let timer = timerOf.removeValue(forKey: transaction.id) { timers.remove(timer) }
         if let tag = idTag(of: transaction, execution) { locks.release(id: tag) }
     }
@@ -78,6 +81,7 @@ final class TransactionStore {
         let growth: Int = bytes.count - old
         transaction.payloadBytes += growth
         byteCount += growth
+        check(transaction.payloadBytes >= bytes.count, "a transaction's payloads are counted")
         bytes.withView { set(transaction.id, field, $0.isEmpty ? nil : $0, execution) }
     }
 
@@ -110,7 +114,8 @@ final class TransactionStore {
     }
 
     private func index(_ transaction: OpenTransaction, _ execution: Execution) {
-        transactions[transaction.id] = transaction
+        let old: OpenTransaction? = transactions.updateValue(transaction, forKey: transaction.id)
+        check(old == nil, "no two open transactions have the same id")
         byteCount += transaction.cost
         if let tag = idTag(of: transaction, execution) { locks.acquire(id: tag) }
     }
@@ -141,5 +146,39 @@ final class TransactionStore {
             index(transaction, execution)
             setTimer(of: transaction)
         }
+    }
+
+    // MARK: invariants
+
+    /// The tags of the open transactions' KV.ONCE ids.
+    func lockedIDs(_ execution: Execution) -> [UInt64] { all.compactMap { idTag(of: $0, execution) } }
+
+    func checkInvariants(_ stored: SystemKeyListing, _ execution: Execution) {
+        var (keyCount, bytes, timerCount): (Int, Int, Int) = (0, 0, 0)
+        for transaction in all {
+            func value(_ field: UInt8) -> ByteView? { payload(field, of: transaction, execution) }
+            check(value(OpenTransaction.requestField)?.equals(transaction.encoded.view) == true, "a request is stored unchanged")
+            check(
+                value(OpenTransaction.progressField)?.array == ByteBuffer.bytes(transaction.appendProgress),
+                "a transaction's progress is saved after each change")
+            check(
+                value(OpenTransaction.fetchedField).map { $0.array == transaction.fetched.encoded } ?? true,
+                "the fetched keys are saved after each round")
+            let fields: [UInt8] = payloadFields(of: transaction).filter { value($0) != nil }
+            check(transaction.payloadBytes == fields.reduce(0) { $0 + (value($1)?.count ?? 0) }, "the payloads are counted")
+            transaction.checkInvariants(fields: fields)
+            if !transaction.isCommitted || !transaction.isAnswered {
+                let timer: Timer = Timer(time: transaction.time, id: transaction.id)
+                check(
+                    timerOf[transaction.id] == timer && timers.contains(timer),
+                    "an undecided or unanswered transaction has a timer")
+                timerCount += 1
+            }
+            keyCount += 2 + fields.count
+            bytes += transaction.cost + transaction.payloadBytes
+        }
+        check(stored[.transaction].count == keyCount, "only open transactions have system keys")
+        check(timers.count == timerCount && timerOf.count == timerCount, "no other transaction has a timer")
+        check(byteCount == bytes, "the bytes of open transactions are counted")
     }
 }

@@ -70,7 +70,7 @@ final class CrossShardCommands {
         // The wait has copied a single command's arguments already.
         let words: [[UInt8]] = (request.isBlock ? nil : connection.requests.call?.words) ?? request.arguments.copies
         let stored: StoredRequest = StoredRequest(request.item, words, watched: request.watched, from: shards.own.shard)
-        stored.copiesElements = request.bounced?.copiesElements == true
+        stored.copiesElements = request.bounced?.copiesElements == true || takesRareBranch("elementsCopied")
         let mayBeGrouped: Bool = groups.suits(request, of: connection) && commonVersion(of: all) >= .writeGroups
         if mayBeGrouped && groups.hold(command, stored, in: all, of: connection) { return .taken }
         if !request.isBlock && waits.begin(command, stored, for: connection) { return .taken }

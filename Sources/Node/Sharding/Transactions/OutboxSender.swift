@@ -55,7 +55,8 @@ final class OutboxSender: NodeComponent {
             let isAwaited: Bool =
                 session.shard == .first && replica.machine.shard?.moves.move.awaitsRelay == true
                 || takesRareBranch("messagesAcknowledgedAtOnce")
-            guard isDue || isAwaited || outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax else {
+            let isLarge: Bool = outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax
+            guard isDue || isAwaited || isLarge || takesRareBranch("outboxTrimmedAtOnce") else {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
                 continue
             }
@@ -82,10 +83,15 @@ final class OutboxSender: NodeComponent {
             (state.attachID, state.term, state.sentThrough) = (attachment.id, directory.role.term, applied)
         }
         if state.sentThrough > applied && takesRareBranch("messagesResent") { state.sentThrough = applied }
+        // As after a new attachment, the receiver skips what it has applied.
+        if state.sentThrough > applied && state.sentThrough < box.last && takesRareBranch("outboxSentAgain") {
+            state.sentThrough = applied
+        }
         let previous: UInt64 = max(state.sentThrough, applied)
         if previous >= box.last || previous > applied && !mayOverlap(box) { return }
         state.sentThrough = previous
-        while state.sentThrough < box.last && items.count < context.options.limits.batchBytesMax {
+        let bytesMax: Int = takesRareBranch("outboxSendsOne") ? 1 : context.options.limits.batchBytesMax
+        while state.sentThrough < box.last && items.count < bytesMax {
             state.sentThrough += 1
             items.append(replica.machine.execution.message(state.sentThrough, to: session.shard))
         }

@@ -37,6 +37,7 @@ final class OutgoingValues {
     /// - Parameter key: it exists, in its database or, at the home, among the staged values.
     func add(_ key: KeyName, for receiver: ShardID, of transaction: Participant.Name, _ execution: Execution) {
         guard let entry = source(key, of: transaction, execution) else { unreachable("a value that is to be sent exists") }
+        check(receiver != execution.shardState.record.shard, "a shard sends no value to itself")
         let value: Pending = Pending(receiver: receiver, key: key)
         pending[transaction, default: OrderedSet()].insert(value)
         save(ValueCursor(), version: entry.version, of: value, in: transaction, execution)
@@ -76,6 +77,10 @@ final class OutgoingValues {
         budget.visits /= sharers
         // Each fragment repeats the key's name.
         budget.bytes = min(budget.bytes / sharers, execution.crossShard.bytesMax) + key.bytes.count
+        if execution.takesRareBranch("tinyValueFragments") {
+            budget.visits = 2
+            budget.bytes = 32 + key.bytes.count
+        }
         budget.wholeBytesMax = nil
         return budget
     }
@@ -134,6 +139,12 @@ final class OutgoingValues {
             let value: Pending = Pending(receiver: ShardID(Int(name[OutgoingValues.prefixBytes - 1])), key: key)
             pending[Participant.Name(key: name), default: OrderedSet()].insert(value)
         }
+    }
+
+    func checkInvariants(_ stored: SystemKeyListing, lockedShares: Set<Participant.Name>) {
+        let names: [[UInt8]] = pending.flatMap { transaction, values in values.map { $0.name(in: transaction) } }
+        check(Set(names) == Set(stored.names(.outgoingValue).map(\.array)), "the index has the outgoing values, and no others")
+        check(pending.allSatisfy { !$1.isEmpty && lockedShares.contains($0) }, "values are sent only for a locked share")
     }
 }
 

@@ -167,6 +167,15 @@ final class StagedValues {
             memoryBytes += entry.memoryBytes
         }
     }
+
+    func checkInvariants(_ stored: SystemKeyListing, lockedShares: Set<Participant.Name>) {
+        let entries: [StoredKey] = stored[.stagedValue]
+        let names: [[UInt8]] = keys.flatMap { transaction, keys in keys.map { StagedValues.name($0, of: transaction) } }
+        check(Set(names) == Set(entries.map(\.key.array)), "the index has the staged values, and no others")
+        check(keys.allSatisfy { !$1.isEmpty && lockedShares.contains($0) }, "values stay staged only for a locked share")
+        check(entries.allSatisfy(StagedValues.isWellFormed), "a staged value can be loaded from a state file")
+        check(memoryBytes == entries.reduce(0) { $0 + $1.memoryBytes }, "the memory of staged values is counted")
+    }
 }
 
 extension EditedKey {

@@ -54,6 +54,11 @@ final class ValueTransfers {
         outgoing.discard(transaction, execution)
         staged.discard(transaction, execution)
     }
+
+    func checkInvariants(_ stored: SystemKeyListing, lockedShares: Set<Participant.Name>) {
+        outgoing.checkInvariants(stored, lockedShares: lockedShares)
+        staged.checkInvariants(stored, lockedShares: lockedShares)
+    }
 }
 
 /// Encodes the keys of a vote or commit, and leaves out the values that must travel in fragments.
