@@ -70,6 +70,7 @@ final class BudgetChecker: GroupComponent {
         machine.whiteBox.budgets.stateFiles = node.stateFilesWritten
         let isTroubled =
             options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.corruptsDisks
+            || options.enables(rareBranch: "followerInstallsStateFile")
             || options.faultWeights.contains { $0.kind == .fullDisk || $0.kind == .corruptReplica }
         guard !isTroubled, let written = machine.disk.durable?.writtenBytes else { return }
         let bytes = written - machine.whiteBox.budgets.logBytesAtStart

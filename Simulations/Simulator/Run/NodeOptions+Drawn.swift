@@ -197,6 +197,10 @@ extension RunOptions {
             node.stateFiles.retryDelay = min(node.stateFiles.retryDelay, .milliseconds(500))
         }
         if node.stateFiles.retryDelay >= stallBound { filesLostOneIn = 0 }
+        // These have the effects of a fault: they close connections, or make a command depend on another shard.
+        if availabilityCheck != nil {
+            rareBranches.removeAll { ["followerInstallsStateFile", "routedToWrongShard"].contains($0.branch.name) }
+        }
     }
 }
 

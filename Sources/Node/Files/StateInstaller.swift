@@ -85,12 +85,14 @@ final class StateInstaller: NodeComponent {
         disk.noteAppend()
     }
 
-    /// Lets the simulator leave a follower as a failed installation does: without a state, until it has the leader's. An idle
-    /// follower is left alone, so that the cluster can settle.
+    /// Lets the simulator leave a follower as a failed installation does: without a state, until it has the leader's.
+    ///
+    /// Only one member does so, because a quorum without a state can't always rebuild one (docs/internals/state-files.md). It
+    /// keeps its state while the log is idle, so that the cluster can settle.
     func considerRareResync() {
-        guard takesRareBranch("followerInstallsStateFile"), replica.raft.role == .follower, replica.leader != nil,
-            replica.resync == nil, replica.raft.lastIndex > replica.appliedIndex, context.lifecycle.isActive,
-            !context.lifecycle.isStopping
+        guard replica.raft.role == .follower, replica.raft.lastIndex > replica.appliedIndex, replica.leader != nil,
+            replica.resync == nil, replica.raft.peerIDs.allSatisfy({ $0 < context.id }), context.lifecycle.isActive,
+            !context.lifecycle.isStopping, takesRareBranch("followerInstallsStateFile")
         else { return }
         context.log(.info, "dropping this node's state, to install a state file of the leader")
         _ = freeCurrentState()
@@ -115,9 +117,7 @@ final class StateInstaller: NodeComponent {
     /// again later.
     func limitBacklog(_ message: inout Message) {
         guard case .append = message.body, !applier.committed.isEmpty,
-            replica.resync == nil
-                ? replica.isBacklogFull
-                : replica.raft.log.cachedBytes > Resync.backlogBytesMax || takesRareBranch("resyncBacklogIsFull")
+            replica.resync == nil ? replica.isBacklogFull : replica.raft.log.cachedBytes > Resync.backlogBytesMax
         else { return }
         message.body = .heartbeat(.init(commitIndex: .zero, readRound: 0))
     }

@@ -30,6 +30,8 @@ final class ReadIndexQueue: NodeComponent {
     /// False while `localLane` and `freshness` have nothing to do, so that they cost nothing without local reads.
     private var hasLocalReads: Bool = false
     private var freshness: Freshness = Freshness()
+    /// A rare branch. It is drawn with a refresh, so that reads make no call for it.
+    private var endsNextBound: Bool = false
     private var lastRefreshID: UInt64 = ReadIndexQueue.firstRefreshID
 
     init(
@@ -160,7 +162,8 @@ final class ReadIndexQueue: NodeComponent {
     private func grantLocalReads() {
         let now: Instant = context.now.instant
         completeRefresh()
-        if freshness.deadline <= now && !localReaders.isEmpty && takesRareBranch("localReadTurnsStale") {
+        if endsNextBound && !localReaders.isEmpty {
+            endsNextBound = false
             localReaders[0].bound = Nanoseconds(0)
         }
         // Behind waiting batches, a moved read could overtake an earlier one of its connection.
@@ -201,6 +204,7 @@ final class ReadIndexQueue: NodeComponent {
         if refreshDeadline <= now {
             lastRefreshID += 1
             freshness.requested(at: now)
+            if takesRareBranch("localReadTurnsStale") { endsNextBound = true }
             replica.requestRead(id: lastRefreshID, acceptsLease: false)
         }
         hasLocalReads = freshness.isInUse(at: now) || !localLane.isEmpty

@@ -7,8 +7,9 @@ extension Destinations {
     /// The destination that an outdated slot map might give, if the simulator asks for one; otherwise `destination`.
     func misrouted(_ destination: Destination, of request: Request, from connection: ClientConnection) -> Destination {
         // Tracking relies on the change of the map that follows a real bounce, and watches stay in the shard that has them.
-        guard takesRareBranch("routedToWrongShard"), case .shard(let owner) = destination, hasMovedSlots, request.isNew,
-            connection.tracking == nil, connection.listener != .cluster, request.watched.isEmpty, isRoutedByKeys(request)
+        guard case .shard(let owner) = destination, hasMovedSlots, request.isNew,
+            connection.tracking == nil, connection.listener != .cluster, request.watched.isEmpty,
+            takesRareBranch("routedToWrongShard"), isRoutedByKeys(request)
         else { return destination }
         return owners.first { $0 != owner }.map(Destination.shard) ?? destination
     }
