@@ -61,9 +61,8 @@ final class BankApplication: Application {
             let commands: [[String]] = [
                 ["DECRBY", accounts[0], "\(amount)"], ["INCRBY", accounts[1], "\(amount)"], ["MGET"] + accounts,
             ]
-            // The connection may still watch keys, if the reply to an MGET was lost.
             sendTransaction(commands, from: client, to: buffer) { reply throws(Violation) in
-                if let reply, reply != .null { _ = try Self.balances(in: reply.elements?.last ?? reply, count: count) }
+                if let reply { _ = try Self.balances(in: reply.elements?.last ?? reply, count: count) }
             }
         default: watch(accounts, from: client, to: buffer)
         }
@@ -74,8 +73,12 @@ final class BankApplication: Application {
         let call: [String] =
             client.random.chance(1, in: 2) ? ["EVAL", Self.undeclaredTransfer] : ["EVAL_RO", Self.undeclaredRead]
         let keys: [String] = accounts.map { $0 + ":lock" }
-        send(call + ["\(keys.count)"] + keys + ["\(amount)"] + accounts, from: client, to: buffer) { reply throws(Violation) in
-            guard let reply, !Self.versionErrors.contains(where: reply.isError) else { return }
+        let mayBeRefused: Bool = options.mixesReleases && options.earlierRelease.version < .severalScriptTags
+        send(call + ["\(keys.count)"] + keys + ["\(amount)"] + accounts, from: client, to: buffer) {
+            [unowned self] reply throws(Violation) in
+            guard let reply else { return }
+            let isVersionError: Bool = Self.versionErrors.contains(where: reply.isError)
+            if isVersionError && world.tolerates(.undeclaredKeysNeedUpgrade, if: mayBeRefused) { return }
             _ = try Self.balances(in: reply, count: accounts.count)
         }
     }

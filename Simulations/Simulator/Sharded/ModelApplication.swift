@@ -8,6 +8,19 @@ import ReferenceModel
 final class ModelApplication: Application {
     override class var name: String { "model" }
 
+    /// What has happened since a WATCH, besides the changes that the model knows.
+    private final class Watch {
+        let layout: LayoutHistory.Watch
+        /// A script has run that may write, and whose keys may be in several shards.
+        var followsScript: Bool = false
+        var followsRefusal: Bool = false
+
+        init(_ layout: LayoutHistory.Watch) { self.layout = layout }
+    }
+
+    /// A little less than the ten minutes for which an id is kept at least.
+    private static let onceMicroseconds: UInt64 = 570_000_000
+
     /// By client: the keys of its current connection.
     private var keySets: [Int: PrivateKeys] = [:]
 
@@ -71,60 +84,79 @@ final class ModelApplication: Application {
         send(command.sent, as: .command(command.modelled), keys, to: buffer)
     }
 
+    /// Watches the keys of a transaction and of another command, and may send that.
+    private func sendWatch(before first: PrivateKeys.Command, _ keys: PrivateKeys, to buffer: ByteBuffer) -> Watch? {
+        guard let origin = origin(of: keys.client) else { return nil }
+        let change: PrivateKeys.Command = keys.drawCommandOrScript()
+        let command: PrivateKeys.Command = keys.command(["WATCH"] + change.keys + first.keys)
+        let watch: Watch = Watch(world.layouts.beginWatch(of: Array(command.sent.dropFirst()), at: origin))
+        send(command, keys, to: buffer)
+        if keys.oneIn(2) { return watch }
+        watch.followsScript = change.sent[0] == "EVAL" && Set(change.keys).count > 1
+        send(change.sent, as: .command(change.modelled), under: watch, keys, to: buffer)
+        return watch
+    }
+
     private func sendTransaction(_ commands: [PrivateKeys.Command], _ keys: PrivateKeys, to buffer: ByteBuffer) {
-        let watches: Bool = keys.oneIn(3)
-        if watches {
-            let change: PrivateKeys.Command = keys.drawCommandOrScript()
-            send(keys.command(["WATCH"] + change.keys + commands[0].keys), keys, to: buffer)
-            if keys.oneIn(2) { send(change, keys, to: buffer) }
-        }
+        let watch: Watch? = keys.oneIn(3) ? sendWatch(before: commands[0], keys, to: buffer) : nil
         let id: String? = keys.oneIn(4) ? keys.client.nextToken() : nil
         // KV.ONCE can't repeat a local command.
         let locals: LocalCommandDraw? = id == nil && keys.oneIn(3) ? LocalCommandDraw(keys, among: commands.count) : nil
         let queued: [Words] = commands.map(\.sent)
         for words in [["MULTI"]] + (locals?.insert(into: queued) ?? queued) { keys.client.send(words, .queued, to: buffer) }
-        let content: StoreOperation.Content = .transaction(commands.map(\.modelled), watches: watches, onceID: id)
-        send((id.map { ["KV.ONCE", $0] } ?? []) + ["EXEC"], as: content, with: locals, keys, to: buffer)
+        let content: StoreOperation.Content = .transaction(commands.map(\.modelled), watches: watch != nil, onceID: id)
+        send((id.map { ["KV.ONCE", $0] } ?? []) + ["EXEC"], as: content, with: locals, under: watch, keys, to: buffer)
         if let locals { send(["CLIENT", "GETNAME"], from: keys.client, to: buffer, locals.checkName) }
     }
 
     private func send(
-        _ words: Words, as content: StoreOperation.Content, with locals: LocalCommandDraw? = nil, _ keys: PrivateKeys,
-        to buffer: ByteBuffer
+        _ words: Words, as content: StoreOperation.Content, with locals: LocalCommandDraw? = nil, under watch: Watch? = nil,
+        _ keys: PrivateKeys, to buffer: ByteBuffer
     ) {
-        let skipped: UInt64 = world.skippedTime.rawValue + world.jumpedMicroseconds
+        let skipped: UInt64 = skippedMicroseconds
         let check: Client.Expectation = .checked { [unowned self, unowned keys] reply throws(Violation) in
             note("client \(keys.client.index): \(content) → \(reply)")
             world.statistics.applicationReplies += 1
-            // A refused WATCH may hold for some of its keys, and a KV.ONCE id may expire when time jumps.
-            if words[0] == "WATCH" && world.isRefusal(reply)
-                || words[0] == "KV.ONCE" && world.skippedTime.rawValue + world.jumpedMicroseconds > skipped
+            // A refused WATCH may hold for some of its keys.
+            if words[0] == "WATCH" && world.isRefusal(reply) { return connections.disconnect(keys.client) }
+            // The model's clock stands still, so it keeps every id.
+            if words[0] == "KV.ONCE",
+                world.tolerates(.modelledIDExpired, if: skippedMicroseconds - skipped > Self.onceMicroseconds)
             {
                 return connections.disconnect(keys.client)
             }
+            if let watch, try takeAbort(reply, of: content, under: watch, keys) { return }
             try compare(reply, with: content, locals, keys)
         }
         keys.client.send(words, check, to: buffer)
     }
 
+    private var skippedMicroseconds: UInt64 { world.skippedTime.rawValue / 1_000 + world.jumpedMicroseconds }
+
+    /// Returns false unless the reply ends a watch without executing the transaction.
+    private func takeAbort(_ reply: Reply, of content: StoreOperation.Content, under watch: Watch, _ keys: PrivateKeys)
+        throws(Violation) -> Bool
+    {
+        guard case .transaction = content else {
+            watch.followsRefusal = world.isRefusal(reply)
+            return false
+        }
+        if reply != .null && !world.isRefusal(reply) { return false }
+        let isIntact: Bool = keys.execute(.transaction([], watches: true, onceID: nil)) == .array([])
+        if reply != .null || !isIntact || world.tolerates(.watchedWriteUndone, if: watch.followsRefusal) { return true }
+        if world.tolerates(.watchBrokenByScript, if: watch.followsScript) { return true }
+        if let excuse = world.layouts.excuse(for: watch.layout) { return world.tolerates(excuse) }
+        throw Violation(.transaction, "client \(keys.client.index) gets nil for \(content), but no watched key has changed")
+    }
+
     private func compare(_ reply: Reply, with content: StoreOperation.Content, _ locals: LocalCommandDraw?, _ keys: PrivateKeys)
         throws(Violation)
     {
-        if case .transaction(_, true, _) = content, world.isRefusal(reply) || reply == .null && mayLoseWatches {
-            _ = keys.execute(.command(["UNWATCH"]))
-            return
-        }
         if world.isRefusal(reply) { return }
         var answer: Answer = keys.execute(content)
         if let locals, case .array(let answers) = answer { answer = .array(locals.commit(with: answers)) }
         let typed: TypedReply = TypedReply(reply: keys.modelled(reply), types: keys.client.reader.types.view.array)
         if typed.matches(answer, usesRESP3: keys.usesRESP3) { return }
-        // `LimitsApplication` lowers the limit in these runs.
-        if options.availabilityCheck == nil, reply.isError("OOM the replies of a command across shards") { return }
         throw Violation(.reply, "client \(keys.client.index) gets \(typed) for \(content), but the model has \(answer)")
     }
-
-    /// Whether EXEC may return nil although no watched key has changed: after a move, a long absence of its node, or a
-    /// command that was refused at a limit.
-    private var mayLoseWatches: Bool { options.movesSlots || options.availabilityCheck == nil || options.cutsLeaderLink }
 }

@@ -14,8 +14,7 @@ final class QueueApplication: Application {
         var isRefused: Bool = false
         /// A node has written it to a socket.
         var wasSent: Bool = false
-        /// The incarnations from which consumers have received it.
-        var senders: [(machine: Int, generation: UInt64)] = []
+        var deliveries: [Delivery] = []
     }
 
     /// A blocked consumer, and a list of its command that is about to be locked or to move away.
@@ -147,29 +146,22 @@ final class QueueApplication: Application {
                 if let reply, reply != .null, reply.text.flatMap({ numbers[$0] }) == nil { throw unexpected(reply, to: "BLMOVE") }
             }
         }
+        let delivery: Delivery = Delivery(machine: machine, generation: generation, requestedAt: world.monotonicTime)
         send(["BLPOP", "jobs" + tag, timeout], from: client, to: buffer) { [unowned self] reply throws(Violation) in
             guard let reply, reply != .null || timeout == "0" else { return }
             guard let number = job(in: reply), reply.texts?.first == "jobs" + tag else { throw unexpected(reply, to: "BLPOP") }
             try checkNoEarlierDelivery(of: jobs[number])
             world.statistics.given += 1
-            jobs[number].senders.append((machine, generation))
+            jobs[number].deliveries.append(delivery)
         }
     }
 
     /// The job in a reply to BLPOP.
     private func job(in reply: Reply) -> Int? { reply.texts.flatMap { $0.count == 2 ? numbers[$0[1]] : nil } }
 
-    /// Call when a job turns up. Every node that delivered it before must have failed, or been unreachable for the requeue timeout.
     private func checkNoEarlierDelivery(of job: Job) throws(Violation) {
-        if job.senders.isEmpty { return }
-        world.statistics.redelivered += 1
-        let mayHaveTimedOut: Bool =
-            world.statistics.faults > 0 && world.monotonicTime.nanoseconds > options.deliveryRequeueTimeout.rawValue
-        guard !mayHaveTimedOut, let sender = job.senders.first(where: { machines[$0.machine].generation == $0.generation }) else {
-            return
-        }
-        throw Violation(
-            .delivery, "job \(job.token) is duplicated, although node \(machines[sender.machine].id) delivered it and still runs")
+        if !job.deliveries.isEmpty { world.statistics.redelivered += 1 }
+        try checkRedelivery(of: "job \(job.token)", after: job.deliveries)
     }
 
     func noteSent(_ bytes: [UInt8], on link: Link) {
@@ -197,11 +189,7 @@ final class QueueApplication: Application {
         for job in jobs {
             let exists: Bool = job.wasSent || stored.contains(job.token)
             if exists && job.isRefused { throw Violation(.exactlyOnce, "job \(job.token) was refused, but pushed") }
-            // The deliveries of a node that stays down are requeued only after the timeout.
-            let mayBePending: Bool = machines.contains { machine in
-                !machine.isUp && world.shards.contains { world.finalState(of: $0).hasPendingDeliveries(machine.id) }
-            }
-            if !exists && job.isAcknowledged && !mayBePending { throw Violation(.delivery, "job \(job.token) is lost") }
+            if !exists && job.isAcknowledged { try checkPendingDelivery(of: "job \(job.token)") }
         }
     }
 }

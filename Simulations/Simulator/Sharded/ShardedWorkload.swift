@@ -81,12 +81,13 @@ final class ShardedWorkload: Component {
             CensusApplication.self, ProbeApplication.self, TokenApplication.self, LeaseApplication.self, FlushApplication.self,
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
             ModelApplication.self, EventApplication.self, RuleApplication.self, RuleChangeApplication.self, JobApplication.self,
-            MovingKeyApplication.self, GroupApplication.self,
+            MovingKeyApplication.self, GroupApplication.self, WatchApplication.self, StreamReaderApplication.self,
         ]
     }
 
     private let connections: ClientConnections
     private var applications: [Application] = []
+    private lazy var readMarks: ReadMarkChecker = ReadMarkChecker(world)
     /// After the final checks, `MemoryWorkload` may delete the applications' keys.
     private var isChecked: Bool = false
     /// For each remaining shard, the last entry before those checks.
@@ -94,6 +95,7 @@ final class ShardedWorkload: Component {
     private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
     private lazy var ruleChanges: RuleChangeApplication? = applications.lazy.compactMap { $0 as? RuleChangeApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
+    private lazy var workers: WorkerApplication? = applications.lazy.compactMap { $0 as? WorkerApplication }.first
 
     init(_ world: World, connections: ClientConnections, activeFaults: ActiveFaults) {
         self.connections = connections
@@ -133,10 +135,15 @@ final class ShardedWorkload: Component {
     }
 
     /// Call when bytes leave a node for a client that blocks or subscribes.
-    func noteSent(_ bytes: [UInt8], on link: Link) { queues?.noteSent(bytes, on: link) }
+    func noteSent(_ bytes: [UInt8], on link: Link) {
+        queues?.noteSent(bytes, on: link)
+        workers?.noteSent(bytes, on: link)
+    }
 
     /// Call after a node's turn.
     func observe(_ machine: Machine) throws(Violation) {
+        world.layouts.observe(machine)
+        try readMarks.observe(machine)
         try resharding?.observe(machine)
         ruleChanges?.observe(machine)
     }

@@ -2,7 +2,8 @@ import Base
 import Database
 
 /// Workers that block on the queues of all shards at once, as Celery's and Sidekiq's do (docs/internals/cross-shard-waits.md).
-/// An acknowledged task is received or still stored, unless a reply was lost on its way to a worker.
+/// The queues are lists and sorted sets. An acknowledged task is written to a worker's socket or is still stored, and no worker stays
+/// blocked while one of its queues has a task.
 final class WorkerApplication: Application {
     override class var name: String { "workers" }
 
@@ -11,19 +12,21 @@ final class WorkerApplication: Application {
         let queue: String
         var isAcknowledged: Bool = false
         var isRefused: Bool = false
-        /// The incarnations from which workers have popped it.
-        var senders: [(machine: Int, generation: UInt64)] = []
+        /// A node has written it to a socket.
+        var wasSent: Bool = false
+        var deliveries: [Delivery] = []
     }
 
     private var tasks: [PushedTask] = []
     private var numbers: [String: Int] = [:]
     private var workers: [Client] = []
-    /// Each of these pops may have taken one task.
-    private var unansweredPops: Int = 0
+    private var workerLinks: Set<Int> = []
+    private var endlessWaits: EndlessWaits = EndlessWaits()
     private var unblocker: Client?
     /// By connection: the CLIENT UNBLOCK commands for it that may still explain an error.
     private var openUnblocks: [Int: Int] = [:]
     private var queues: [String] { tags.map { "tasks" + $0 } }
+    private var sortedQueues: [String] { tags.map { "tasks:sorted" + $0 } }
     private var archives: [String] { otherTags.map { "taken" + $0 } }
 
     override func addClients() {
@@ -34,47 +37,90 @@ final class WorkerApplication: Application {
 
     override func pause(of client: Client) -> Nanoseconds { client === unblocker ? .milliseconds(150) : super.pause(of: client) }
 
+    override func releaseBlockedClients() { endlessWaits.release(connections) }
+
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
-        if workers.contains(where: { $0 === client }) { return work(client, link, to: buffer) }
         if client === unblocker { return unblockWorker(client, link, to: buffer) }
-        let (number, task): (Int, PushedTask) = (
-            tasks.count, PushedTask(token: client.nextToken(), queue: client.random.choice(of: queues))
-        )
-        tasks.append(task)
-        numbers[task.token] = number
-        send(["LPUSH", task.queue, task.token], from: client, to: buffer) { [unowned self] reply throws(Violation) in
-            if let reply, reply.wholeNumber == nil { throw unexpected(reply, to: "LPUSH") }
-            (tasks[number].isAcknowledged, tasks[number].isRefused) = (reply != nil, reply == nil)
+        let isWorker: Bool = workers.contains { $0 === client }
+        if isWorker {
+            link.awaitsPushes = true
+            workerLinks.insert(link.number)
+        }
+        if endlessWaits.holdsBack(client, world) { return client.send("PING", .any, to: buffer) }
+        if isWorker { return work(client, link, to: buffer) }
+        let isSorted: Bool = client.random.chance(1, in: 2)
+        let queue: String = client.random.choice(of: isSorted ? sortedQueues : queues)
+        // Several tasks at once must wake several workers.
+        let added: Range<Int> = tasks.count..<tasks.count + client.random.choice(of: [1, 1, 2, 3])
+        var words: [String] = [isSorted ? "ZADD" : "LPUSH", queue]
+        for number in added {
+            tasks.append(PushedTask(token: client.nextToken(), queue: queue))
+            numbers[tasks[number].token] = number
+            words += (isSorted ? ["\(number)"] : []) + [tasks[number].token]
+        }
+        send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
+            if let reply, reply.wholeNumber == nil { throw unexpected(reply, to: words[0]) }
+            for number in added { (tasks[number].isAcknowledged, tasks[number].isRefused) = (reply != nil, reply == nil) }
         }
     }
 
     private func work(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard case .server(let machine, let generation, _) = link.ends[1] else { return client.send("PING", .any, to: buffer) }
-        let timeout: String = client.random.choice(of: phase == .safety ? ["0.001", "0.02", "0.2", "1.5"] : ["0.02", "0.2"])
-        var keys: [String] = queues
+        let timeout: String = client.random.choice(
+            of: phase == .safety ? ["0.001", "0.02", "0.2", "1.5", "0"] : ["0.02", "0.2"])
+        let isSorted: Bool = client.random.chance(1, in: 2)
+        var keys: [String] = isSorted ? sortedQueues : queues
         client.random.permute(&keys)
-        link.awaitsPushes = true
         client.leavesEarly = phase == .safety && client.random.chance(1, in: 30)
-        if client.random.chance(1, in: 6) {
+        let isMove: Bool = !isSorted && client.random.chance(1, in: 4)
+        if isMove || client.random.chance(1, in: 6) { keys = [keys[0]] }
+        if timeout == "0" {
+            endlessWaits.add(client, link) { [unowned self, keys] in keys.contains { world.currentEntry(of: $0) != nil } }
+        }
+        if isMove {
             let words: [String] = ["BLMOVE", keys[0], client.random.choice(of: archives), "RIGHT", "LEFT", timeout]
             return send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
-                guard let reply, try hasTask(reply, on: link) else { return }
+                guard let reply, try hasTask(reply, on: link, timeout: timeout) else { return }
                 if reply.text.flatMap({ numbers[$0] }).map({ tasks[$0].queue }) != words[1] {
                     throw unexpected(reply, to: "BLMOVE")
                 }
             }
         }
-        unansweredPops += 1
-        let isCounted: Bool = client.random.chance(1, in: 4)
-        let pop: [String] = isCounted ? ["BLMPOP", timeout, "\(keys.count)"] + keys + ["RIGHT"] : ["BRPOP"] + keys + [timeout]
-        send(pop, from: client, to: buffer) { [unowned self] reply throws(Violation) in
-            unansweredPops -= 1
-            guard let reply, try hasTask(reply, on: link) else { return }
-            let words: [String] = (reply.texts ?? []) + (isCounted ? reply.items.last?.texts ?? [] : [])
-            guard words.count == 2, let number = numbers[words[1]], tasks[number].queue == words[0]
+        let (pop, count): ([String], Int) = drawPop(from: keys, isSorted: isSorted, timeout: timeout, client)
+        let delivery: Delivery = Delivery(machine: machine, generation: generation, requestedAt: world.monotonicTime)
+        send(pop, from: client, to: buffer) { [unowned self, keys] reply throws(Violation) in
+            guard let reply, try hasTask(reply, on: link, timeout: timeout) else { return }
+            let popped: [Int] = taskNumbers(in: reply)
+            guard let queue = reply.items.first?.text, keys.contains(queue), (1...count).contains(popped.count),
+                popped.allSatisfy({ tasks[$0].queue == queue })
             else { throw unexpected(reply, to: pop[0]) }
-            try checkNoEarlierDelivery(of: tasks[number])
-            tasks[number].senders.append((machine, generation))
+            for number in popped {
+                try checkRedelivery(of: "task \(tasks[number].token)", after: tasks[number].deliveries)
+                tasks[number].deliveries.append(delivery)
+            }
+        }
+    }
+
+    /// Returns the command, and how many tasks it may take.
+    private func drawPop(from keys: [String], isSorted: Bool, timeout: String, _ client: Client) -> ([String], Int) {
+        if client.random.chance(2, in: 3) {
+            return ([client.random.choice(of: isSorted ? ["BZPOPMIN", "BZPOPMAX"] : ["BLPOP", "BRPOP"])] + keys + [timeout], 1)
+        }
+        let end: String = client.random.choice(of: isSorted ? ["MIN", "MAX"] : ["LEFT", "RIGHT"])
+        let count: Int = 1 + client.random.index(below: 3)
+        return ([isSorted ? "BZMPOP" : "BLMPOP", timeout, "\(keys.count)"] + keys + [end, "COUNT", "\(count)"], count)
+    }
+
+    /// The tasks in the reply of a pop.
+    private func taskNumbers(in reply: Reply) -> [Int] {
+        reply.items.flatMap { (item: Reply) in item.text.flatMap { numbers[$0] }.map { [$0] } ?? taskNumbers(in: item) }
+    }
+
+    func noteSent(_ bytes: [UInt8], on link: Link) {
+        if !workerLinks.contains(link.number) { return }
+        bytes.withView { link.departed.append($0) }
+        while case .reply(let reply) = link.departed.next() {
+            for number in taskNumbers(in: reply) { tasks[number].wasSent = true }
         }
     }
 
@@ -99,7 +145,8 @@ final class WorkerApplication: Application {
         }
     }
 
-    private func hasTask(_ reply: Reply, on link: Link) throws(Violation) -> Bool {
+    private func hasTask(_ reply: Reply, on link: Link, timeout: String) throws(Violation) -> Bool {
+        if reply == .null && timeout == "0" { throw unexpected(reply, to: "a pop without a timeout") }
         guard reply.isError("UNBLOCKED client unblocked via") else { return reply != .null }
         try closeUnblock(of: link)
         return false
@@ -112,31 +159,21 @@ final class WorkerApplication: Application {
         openUnblocks[link.number] = count - 1
     }
 
-    /// Call when a task turns up. Every node that delivered it before must have failed, or been unreachable for the requeue timeout.
-    private func checkNoEarlierDelivery(of task: PushedTask) throws(Violation) {
-        if world.statistics.faults > 0 && world.monotonicTime.nanoseconds > options.deliveryRequeueTimeout.rawValue { return }
-        guard let sender = task.senders.first(where: { machines[$0.machine].generation == $0.generation }) else { return }
-        throw Violation(
-            .delivery,
-            "task \(task.token) is duplicated, although node \(machines[sender.machine].id) delivered it and still runs")
-    }
-
     override func checkFinalState() throws(Violation) {
         var stored: Set<String> = []
-        for token in (queues + archives).flatMap(world.finalList) {
+        let members: [String] = sortedQueues.flatMap {
+            world.reader(of: $0, in: world.finalStates).ask("ZRANGE \($0) 0 -1", in: 0).texts ?? []
+        }
+        for token in (queues + archives).flatMap(world.finalList) + members {
             guard let number = numbers[token], stored.insert(token).inserted else {
                 throw Violation(.delivery, "task \(token) is stored twice, or was never pushed")
             }
-            try checkNoEarlierDelivery(of: tasks[number])
+            try checkRedelivery(of: "task \(token)", after: tasks[number].deliveries)
         }
-        func exists(_ task: PushedTask) -> Bool { !task.senders.isEmpty || stored.contains(task.token) }
-        if let task = tasks.first(where: { $0.isRefused && exists($0) }) {
-            throw Violation(.exactlyOnce, "task \(task.token) was refused, but pushed")
+        for task in tasks {
+            let exists: Bool = task.wasSent || stored.contains(task.token)
+            if exists && task.isRefused { throw Violation(.exactlyOnce, "task \(task.token) was refused, but pushed") }
+            if !exists && task.isAcknowledged { try checkPendingDelivery(of: "task \(task.token)") }
         }
-        let missing: [PushedTask] = tasks.filter { $0.isAcknowledged && !exists($0) }
-        if missing.count <= unansweredPops { return }
-        throw Violation(
-            .delivery, "\(missing.count) tasks such as \(missing[0].token) are gone, but only \(unansweredPops) pops had no reply"
-        )
     }
 }
