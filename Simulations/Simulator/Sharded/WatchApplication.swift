@@ -186,7 +186,11 @@ final class WatchApplication: Application {
                 world.statistics.lostWatches += 1
                 return aborted.append((exec, watched.lazy.compactMap { self.world.layouts.excuse(for: $0.layout) }.first, time))
             }
-            guard let replies = reply.elements, replies.count == reads.count + 1, !replies.contains(where: \.isError) else {
+            guard let replies = reply.elements, replies.count == reads.count + 1 else { throw unexpected(reply, to: "EXEC") }
+            // As in Redis, a memory limit can refuse a script's first write after the transaction has begun.
+            if words[0] == "EVAL" && replies[reads.count].isError("OOM ") && world.isRefusal(replies[reads.count]) {
+                exec.outcome = .refused
+            } else if replies.contains(where: \.isError) {
                 throw unexpected(reply, to: "EXEC")
             }
             try checkCommit(exec, reading: reads.isEmpty ? [] : replies[0].items)
