@@ -72,10 +72,11 @@ final class BudgetChecker: GroupComponent {
             options.disk.failedReadsOneIn > 0 || options.filesLostOneIn > 0 || options.corruptsDisks
             || options.enables(rareBranch: "followerInstallsStateFile")
             || options.faultWeights.contains { $0.kind == .fullDisk || $0.kind == .corruptReplica }
-        guard !isTroubled, let written = machine.disk.durable?.writtenBytes else { return }
+        guard let written = machine.disk.durable?.writtenBytes else { return }
         let bytes = written - machine.whiteBox.budgets.logBytesAtStart
         // Allow one for the log that the incarnation started with, and one for log that is still being written.
         if node.stateFilesWritten <= bytes / options.stateFiles.logBytesMin + generated.savesAsked + 2 { return }
+        if world.tolerates(.extraStateFile, if: isTroubled) { return }
         throw Violation(
             .throughput, "node \(machine.id) has written \(node.stateFilesWritten) state files for \(bytes >> 10) KiB of log")
     }

@@ -78,9 +78,10 @@ final class CausalCutChecker: Component {
 
     private func verify(_ states: [StateMachine], at time: WallTime) throws(Violation) {
         // A restore refuses the times at which a shard is being added or removed.
-        guard states.allSatisfy({ $0.shard?.knowsAllShards == true && $0.shard?.record.slots.shardCount == states.count }) else {
-            return
+        let isSettled: Bool = states.allSatisfy {
+            $0.shard?.knowsAllShards == true && $0.shard?.record.slots.shardCount == states.count
         }
+        if world.tolerates(.cutDuringLayoutChange, if: !isSettled) { return }
         var across: CrossShardVerification = CrossShardVerification()
         for state in states { across.add(state) }
         if let problem = across.checks.flatMap(\.problems).first {
@@ -101,7 +102,6 @@ final class CausalCutChecker: Component {
                 let recovery: ArchiveRecovery = try ArchiveRecovery(archive, from: .init(replay.machine), to: .time(time))
                 _ = try recovery.replay(onto: replay.machine, scriptQuota: options.scriptQuota)
             } catch {
-                if case .notApplicable(.newerVersion) = error { return }
                 throw Violation(.restoration, "a restore to causal time \(time.microseconds) fails with \(error)")
             }
         }

@@ -9,6 +9,7 @@ struct Checkers {
     let inspector: Inspector
     let formats: FormatChecker
     let health: HealthChecker
+    let refusals: RefusalCauses
 
     subscript(machine: Machine) -> GroupCheckers { groups[machine.shard.rawValue] }
 }

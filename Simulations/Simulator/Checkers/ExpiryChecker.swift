@@ -52,6 +52,11 @@ struct ExpiryChecker {
     /// Whether the key's SET was acknowledged before `time`.
     func wasSet(_ number: Int, before time: Instant) -> Bool { entries[number].setAt.map { $0 < time } ?? false }
 
+    /// Whether the key's TTL has certainly ended by the real time.
+    func isDue(_ number: Int, at time: Instant) -> Bool {
+        entries[number].setAt.map { $0 + entries[number].lifetime < time } ?? false
+    }
+
     /// Checks a reply to PTTL: it must follow the real time, and not exceed the key's TTL or an earlier reply from any node.
     ///
     /// - Parameter clock: identifies the leader whose clock the reply uses; nil if that is unknown.
@@ -86,7 +91,7 @@ struct ExpiryChecker {
     /// Checks a read that was sent at `sentAt` and answered at `time`.
     ///
     /// - Parameters:
-    ///   - slack: how much wall clocks may differ; nil if they jump in this run.
+    ///   - slack: how much wall clocks may differ; nil once one has jumped.
     ///   - lateness: how long a read may still return an expired key; nil for no limit.
     mutating func read(
         _ number: Int, _ reply: Reply, sentAt: Instant, at time: Instant, slack: Nanoseconds?, lateness: Nanoseconds? = nil

@@ -110,7 +110,8 @@ final class HealthChecker: Component {
         let seen: HealthAssessment = assessment(including: machine)
         if seen.severity > .notice { return }
         // A command whose large value is still travelling makes progress that its client can't see.
-        if seen.copySeconds > 0 && machine.node?.healthReport.crossShardWaitSeconds ?? 0 >= NodeReport.stallSeconds { return }
+        let waitsForShards: Bool = machine.node?.healthReport.crossShardWaitSeconds ?? 0 >= NodeReport.stallSeconds
+        if world.tolerates(.slowCopy, if: seen.copySeconds > 0 && waitsForShards) { return }
         throw Violation(
             .health,
             "the verdict is healthy at \(seconds(time)), but client \(client.index) (\(client.role), \(client.waiting.count) "
@@ -142,7 +143,7 @@ final class HealthChecker: Component {
         let remaining: [HealthFinding] = findings.filter {
             isStrict ? $0.kind.severity > .notice : Self.endedByHealing.contains($0.kind)
         }
-        if remaining.isEmpty || isNodeLost && !isStrict {
+        if remaining.isEmpty || world.tolerates(.lostNode, if: isNodeLost && !isStrict) {
             unhealthySince = nil
             return true
         }

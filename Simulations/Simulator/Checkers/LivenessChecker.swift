@@ -104,7 +104,7 @@ final class LivenessChecker: Component {
         if least != livenessPhase.applied { (livenessPhase.applied, livenessPhase.since) = (least, time) }
         activeFaults.livenessPhase = livenessPhase
         let isOverdue = time - livenessPhase.since > options.stallBound
-        if !canElect(present, isOverdue: isOverdue) || allFollowLeader(present) {
+        if allFollowLeader(present) || world.tolerates(.noElectableQuorum, if: !canElect(present, isOverdue: isOverdue)) {
             activeFaults.livenessPhase = nil
             for machine in machines { activeFaults.setDiskFaults(machine.disk) }
             for index in livenessPhase.absent { world.scheduleRestart(machines[index], after: world.drawFaultDuration()) }

@@ -48,7 +48,7 @@ final class ReplacementChecker: Component {
             try deliverMessages(states)
             try checkAgreement(states, old: cut[lost.rawValue])
             // The report names every transaction that a current source leaves partial.
-            if isCurrent && plan.unfinished.isEmpty { try checkBanks(states) }
+            if isCurrent && !world.tolerates(.partialTransaction, if: !plan.unfinished.isEmpty) { try checkBanks(states) }
         } catch {
             throw Violation(.restoration, "snapshot \(id), with shard \(lost) replaced from \(origin): \(error.message)")
         }
@@ -68,7 +68,8 @@ final class ReplacementChecker: Component {
         }
         let plan: ReplacementPlan
         do { plan = try ReplacementPlan(replacing: lost, healthy: descriptions, source: source) } catch {
-            if healthy.contains(where: { $0.shard?.isChangingRules == true }) { return nil }
+            let isChangingRules: Bool = lost != .first && states[0].shard?.isChangingRules == true
+            if world.tolerates(.replacementDuringRuleChange, if: isChangingRules) { return nil }
             throw Violation(.restoration, error.reason)
         }
         let identity: UInt64 = random.next() | 1
@@ -80,12 +81,13 @@ final class ReplacementChecker: Component {
         for (shard, order) in plan.orders(for: members) {
             let state: StateMachine = states[shard.rawValue]
             // An unlock lets other transactions write.
-            let before: [[UInt8]: Digest] = state.areTransactionsIdle ? lastingKeys(of: state) : [:]
+            let time: WallTime = WallTime(microseconds: state.time.microseconds + 1_000)
+            let before: [[UInt8]: Digest] = state.areTransactionsIdle ? lastingKeys(of: state, after: time) : [:]
             let (arguments, item): (Arguments, ByteBuffer) = (Arguments(), ByteBuffer())
             arguments.replace(with: ShardRequest.replace(order).words)
             CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: arguments, to: item)
             apply(item, count: 1, of: shard.node(1), Incarnation(1), first: 1, to: state)
-            let after: [[UInt8]: Digest] = lastingKeys(of: state)
+            let after: [[UInt8]: Digest] = lastingKeys(of: state, after: time)
             if before.contains(where: { after[$0.key] != $0.value }) {
                 throw Violation(.restoration, "shard \(shard) has lost a write")
             }
@@ -93,12 +95,10 @@ final class ReplacementChecker: Component {
         return plan
     }
 
-    /// The keys of database 0 that no expiry changes.
-    private func lastingKeys(of state: StateMachine) -> [[UInt8]: Digest] {
+    /// The keys of database 0, without what is due: the next entry may remove that.
+    private func lastingKeys(of state: StateMachine, after time: WallTime) -> [[UInt8]: Digest] {
         var keys: [[UInt8]: Digest] = [:]
-        state.forEachEntry(0) {
-            if $0.expiryTime == nil && !$0.hasFieldExpiries { keys[$0.key.array] = state.digest(of: $0, seed: 1) }
-        }
+        state.forEachEntry(0) { keys[$0.key.array] = state.lastingDigest(of: $0, after: time) }
         return keys
     }
 

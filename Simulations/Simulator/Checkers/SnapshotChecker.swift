@@ -87,9 +87,10 @@ final class SnapshotChecker: Component {
     /// Reads a part that a manifest lists. Returns nil if it may legitimately be gone: the disk is damaged, newer parts replaced
     /// it, or the node needed the space.
     private func reportedPart(_ id: SnapshotID, of machine: Machine) throws(Violation) -> SnapshotPartFile? {
-        if machine.isDiskDamaged || machine.hasLostFiles { return nil }
+        if world.tolerates(.missingPart, if: machine.isDiskDamaged || machine.hasLostFiles) { return nil }
         if machine.disk.files[SnapshotFile.part(id).name] == nil {
-            if cuts.recordsAfter(id, machine.index) >= SnapshotFile.keptMax || machine.droppedParts.contains(id) { return nil }
+            let isReplaced: Bool = cuts.recordsAfter(id, machine.index) >= SnapshotFile.keptMax
+            if world.tolerates(.missingPart, if: isReplaced || machine.droppedParts.contains(id)) { return nil }
             throw Violation(.cut, "node \(machine.id) has reported its part of snapshot \(id), but the file is missing")
         }
         do throws(StorageError) {
@@ -148,19 +149,15 @@ final class SnapshotChecker: Component {
             world.statistics.snapshots += 1
             if case .lastSnapshot = client.role { finalSnapshot.noteAccepted(SnapshotID(id)) }
             return
-        case .error where reply.isError("ERR \(options.snapshots.recordingsMax) snapshots are open already"): return
-        case .error where reply.isError("ERR \(options.snapshots.openMax) snapshots are open already"): return
-        // A suspended script cannot continue while there is no quorum.
-        case .error where reply.isError("BUSY a "): return
-        // A resyncing node does not know the users yet.
-        case .error where reply.isError("LOADING this node lost data"): return
-        // Neither does a node of a new cluster until the users of its ACL file are in the log.
-        case .error where reply.isError("LOADING this node does not have the cluster's users yet"): return
-        // Nor does a node of a new sharded cluster know the other shards at once.
-        case .error where reply.isError("LOADING a new shard serves clients once"): return
-        case .error where reply.isError("LOADING this node does not know the members of all shards"): return
-        // A joining node is not a participant before it has applied its own addition.
-        case .error where reply.isError("ERR this node has no link to any node") && options.changesMembers: return
+        // `RefusalCauses` has checked the cause.
+        case .error where reply.isError("BUSY a ") || reply.isError("LOADING "): return
+        case .error where reply.isError("ERR "):
+            let limits: [Int] = [options.snapshots.recordingsMax, options.snapshots.openMax]
+            // A joining node is not a participant before it has applied its own addition.
+            let hasCause: Bool =
+                limits.contains { reply.isError("ERR \($0) snapshots are open already") }
+                || options.changesMembers && reply.isError("ERR this node has no link to any node")
+            if world.tolerates(.refusedSnapshot, if: hasCause) { return }
         // A node checks a login by itself only after a second without a leader (docs/internals/access.md).
         case .error where reply.isError("CLUSTERDOWN ") && options.noLeaderGrace < .milliseconds(1_000): return
         // Under a flapping leader that second never passes. The node's clock may run 5 % fast.
@@ -186,7 +183,7 @@ final class SnapshotChecker: Component {
         // Retry: a node that has just restarted may not be connected to all peers, and a state file transfer may exceed a
         // channel's recording limit.
         if finalSnapshot.hasAttemptsLeft {
-            if finalSnapshot.isRetryDue(at: time) { askForLastSnapshot() }
+            if world.tolerates(.partialFinalSnapshot, if: finalSnapshot.isRetryDue(at: time)) { askForLastSnapshot() }
             return false
         }
         throw Violation(

@@ -102,6 +102,10 @@ final class Client {
     var isConnecting = false
     var reader = ReplyReader()
     var waiting = RingBuffer<Expectation>()
+    /// Nil without a connection, and for a scripted client.
+    var openRequests: OpenRequests?
+    /// Whether it has got an error since its last OK, which may have been that of MULTI.
+    var hasErrorInBlock: Bool = false
     /// Timers from an earlier epoch are ignored.
     var epoch: UInt64 = 0
     /// The source of unique values. A run that continues an earlier one uses a different prefix.
@@ -170,5 +174,6 @@ final class Client {
     func send(_ words: [[UInt8]], _ expectation: Expectation, to buffer: ByteBuffer) {
         appendRequest(words, to: buffer)
         waiting.append(expectation)
+        openRequests?.commands.append(words)
     }
 }

@@ -4,11 +4,13 @@ import Base
 final class ClientConnections: Component {
     private let network: SimulatedNetwork
     private let keyWorkload: KeyWorkload
+    let refusals: RefusalCauses
     private var hasAllCommands: Bool = false
 
-    init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload) {
+    init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload, refusals: RefusalCauses) {
         self.network = network
         self.keyWorkload = keyWorkload
+        self.refusals = refusals
         super.init(world)
     }
 
@@ -77,6 +79,7 @@ final class ClientConnections: Component {
     /// Resets the client's connection state. Unanswered commands may have been executed, or may still be.
     private func resetConnection(_ client: Client) {
         var unanswered: [Int] = []
+        world.tolerates(.unknownOutcome, if: !client.waiting.isEmpty)
         while let expectation = client.waiting.popFirst() {
             switch expectation {
             case .operation(let number): unanswered.append(number)
@@ -88,7 +91,7 @@ final class ClientConnections: Component {
         keyWorkload.end(unanswered, as: .unknown)
         client.link?.unansweredOperations = unanswered
         // At a memory or disk limit, a push can be refused and the pop after it executed.
-        if let link = client.link, !options.evictionPolicies.isEmpty || world.hasHadFullDisk {
+        if let link = client.link, let requests = client.openRequests.take(), refusals.mayLackSpace(for: requests) {
             keyWorkload.noteUnseenRefusals(on: link)
         }
         client.link = nil

@@ -96,6 +96,7 @@ final class ClientDriver: Component, ClientEndpoint {
 
     private func sendBatch(_ client: Client, _ link: Link) {
         let buffer = ByteBuffer(capacity: 256)
+        if client.waiting.isEmpty { openRequests(of: client, on: link) }
         if link.pipes[0].isUnused { sendSetup(client, buffer) }
         switch client.role {
         case .worker: workloads.keys.sendKeyCommands(client, buffer)
@@ -137,6 +138,13 @@ final class ClientDriver: Component, ClientEndpoint {
         } else if let replyTimeout = client.replyTimeout {
             connections.schedule(client, after: client.random.duration(in: replyTimeout))
         }
+    }
+
+    private func openRequests(of client: Client, on link: Link) {
+        if case .scripted = client.role { return }
+        // The node may have restarted since it took the connection.
+        let node: NodeConditions? = client.openRequests?.node ?? link.machines[1].flatMap { checkers.refusals[machines[$0]] }
+        client.openRequests = node.map(OpenRequests.init)
     }
 
     /// Sends the setup commands that client libraries send on a new connection.
@@ -183,6 +191,7 @@ final class ClientDriver: Component, ClientEndpoint {
 
     private func take(_ reply: Reply, _ client: Client) throws(Violation) {
         checkers.health.note(reply, to: client)
+        try checkers.refusals.check(reply, to: client)
         if options.planted == .swapReplies, client.heldReply == nil, client.waiting.count > 1, world.triggersPlantedBug() {
             client.heldReply = reply
             return
@@ -244,27 +253,7 @@ final class ClientDriver: Component, ClientEndpoint {
                 throw Violation(.transaction, "a transaction of \(count) generated commands is answered with \(reply)")
             }
             for reply in replies { try workloads.generated.checkGeneratedReply(reply, [Array("EXEC".utf8)]) }
-        case .selfCheck:
-            if case .error(let text) = reply, String(decoding: text, as: UTF8.self).hasSuffix(SimulatedDisk.readError) { return }
-            // The node has detected a corruption that the simulator injected.
-            if reply.isError("ERR Error trying to load the log: the state it gives differs"),
-                let machine = client.link?.machines[1],
-                checkers[machines[machine]].divergence.wasAffected(machines[machine].id)
-            {
-                return
-            }
-            let isCorrupt =
-                reply.isError("ERR Error trying to load the state file") && machines.contains(where: \.hasCorruptStateFile)
-            if reply != .ok && !world.isRefusal(reply) && !reply.isError("ERR another ") && !reply.isError("ERR a state file ")
-                && !isCorrupt && !reply.isError("ERR Error trying to save the state")
-            {
-                // An error means that the node found a mismatch. Any other reply belongs to a different command.
-                guard case .error = reply else { throw Violation(.reply, "DEBUG RELOAD is answered with \(reply)") }
-                throw Violation(.stateDigest, "replaying a node's log gives a different state: \(reply)")
-            }
-            if reply == .ok, let machine = client.link?.machines[1] {
-                try checkers[machines[machine]].state.readStateFile(of: machines[machine])
-            }
+        case .selfCheck: try takeReload(reply, client)
         case .scanAdded, .scanRemoved, .scanPage:
             if !world.isRefusal(reply) { try workloads.scanning.takeScan(expectation, reply) }
         case .queued:
@@ -283,6 +272,28 @@ final class ClientDriver: Component, ClientEndpoint {
         case .scripted: client.unshownReplies.append(reply)
         case .any, .planted, .composed: break
         }
+    }
+
+    private func takeReload(_ reply: Reply, _ client: Client) throws(Violation) {
+        guard let machine = client.openRequests?.node.machine, !world.isRefusal(reply) else { return }
+        if reply == .ok { return try checkers[machine].state.readStateFile(of: machine) }
+        // An error means that the node found a mismatch. Any other reply belongs to a different command.
+        guard reply.isError else { throw Violation(.reply, "DEBUG RELOAD is answered with \(reply)") }
+        let hasCause: Bool =
+            if reply.isError("ERR Error trying to load the log: the state it gives differs") {
+                checkers[machine].divergence.wasAffected(machine.id)
+            } else if reply.description.hasSuffix(SimulatedDisk.readError) {
+                true
+            } else if reply.isError("ERR Error trying to load the state file") {
+                machine.hasCorruptStateFile
+            } else if reply.isError("ERR Error trying to save the state") {
+                client.openRequests?.node.hasHadFullDisk == true || options.filesLostOneIn > 0 || machine.isDiskDamaged
+                    || machine.hasCorruptStateFile
+            } else {
+                reply.isError("ERR another DEBUG RELOAD") || reply.isError("ERR a state file from the leader")
+            }
+        if world.tolerates(.failedReload, if: hasCause) { return }
+        throw Violation(.stateDigest, "replaying a node's log gives a different state: \(reply)")
     }
 
     private func takeOperation(_ number: Int, _ reply: Reply, _ client: Client) throws(Violation) {

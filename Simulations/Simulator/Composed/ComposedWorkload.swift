@@ -36,8 +36,6 @@ final class ComposedWorkload: Component {
     /// The urgent steps that woken clients are about to send, by the client's index.
     private var reactions: [Int: [Words]] = [:]
 
-    /// The conditions of each machine's latest incarnation, by the machine's index.
-    private lazy var conditions: [NodeConditions?] = Array(repeating: nil, count: options.machinesMax)
     /// A violation that was found where it could not be thrown.
     private var violation: Violation?
 
@@ -79,12 +77,8 @@ final class ComposedWorkload: Component {
     private func feature<Kind: Feature>(_: Kind.Type) -> Kind? { features.lazy.compactMap { $0 as? Kind }.first }
 
     /// Call when a node has started or ended a turn, before its replies leave.
-    func observe(_ node: Node, on machine: Machine, at now: Instant) {
+    func observe(_ node: Node, on machine: Machine) {
         if !isActive { return }
-        if conditions[machine.index]?.generation != machine.generation {
-            conditions[machine.index] = NodeConditions(world, of: machine)
-        }
-        conditions[machine.index]?.observe(node, at: now, hasHistory: !timeline.latest.pubSub.history.wasOff)
         for client in members where client.link?.machines[1] == machine.index {
             guard let conversation = conversations[UInt64(client.index)], conversation.conditions.generation == machine.generation
             else {
@@ -109,13 +103,14 @@ final class ComposedWorkload: Component {
         if let violation { throw violation }
         let (before, changes): (Int, Int) = (timeline.latestVersion, contendedChanges)
         try timeline.observe(raft, committed: committed)
+        connections.refusals.hasHistory = !timeline.latest.pubSub.history.wasOff
         timeline.users.learnIDs(from: node)
         if contendedChanges != changes { wakeClients() }
         if timeline.latest.users.changeCount > 0 {
             for client in members where client.link != nil { try conversations[UInt64(client.index)]?.checkDeletedUser() }
         }
         try blocking.observe(node, on: machine)
-        try conditions[machine.index]?.checkPushes(of: node)
+        try connections.refusals[machine]?.checkPushes(of: node)
         if timeline.latestVersion / 64 == before / 64 { return }
         let open: [Conversation] = conversations.values.filter { !$0.link.ends[0].isGone }
         timeline.forget(before: open.compactMap { $0.requests.first?.version }.min() ?? timeline.latestVersion)
@@ -137,9 +132,10 @@ final class ComposedWorkload: Component {
 
     /// Draws a client's next pipeline.
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
-        if conversations[UInt64(client.index)]?.link !== link, let conditions = link.machines[1].flatMap({ conditions[$0] }) {
+        if conversations[UInt64(client.index)]?.link !== link, let conditions = client.openRequests?.node {
             do { try conversations[UInt64(client.index)]?.end() } catch { violation = error }
-            conversations[UInt64(client.index)] = Conversation(link, timeline: timeline, conditions: conditions)
+            conversations[UInt64(client.index)] = Conversation(
+                link, timeline: timeline, conditions: conditions, refusals: connections.refusals)
             reactions[client.index] = nil
         }
         guard let conversation = conversations[UInt64(client.index)] else { return }
@@ -194,6 +190,7 @@ final class ComposedWorkload: Component {
             world.unsettledReason = leftover
             return false
         }
+        namedSubscribers.noteSettled()
         for node in machines.compactMap(\.node) { try blocking.compareSystemKeys(of: node) }
         return true
     }
@@ -215,7 +212,7 @@ final class ComposedWorkload: Component {
     }
 
     func mayCloseSubscriber(_ link: Link, on machine: Machine) -> Bool {
-        link.hasSubscribed && conditions[machine.index]?.mayCloseSubscribers == true
+        world.tolerates(.closeInOutage, if: link.hasSubscribed && connections.refusals[machine]?.mayCloseSubscribers == true)
     }
 
     /// For `PlantedFault.readWithinScript`: what GET would return in the middle of a suspended script.

@@ -49,9 +49,12 @@ extension Conversation {
     }
 
     private func checkAbort(_ request: Request, by version: Int, _ inbox: ModelTimeline.Inbox) throws(Violation) {
-        if inbox.localWatches.contains(where: { !$0.isCertain || timeline[version].hasChanged($0.earliest) }) { return }
+        if inbox.localWatches.contains(where: { timeline[version].hasChanged($0.earliest) }) { return }
         // A state file doesn't show whether a key has come and gone.
-        if conditions.hasReplacedState(since: inbox.localWatches[0].earliest.index) { return }
+        let isUnknown: Bool =
+            inbox.localWatches.contains { !$0.isCertain }
+            || conditions.hasReplacedState(since: inbox.localWatches[0].earliest.index)
+        if conditions.world.tolerates(.abortWithoutChange, if: isUnknown) { return }
         throw mismatch(request, "is aborted, although no watched key has changed", .transaction)
     }
 }

@@ -21,6 +21,7 @@ final class Conversation {
 
     let link: Link
     let conditions: NodeConditions
+    let refusals: RefusalCauses
     /// The state after the commands that have replies.
     var session: Session = Session()
     /// The commands without a reply.
@@ -38,7 +39,8 @@ final class Conversation {
     /// The replies no longer tell the connection's state, so the client must close it.
     var isAbandoned: Bool = false
 
-    init(_ link: Link, timeline: ModelTimeline, conditions: NodeConditions) {
+    init(_ link: Link, timeline: ModelTimeline, conditions: NodeConditions, refusals: RefusalCauses) {
+        self.refusals = refusals
         (self.link, self.timeline, self.conditions) = (link, timeline, conditions)
     }
 

@@ -74,6 +74,7 @@ final class Inspector: Component {
         let visit: Visit = Visit(world, machine, node, record, now: now, seed: random.next(), isFinal: isFinal)
         visit.run()
         if let problem = visit.problem { throw Violation(.inspection, "node \(machine.id): \(problem)") }
+        world.tolerates(.voidVisit, if: visit.isVoid)
         if isFinal && !visit.isUnanswered { record.finalVisit = .awaitsReadiness }
     }
 

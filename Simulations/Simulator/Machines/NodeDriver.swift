@@ -63,7 +63,8 @@ final class NodeDriver: Component {
             checkers.snapshots.attach(node, on: machine)
             machine.framesOfCut = machine.generation == 1 ? startingPoint?.frames.filter { $0.from == machine.id } ?? [] : []
             machine.node = node
-            workloads.composed.observe(node, on: machine, at: now.instant)
+            checkers.refusals.observe(node, on: machine, at: now.instant)
+            workloads.composed.observe(node, on: machine)
             checkers.inspector.started(machine, node, at: now)
         } catch {
             machine.effects.removeAll()
@@ -130,7 +131,8 @@ final class NodeDriver: Component {
             }
         }
         node.handle(.turnEnded, now: now, into: &machine.effects)
-        workloads.composed.observe(node, on: machine, at: now.instant)
+        checkers.refusals.observe(node, on: machine, at: now.instant)
+        workloads.composed.observe(node, on: machine)
         try workloads.ballast.checkMemory(of: node, on: machine)
         try checkers.inspector.endTurn(machine, node, now)
         try checkers.snapshots.observeChannels(machine)
@@ -505,7 +507,7 @@ final class NodeDriver: Component {
         let isExplained: Bool =
             machine.isStopping || checkers[machine].members.wasRemoved(machine)
             || hasReasonToClose(link, machine)
-            || workloads.parameters.isIdleTooLong(link, at: machine) || options.movesSlots && link.awaitsPushes
+            || world.tolerates(.closeOfIdleClient, if: workloads.parameters.isIdleTooLong(link, at: machine))
         if link.hasQuit && afterOutput {
             link.owesAllReplies =
                 !isExplained && link.pipes[1].endsAt == nil && !link.closesAfterOutput
@@ -517,6 +519,7 @@ final class NodeDriver: Component {
                     "node \(machine.id) closes connection \(link.number) without a valid reason")
             }
             machine.closedForUnknown += 1
+            try checkers.refusals.checkUnknownOutcome(on: link)
         }
         link.closesAfterOutput = true
         if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }

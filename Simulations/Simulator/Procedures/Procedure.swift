@@ -182,7 +182,7 @@ class Procedure: Component {
             let all: [Reply] = try replies(of: client)
             note("\(text) at node \(machine.id) → \(all)")
             reply = all.first(where: \.isError) ?? all.last ?? .null
-            if all.count == commands.count { return !world.isRefusal(reply) && !reply.isError("TRYAGAIN ") }
+            if all.count == commands.count { return !world.tolerates(.procedureRetry, if: isTemporary(reply)) }
             if !mayBeOvertaken && client.script.isEmpty { try settle() }
             return false
         }
@@ -191,6 +191,12 @@ class Procedure: Component {
 
     @discardableResult final func ask(_ command: String, at group: [Machine]? = nil) throws(Violation) -> Reply {
         try ask(words(command), at: group)
+    }
+
+    /// A procedure expects OOM where it has caused it.
+    private func isTemporary(_ reply: Reply) -> Bool {
+        reply.isError("TRYAGAIN ")
+            || world.isRefusal(reply) && (!reply.description.contains("OOM ") || !options.evictionPolicies.isEmpty)
     }
 
     /// Injects a fault within the time that a command takes.

@@ -49,7 +49,8 @@ package final class Simulation {
         let generated = GeneratedWorkload(world)
         let scanning = ScanWorkload(world)
         let streaming = StreamingWorkload(world)
-        connections = ClientConnections(world, network: network, keyWorkload: keyWorkload)
+        let refusals = RefusalCauses(world)
+        connections = ClientConnections(world, network: network, keyWorkload: keyWorkload, refusals: refusals)
         workloads = Workloads(
             keys: keyWorkload, expiry: expiry,
             parameters: ParameterWorkload(world, connections: connections), memory: MemoryWorkload(world),
@@ -66,7 +67,7 @@ package final class Simulation {
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
         checkers = Checkers(
             groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world),
-            formats: FormatChecker(world), health: HealthChecker(world))
+            formats: FormatChecker(world), health: HealthChecker(world), refusals: refusals)
         let clusterOperator = ClusterOperator(
             world, activeFaults: activeFaults, connections: connections, groups: groups)
         triggers = FaultTriggers(

@@ -27,8 +27,8 @@ final class World {
     var phases: PhaseTracker
     /// Why the run had not settled at the last check, if the logs do not show the reason.
     var unsettledReason = ""
-    /// Whether a node has had a turn while its disk was full.
-    var hasHadFullDisk: Bool = false
+    /// The slots that have been in a move, whatever its outcome.
+    var movedSlots: SlotSet = SlotSet()
     /// Whether every node may still go back to the previous release.
     var isUpgradeHeld: Bool = false
     /// The placement rules of the workloads' keys, and whether `RuleApplication` still has to set them.
@@ -108,40 +108,45 @@ final class World {
     /// stays down.
     var isClusterVersionStuck: Bool { machines.contains { !$0.isUp && $0.refusal != nil } }
 
-    /// How much wall clocks may differ from each other and from `time`; nil if they jump in this run.
+    /// How much wall clocks may differ from each other and from `time`; nil once one has jumped.
     var wallSlack: Nanoseconds? {
-        if options.faultWeights.contains(where: { $0.kind == .wallJump }) { return nil }
+        if jumpedMicroseconds > 0 { return nil }
         // After a skip, a node that can't confirm the new time advances the old one with its monotonic clock, which drifts.
         let drift: UInt64 = skippedTime.rawValue == 0 ? 0 : time.nanoseconds / 1_000_000 * options.driftMax
         return Nanoseconds(options.wallOffsetMax * 1000 + skippedTime.rawValue + drift)
     }
 
-    /// Whether the reply means that the command, or the whole transaction, was definitely not executed.
+    /// Whether all wall clocks, or some, have jumped. Anything with a lifetime may then have expired.
+    var hasTimeJumped: Bool { skippedTime.rawValue + jumpedMicroseconds > 0 }
+
+    /// Whether the reply means that the command, or the whole transaction, was definitely not executed. `RefusalCauses` has
+    /// checked and counted its cause.
     func isRefusal(_ reply: Reply) -> Bool {
-        guard reply.isError else { return false }
-        // Clients queue only valid commands, so a refusal is the only possible cause.
-        if reply.isError("EXECABORT Transaction discarded because of previous errors") { return true }
-        return refusals.contains(where: reply.isError)
+        reply.isError && Self.refusals.contains(where: reply.isError) && !Self.hasLostReplies(reply)
+    }
+
+    /// Whether a command across shards was executed, but its replies were too large.
+    static func hasLostReplies(_ reply: Reply) -> Bool {
+        reply.isError("OOM the replies of a command across shards are over the limit")
     }
 
     /// Whether a transaction has met something that only commands across shards can't do.
     func isCrossShardLimit(_ reply: Reply) -> Bool {
         reply.isError(TransactionItem.abortPrefix + "CROSSSLOT ") || reply.isError("OOM the replies of a command across shards")
             // A shard at the previous version can't gather a value that only the newest one has.
-            || options.mixesReleases && reply.isError(TransactionItem.abortPrefix + "ERR the values from shard ")
+            || reply.isError(TransactionItem.abortPrefix + "ERR the values from shard ")
     }
 
     /// The shards of the run. After the healing, it lacks one that has been removed or never added.
     var shards: [ShardID]
 
-    private lazy var refusals: [String] =
-        (["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY "] + (options.evictionPolicies.isEmpty ? [] : ["OOM "])
-        + (options.isSharded && options.availabilityCheck == nil ? ["CROSSSLOT the "] : [])
-        // During an upgrade, shards raise their versions one by one, and a node learns of that later.
-        + (options.isSharded && options.mixesReleases
-            ? [ErrorText.upgradeNeeded, ErrorText.upgradeHeld(at: options.earlierRelease.version)] : [])
-        + (options.addsShard ? ["TRYAGAIN the cluster has just"] : []))
-        .flatMap { [$0, "EXECABORT Transaction discarded because of: " + $0] }
+    static let discardedTransaction: String = "EXECABORT Transaction discarded because of previous errors"
+    static let justSharded: String = "TRYAGAIN the cluster has just"
+    static let upgradeError: String = "ERR this command can be used when all nodes run"
+    private static let refusals: [String] =
+        [discardedTransaction]
+        + ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY ", "OOM ", "CROSSSLOT the ", justSharded, upgradeError]
+        .flatMap { [$0, Conversation.abortPrefix + $0] }
 
     /// Whether a bug planted in the simulated world triggers here: at every seventh opportunity after the first ten.
     func triggersPlantedBug() -> Bool {

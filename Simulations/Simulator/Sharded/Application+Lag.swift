@@ -11,6 +11,12 @@ extension Application {
         func mayLoseMessages(since earlier: Lag) -> Bool { installs > earlier.installs && jumps > earlier.jumps }
     }
 
+    /// Whether the slot of a key or shard channel has been in a move.
+    final func hasMoved(_ name: String) -> Bool {
+        // The drawn rules may not be in force yet.
+        [[], world.rules].contains { world.movedSlots.contains(World.slot(of: Array(name.utf8), $0)) }
+    }
+
     /// That of the node at the other end.
     final func lag(of link: Link) -> Lag {
         let installs: Int = link.machines[1].flatMap { machines[$0].node }.map { Int($0.stateFilesInstalled) } ?? 0

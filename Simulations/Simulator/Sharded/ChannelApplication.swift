@@ -17,7 +17,7 @@ final class ChannelApplication: Application {
         var received: [String] = []
         /// A gap has interrupted it, and another `Subscription` continues it.
         var isInterrupted: Bool = false
-        let client: Int
+        let predecessors: NamedSubscriptions.Predecessors
     }
 
     private static let plainChannel: String = "plain"
@@ -26,6 +26,7 @@ final class ChannelApplication: Application {
     private var subscribers: [Client] = []
     private var plainPublisher: Client?
     private var subscriptions: [Subscription] = []
+    private lazy var names: NamedSubscriptions = NamedSubscriptions(world)
     /// The number of each message, in the order of sending.
     private var numbers: [String: Int] = [:]
     private var refused: Set<String> = []
@@ -55,12 +56,15 @@ final class ChannelApplication: Application {
         commands += tags.map { ["SSUBSCRIBE", "local" + $0] }
         client.random.permute(&commands)
         for words in commands.prefix(1 + client.random.index(below: commands.count)) {
+            let predecessors: NamedSubscriptions.Predecessors = names.noteSent(
+                words[1], by: client, on: link, mayMove: words[0] == "SSUBSCRIBE" && hasMoved(words[1]))
             send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
                 guard let reply else { return }
+                names.noteConfirmed(words[1], on: link)
                 if reply.texts != [words[0].lowercased(), words[1]] { throw unexpected(reply, to: words[0]) }
                 subscriptions.append(
                     Subscription(
-                        channel: words[1], link: link, since: numbers.count, lag: lag(of: link), client: client.index))
+                        channel: words[1], link: link, since: numbers.count, lag: lag(of: link), predecessors: predecessors))
             }
         }
     }
@@ -90,8 +94,7 @@ final class ChannelApplication: Application {
     override func takePush(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
         guard let words = reply.texts, words.count == 3, words[0] == "message" || words[0] == "smessage" else { return false }
         note("client \(client.index) gets \(reply)")
-        // A lag can also precede the first message. Unlike a resumption, it loses messages from after the subscription.
-        if words[1] == "__kv__:gap", mayHaveLagged(client, words[2]) || mayResumeAfterGap(client, words[2]) { return true }
+        if words[1] == "__kv__:gap", takeGap(words[2], client) { return true }
         guard let place = subscriptions.lastIndex(where: { $0.link === client.link && $0.channel == words[1] }) else {
             throw Violation(.channel, "client \(client.index) gets \(reply) without a subscription")
         }
@@ -100,45 +103,35 @@ final class ChannelApplication: Application {
         return true
     }
 
-    /// A client with a name resumes where its last connection ended. If time has jumped, that part of the history may have expired.
-    /// That gap must precede the subscription's first message (docs/internals/pubsub.md). The replay of a shard channel also has
-    /// a gap where its slot was in another shard.
-    private func mayResumeAfterGap(_ client: Client, _ gap: String) -> Bool {
+    /// Returns false if nothing explains the gap message (docs/internals/pubsub.md). Only a lag excuses messages from after the
+    /// subscription; the other gaps concern the replay.
+    private func takeGap(_ gap: String, _ client: Client) -> Bool {
         guard let place = subscriptions.lastIndex(where: { $0.link === client.link && gap.hasSuffix(" " + $0.channel) })
         else { return false }
         let last: Subscription = subscriptions[place]
-        if !options.movesSlots || !last.channel.hasPrefix("local") {
-            return last.received.isEmpty ? world.skippedTime.rawValue + world.jumpedMicroseconds > 0 : mayHaveDroppedReplay(place)
+        if world.tolerates(.gapAfterStateFile, if: lag(of: last.link).mayLoseMessages(since: last.lag)) {
+            interrupt(place, continuingFrom: numbers.count)
+            return true
         }
-        guard last.received.allSatisfy({ numbers[$0] ?? 0 < last.since }) else { return mayHaveDroppedReplay(place) }
-        subscriptions[place].isInterrupted = true
-        subscriptions.append(
-            Subscription(channel: last.channel, link: last.link, since: last.since, lag: last.lag, client: last.client))
-        return true
-    }
-
-    /// A replay that would follow newer messages becomes a gap message. That needs an earlier connection of the name, and it excuses
-    /// nothing: the subscription's own messages must still be complete and in order.
-    private func mayHaveDroppedReplay(_ place: Int) -> Bool {
-        let current: Subscription = subscriptions[place]
+        // The replay of a shard channel has a gap wherever its slot was in another shard.
+        let isInReplay: Bool = last.received.allSatisfy { numbers[$0] ?? 0 < last.since }
+        let isMoved: Bool = last.channel.hasPrefix("local") && hasMoved(last.channel)
+        if world.tolerates(.gapAfterMove, if: isMoved && isInReplay && (last.predecessors.exist || world.hasTimeJumped)) {
+            interrupt(place, continuingFrom: last.since)
+            return true
+        }
         let hasMessages: Bool = subscriptions.contains {
-            $0.link === current.link && $0.channel == current.channel && !$0.received.isEmpty
+            $0.link === last.link && $0.channel == last.channel && !$0.received.isEmpty
         }
-        return current.link.isNamed && hasMessages
-            && subscriptions.contains { earlier in
-                earlier.client == current.client && earlier.link.isNamed && earlier.link.number < current.link.number
-            }
+        return world.tolerates(.gapInReplay, if: last.received.isEmpty && last.predecessors.exist && world.hasTimeJumped)
+            || world.tolerates(.gapForLateReplay, if: hasMessages && last.predecessors.mayEndLate)
     }
 
-    private func mayHaveLagged(_ client: Client, _ gap: String) -> Bool {
-        guard let place = subscriptions.lastIndex(where: { $0.link === client.link && gap.hasSuffix(" " + $0.channel) })
-        else { return false }
+    private func interrupt(_ place: Int, continuingFrom since: Int) {
         let last: Subscription = subscriptions[place]
-        guard lag(of: last.link).mayLoseMessages(since: last.lag) else { return false }
         subscriptions[place].isInterrupted = true
         subscriptions.append(
-            Subscription(channel: last.channel, link: last.link, since: numbers.count, lag: last.lag, client: last.client))
-        return true
+            Subscription(channel: last.channel, link: last.link, since: since, lag: last.lag, predecessors: last.predecessors))
     }
 
     /// What a subscriber has received, and the channel's messages from its first required one on.

@@ -11,9 +11,14 @@ final class EventApplication: Application {
         var since: Int
         let lag: Lag
         var events: [String: [String]] = [:]
-        var hasGap: Bool = false
+        let predecessors: NamedSubscriptions.Predecessors
 
-        init(_ link: Link, since: Int, lag: Lag) { (self.link, self.since, self.lag) = (link, since, lag) }
+        init(_ link: Link, since: Int, lag: Lag, predecessors: NamedSubscriptions.Predecessors) {
+            self.link = link
+            self.since = since
+            self.lag = lag
+            self.predecessors = predecessors
+        }
     }
 
     private struct Key {
@@ -26,8 +31,10 @@ final class EventApplication: Application {
 
     private var subscribers: [Client] = []
     private var subscriptions: [Subscription] = []
+    private lazy var names: NamedSubscriptions = NamedSubscriptions(world)
     private var isEnabled: Bool = false
     private var keys: [Key] = []
+    private var mayLackEvents: Bool = false
 
     override func addClients() {
         subscribers = addClients(2)
@@ -71,10 +78,13 @@ final class EventApplication: Application {
             return client.send("PING", .any, to: buffer)
         }
         link.awaitsPushes = true
-        send(["PSUBSCRIBE", Self.prefix + "event:*"], from: client, to: buffer) { [unowned self] reply throws(Violation) in
+        let pattern: String = Self.prefix + "event:*"
+        let predecessors: NamedSubscriptions.Predecessors = names.noteSent(pattern, by: client, on: link, mayMove: false)
+        send(["PSUBSCRIBE", pattern], from: client, to: buffer) { [unowned self] reply throws(Violation) in
             guard let reply else { return }
             if reply.texts?.first != "psubscribe" { throw unexpected(reply, to: "PSUBSCRIBE") }
-            subscriptions.append(Subscription(link, since: keys.count, lag: lag(of: link)))
+            names.noteConfirmed(pattern, on: link)
+            subscriptions.append(Subscription(link, since: keys.count, lag: lag(of: link), predecessors: predecessors))
         }
     }
 
@@ -86,16 +96,15 @@ final class EventApplication: Application {
         }
         let (channel, event): (String, String) = (words[words.count - 2], words[words.count - 1])
         world.statistics.messages += 1
-        // A named client resumes where its last connection ended, and that part of the history may be gone.
-        if channel == "__kv__:gap" && subscription.link.isNamed {
-            subscription.hasGap = true
-        } else if channel == "__kv__:gap" && lag(of: subscription.link).mayLoseMessages(since: subscription.lag) {
-            subscription.since = keys.count
+        if channel == "__kv__:gap" {
+            if !takeGap(in: subscription) { throw Violation(.channel, "client \(client.index) gets \(reply) without a cause") }
         } else if event != "expire" {
             let name: String = String(channel.dropFirst(Self.prefix.count))
             let earlier: [String] = subscription.events[name, default: []]
             // Both sides of a move report an expiry during the switch (docs/internals/resharding.md).
-            if options.movesSlots && event == "expired" && earlier.contains(event) { return true }
+            if world.tolerates(.repeatedExpiryEvent, if: event == "expired" && earlier.contains(event) && hasMoved(name)) {
+                return true
+            }
             if earlier.contains(where: { ($0 == "set") == (event == "set") }) || !mayHappen(event) {
                 throw Violation(.channel, "client \(client.index) gets the event \(event) for \(name), after \(earlier)")
             }
@@ -104,14 +113,31 @@ final class EventApplication: Application {
         return true
     }
 
+    /// Only a lag excuses events from after the subscription; the other gaps concern the replay.
+    private func takeGap(in subscription: Subscription) -> Bool {
+        if world.tolerates(.gapAfterStateFile, if: lag(of: subscription.link).mayLoseMessages(since: subscription.lag)) {
+            subscription.since = keys.count
+            return true
+        }
+        let mayBeTrimmed: Bool = world.hasTimeJumped || !options.evictionPolicies.isEmpty
+        return world.tolerates(.gapInReplay, if: subscription.predecessors.exist && mayBeTrimmed)
+            || world.tolerates(.gapForLateReplay, if: subscription.predecessors.mayEndLate)
+    }
+
     private func mayHappen(_ event: String) -> Bool {
         ["set", "del", "expired"].contains(event) || event == "evicted" && !options.evictionPolicies.isEmpty
     }
 
     /// A node that is short of memory drops events before data.
     override var missing: String? {
-        for subscription in subscriptions where !subscription.link.ends[0].isGone && options.memoryLimit == nil {
-            for key in keys[subscription.since...] where key.isAcknowledged && !subscription.hasGap {
+        guard let event = missingEvent else { return nil }
+        mayLackEvents = options.memoryLimit != nil
+        return mayLackEvents ? nil : event
+    }
+
+    private var missingEvent: String? {
+        for subscription in subscriptions where !subscription.link.ends[0].isGone {
+            for key in keys[subscription.since...] where key.isAcknowledged {
                 let exists: Bool =
                     world.reader(of: key.name, in: world.finalStates).ask("EXISTS \(key.name)", in: 0) == .integer(1)
                 let events: [String] = subscription.events[key.name] ?? []
@@ -124,6 +150,7 @@ final class EventApplication: Application {
     }
 
     override func checkFinalState() throws(Violation) {
+        world.tolerates(.droppedEvent, if: mayLackEvents)
         for key in keys where key.isRefused && subscriptions.contains(where: { $0.events[key.name] != nil }) {
             throw Violation(.channel, "the command that sets \(key.name) was refused, but has caused an event")
         }

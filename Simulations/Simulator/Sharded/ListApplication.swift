@@ -217,7 +217,9 @@ final class ListApplication: Application {
             let mayForget: Bool =
                 source.utf8.count > options.limits.unfragmentedBytesMax || origin.generation != generation
                 || origin.node?.stateReplacements != 0
-            guard reply.isError("NOSCRIPT") && mayForget else { throw unexpected(reply, to: "EVALSHA after EVAL") }
+            guard world.tolerates(.forgottenScript, if: reply.isError("NOSCRIPT") && mayForget) else {
+                throw unexpected(reply, to: "EVALSHA after EVAL")
+            }
             evaluated.remove(connection)
         }
         append(to: list, from: client, to: buffer, onError: onError) { ["EVALSHA", scriptHash(source), "1", $0, $1] }
@@ -229,7 +231,9 @@ final class ListApplication: Application {
         let check: (Reply?) throws(Violation) -> Void = { [unowned self, unowned client] reply throws(Violation) in
             guard let reply else { return history.refuseAttempt(number) }
             retries[client.index] = nil
-            if options.isDroppedOnceReply(reply) { return history.complete(number, [.append(list: list, token: token)]) }
+            if world.tolerates(.droppedOnceReply, if: options.isDroppedOnceReply(reply)) {
+                return history.complete(number, [.append(list: list, token: token)])
+            }
             let lengths: [Reply] = reply.elements ?? [reply]
             var steps: [ListHistory.Step] = [.append(list: list, token: token, length: try length(lengths[0]))]
             if let other { steps.append(.length(list: other, try length(lengths[lengths.count - 1]))) }
@@ -270,7 +274,9 @@ final class ListApplication: Application {
         // Each clock drifts by up to 5%.
         let slack: Nanoseconds = .microseconds(options.wallOffsetMax + world.jumpedMicroseconds + time.nanoseconds / 10_000)
         let states: [StateMachine] = world.finalStates
-        try history.check(final: keys.map(world.finalList) + strings.map { tokens(ofString: $0, in: states) }, slack: slack)
+        let lists: [[String]] = keys.map(world.finalList) + strings.map { tokens(ofString: $0, in: states) }
+        try history.check(final: lists, slack: slack)
+        world.tolerates(.forgottenOnceID, if: lists.contains { Set($0).count < $0.count })
     }
 
     func checkConnectionOrder(in states: [StateMachine]) throws(Violation) {

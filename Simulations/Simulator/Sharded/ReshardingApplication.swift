@@ -122,8 +122,7 @@ final class ReshardingApplication: Application {
             guard move.slots.contains(World.slot(of: entry.key.array, rules)) else { return }
             let copy: StoredKey? = other.entry(of: entry.key, database)
             // Each shard expires keys and fields by its own time.
-            if entry.hasFieldExpiries || copy?.hasFieldExpiries == true || copy == nil && entry.expiryTime != nil { return }
-            if copy.map({ other.digest(of: $0, seed: 1) }) != one.digest(of: entry, seed: 1) { different = entry.key.array }
+            if !one.hasSame(entry, as: copy, in: other, at: max(one.time, other.time), world) { different = entry.key.array }
         }
         guard let different else { return }
         throw Violation(

@@ -53,7 +53,7 @@ class Application: Component {
         let expectation: Client.Expectation = .checked { [unowned self, unowned client] reply throws(Violation) in
             note("client \(client.index): \(words.map { abbreviated(Array($0.utf8)) }.joined(separator: " ")) → \(reply)")
             world.statistics.applicationReplies += 1
-            if reply.isError("OOM the replies of a command across shards") { return }
+            if World.hasLostReplies(reply) { return }
             try check(world.isRefusal(reply) ? nil : reply)
         }
         client.send(words, expectation, to: buffer)
@@ -92,6 +92,8 @@ final class ShardedWorkload: Component {
     private var isChecked: Bool = false
     /// For each remaining shard, the last entry before those checks.
     private(set) var checkedThrough: [LogIndex] = []
+    /// By shard: the slots of the last move that one of its nodes had.
+    private lazy var lastMoved: [SlotSet] = options.shards.map { _ in SlotSet() }
     private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
     private lazy var ruleChanges: RuleChangeApplication? = applications.lazy.compactMap { $0 as? RuleChangeApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
@@ -113,8 +115,8 @@ final class ShardedWorkload: Component {
     /// Sees everything that any client receives. Returns true if it is a message, which answers no command.
     func take(_ reply: Reply, _ client: Client) throws(Violation) -> Bool {
         if options.availabilityCheck == .failovers, world.isRefusal(reply),
-            !reply.isError("EXECABORT Transaction discarded because of previous"),
-            !reply.description.contains("this command can be used when all nodes run"),
+            !reply.isError(World.discardedTransaction), !reply.description.contains(World.upgradeError),
+            !reply.description.contains("CROSSSLOT the "),
             case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
             !machines[index].isStopping
         {
@@ -127,10 +129,17 @@ final class ShardedWorkload: Component {
 
     /// Call when a node closes a client's connection.
     func checkClose(of link: Link, by machine: Machine) throws(Violation) {
-        guard options.availabilityCheck == .failovers, !machine.isStopping, !link.hasQuit else { return }
-        if options.movesSlots && machine.laggingSubscribers.contains("client:\(link.number):") { return }
+        if machine.isStopping || link.hasQuit { return }
+        guard options.availabilityCheck == .failovers else {
+            world.tolerates(.closeOfWaiter, if: link.awaitsPushes)
+            return
+        }
+        let isOvertaken: Bool = options.movesSlots && machine.laggingSubscribers.contains("client:\(link.number):")
         // A restarted leader has declared this node absent, and has put back the elements of its blocked clients.
-        if machine.longHalfOpenLinkEnds.contains(where: { $0 <= time && time < $0 + .milliseconds(20) }) { return }
+        let wasAbsent: Bool = machine.longHalfOpenLinkEnds.contains { $0 <= time && time < $0 + .milliseconds(20) }
+        if world.tolerates(.closeOfLaggingSubscriber, if: isOvertaken) || world.tolerates(.closeAfterAbsence, if: wasAbsent) {
+            return
+        }
         throw Violation(.availability, "only leaders fail, but node \(machine.id) closes connection \(link.number)")
     }
 
@@ -144,6 +153,10 @@ final class ShardedWorkload: Component {
     func observe(_ machine: Machine) throws(Violation) {
         world.layouts.observe(machine)
         try readMarks.observe(machine)
+        if let move = machine.node?.machine.shard?.moves.move, move.slots != lastMoved[machine.shard.rawValue] {
+            lastMoved[machine.shard.rawValue] = move.slots
+            world.movedSlots = SlotSet(world.movedSlots.ranges + move.slots.ranges)
+        }
         try resharding?.observe(machine)
         ruleChanges?.observe(machine)
     }

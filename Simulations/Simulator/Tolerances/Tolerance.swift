@@ -16,7 +16,7 @@ package struct Tolerance: Sendable {
     }
 
     package static let all: [Tolerance] = Array(
-        [refusals, connections, messages, nodes, data, memory, blocking, transactions, moves].joined())
+        [refusals, connections, messages, nodes, reads, data, memory, blocking, transactions, moves].joined())
 }
 
 extension World {

@@ -56,28 +56,36 @@ final class ArchiveWorkload: Component {
         if phase == .settling { finalRequests += 1 }
         copyPart(of: machine, &client.random)
         let check: Client.Expectation = .checked { [unowned self, unowned client] reply throws(Violation) in
-            let hasProgressed: Bool = try take(reply, from: machine.id, &client.random)
+            let hasProgressed: Bool = try take(reply, from: machine, to: client)
             client.changesNode = client.random.chance(1, in: hasProgressed ? 16 : 2)
         }
         client.send("KV.SNAPSHOT LOG \(next)", check, to: buffer)
     }
 
     /// Returns whether the archive has advanced.
-    private func take(_ reply: Reply, from node: NodeID, _ random: inout RandomGenerator) throws(Violation) -> Bool {
-        // The command is unknown before cluster version 5.
-        let excuses: [String] = ["ERR this node's log can't be read", "ERR 8 reads of the log", "ERR unknown subcommand"]
-        if world.isRefusal(reply) || excuses.contains(where: reply.isError) { return false }
+    private func take(_ reply: Reply, from machine: Machine, to client: Client) throws(Violation) -> Bool {
+        if world.isRefusal(reply) { return false }
+        let isUnknown: Bool =
+            reply.isError("ERR unknown subcommand")
+            && client.openRequests.map { $0.node.contacts.hadOwnVersion(below: .fifth, since: $0.sentAt) } == true
+        let isUnreadable: Bool =
+            reply.isError("ERR this node's log can't be read") && (options.disk.failedReadsOneIn > 0 || machine.isDiskDamaged)
+        if world.tolerates(.earlierVersionAtStart, if: isUnknown)
+            || world.tolerates(.failedLogRead, if: isUnreadable || reply.isError("ERR 8 reads of the log"))
+        {
+            return false
+        }
         guard let fields = reply.elements, fields.count == 5, let first = fields[0].wholeNumber,
             let applied = fields[2].wholeNumber, case .bulk(let records) = fields[4],
             let entries = records.withView({ EntryRecords.decode($0, first: next) })
         else { throw Violation(.reply, "KV.SNAPSHOT LOG is answered with \(reply)") }
-        for entry in entries { try checkEntry(node, entry) }
+        for entry in entries { try checkEntry(machine.id, entry) }
         if !entries.isEmpty {
-            append(entries, &random)
+            append(entries, &client.random)
             return true
         }
         // The entry is compacted. Another node may still have it.
-        guard next.rawValue < first, random.chance(1, in: 4) else { return false }
+        guard next.rawValue < first, client.random.chance(1, in: 4) else { return false }
         note("the archive lacks the entries from \(next) through \(applied)")
         (next, current) = (max(next, LogIndex(UInt64(applied) + 1)), nil)
         return true
@@ -170,11 +178,11 @@ final class ArchiveWorkload: Component {
         }
         if let missing { throw Violation(.restoration, "\(what) succeeds, although the archive lacks entry \(missing)") }
         // The entry that stops a script comes later, and may be missing.
-        if options.killsScripts && (last.rawValue..<max(next, last).rawValue).contains(where: { !intact.contains(LogIndex($0)) })
-        {
-            return
+        if state.digest() != digest {
+            let hasHole: Bool = (last.rawValue..<max(next, last).rawValue).contains { !intact.contains(LogIndex($0)) }
+            if world.tolerates(.killOutsideArchive, if: options.killsScripts && hasHole) { return }
+            throw Violation(.restoration, "\(what) gives another state than the nodes had")
         }
-        if state.digest() != digest { throw Violation(.restoration, "\(what) gives another state than the nodes had") }
         note("\(what) gives the nodes' state")
         world.statistics.recoveries += 1
     }

@@ -18,10 +18,9 @@ final class ExpiryWorkload: Component {
     /// The real time, which includes the time for which the world was suspended. All times of `expiries` are of this kind.
     private var realTime: Instant { time + world.skippedTime }
 
-    /// How much the log's time may differ from the real time; nil if wall clocks jump in this run.
+    /// How much the log's time may differ from the real time; nil once a wall clock has jumped.
     private var slack: Nanoseconds? {
-        options.faultWeights.contains { $0.kind == .wallJump || $0.kind == .wallJumpAll }
-            ? nil : .microseconds(options.wallOffsetMax)
+        world.jumpedMicroseconds > 0 || world.skippedTime != world.suspendedTime ? nil : .microseconds(options.wallOffsetMax)
     }
 
     /// Whether the TTL of every key has ended, with a margin for the differences between wall clocks.
@@ -70,7 +69,8 @@ final class ExpiryWorkload: Component {
         else { return }
         // A node that has not applied a move yet may know the new owner already, and forward the read there.
         let epoch: UInt64 = state.shard?.record.slots.epoch ?? .max
-        if machines.contains(where: { $0.node?.machine.shard?.record.slots.epoch ?? 0 > epoch }) { return }
+        let lacksMove: Bool = machines.contains { $0.node?.machine.shard?.record.slots.epoch ?? 0 > epoch }
+        if world.tolerates(.expiredInNewOwner, if: lacksMove) { return }
         throw Violation(
             .expiry,
             "node \(machines[index].id) reported \(abbreviated(expiries.name(number))) as expired, but its state still has the key"
@@ -111,6 +111,8 @@ final class ExpiryWorkload: Component {
         // docs/internals/read-path.md allows 100 ms, from cluster version 4 on.
         let lateness: Nanoseconds? = sentAt > upgradedAt ? .milliseconds(102) : nil
         try expiries.read(number, seen, sentAt: sentAt, at: realTime, slack: slack, lateness: lateness)
+        world.tolerates(
+            slack == nil ? .jumpedClock : .overdueKey, if: slack == nil || reply != .null && expiries.isDue(number, at: sentAt))
         if reply == .null { try checkExpired(number, sentAt: sentAt, client) }
     }
 

@@ -123,7 +123,10 @@ final class KeyWorkload: Component {
     }
 
     /// Call if a node is refusing commands when it learns that their client is gone.
-    func noteUnseenRefusals(on link: Link) { history.noteUnseenRefusals(of: link.unansweredOperations) }
+    func noteUnseenRefusals(on link: Link) {
+        world.tolerates(.unseenRefusal, if: link.unansweredOperations.count > 1)
+        history.noteUnseenRefusals(of: link.unansweredOperations)
+    }
 
     /// Ends operations that were refused or whose outcome is unknown.
     func end(_ numbers: [Int], as outcome: Operation.Outcome) { for number in numbers { history.end(number, outcome, at: time) } }

@@ -163,8 +163,8 @@ final class ParameterWorkload: Component {
                 return
             }
             // A parameter may need a cluster version that the cluster had not reached when the command was sent.
-            if reply.description.hasSuffix("is not a parameter of the cluster"), isUpgrading { return }
-            if reply.isError("ERR this command can be used when all nodes run a release"), isUpgrading { return }
+            let isUnknown: Bool = reply.description.hasSuffix("is not a parameter of the cluster")
+            if world.tolerates(.earlierVersionAtStart, if: isUnknown && isUpgrading) { return }
             let culprit: Int? = places.firstIndex {
                 reply.isError("ERR CONFIG SET failed (possibly related to argument '\($0.name)')")
             }

@@ -103,6 +103,7 @@ final class ReadModeWorkload: Component {
                     stalenessMax == nil ? .linearizability : .staleness,
                     "\(what), but \(known.value) was seen \((sentAt - known.at).rawValue / 1000) µs before it was sent")
             }
+            world.tolerates(.staleLocalRead, if: value < counter.seen.last { $0.at < sentAt }?.value ?? 0)
             session.floors[counter.name] = value
             if value > counter.seen.last?.value ?? 0 { counter.seen.append((world.monotonicTime, value)) }
         }

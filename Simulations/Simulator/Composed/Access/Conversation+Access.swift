@@ -46,9 +46,13 @@ extension Conversation {
             try takeDenial(reply, prefix: prefix, request)
             return true
         }
-        let states: [Users] = timeline.users.states(
-            from: conditions.wasIsolated(since: request.sentAt) ? 0 : request.applied.rawValue)
-        if isLocal, states.allSatisfy({ $0[id: session.userID]?.denial(of: request.words) != nil }) {
+        func isDenied(from index: UInt64) -> Bool {
+            timeline.users.states(from: index).allSatisfy { $0[id: session.userID]?.denial(of: request.words) != nil }
+        }
+        if isLocal, isDenied(from: request.applied.rawValue),
+            !conditions.world.tolerates(
+                .stalePermissions, if: conditions.wasIsolated(since: request.sentAt) && !isDenied(from: 0))
+        {
             throw mismatch(request, "gets \(reply), but \(session.userName) has no permission for it", .access)
         }
         return false
@@ -73,6 +77,8 @@ extension Conversation {
             throw mismatch(
                 request, "gets \(reply), but while it was in flight the model gave only \(denials.map(\.message))", .access)
         }
+        let fresh: [User.Denial] = freshUsers(for: request).compactMap { $0.denial(of: request.words, by: session.userID) }
+        conditions.world.tolerates(.stalePermissions, if: !fresh.contains { $0.message == denial.message })
         login.denial = [("reason", denial.reason), ("context", session.queued == nil ? "toplevel" : "multi")]
         if denials.allSatisfy({ $0.object == denial.object }) { login.denial.append(("object", denial.object)) }
         session.refuse(request.words)
@@ -88,7 +94,7 @@ extension Conversation {
         let mayBeStale: Bool = !login.isConfirmed && (hasWaited || conditions.wasIsolated(since: request.sentAt))
         let outcomes: [UInt64?] = logins(name, password, in: freshUsers(for: request))
         if reply.isError {
-            if isUnconfirmed && !mayBeStale {
+            if isUnconfirmed && !conditions.world.tolerates(.staleLogin, if: mayBeStale) {
                 throw mismatch(request, "gets \(reply), but its node could confirm the users", .access)
             }
             if !isUnconfirmed && !outcomes.contains(nil) {
@@ -100,7 +106,9 @@ extension Conversation {
         }
         let ids: [UInt64] = outcomes.compactMap { $0 }
         guard let id = ids.first else {
-            if !mayBeStale { throw mismatch(request, "succeeds, but the model refuses that login", .access) }
+            if !conditions.world.tolerates(.staleLogin, if: mayBeStale) {
+                throw mismatch(request, "succeeds, but the model refuses that login", .access)
+            }
             // The node checks it again once it has a read index, which may be older than this connection's last reply.
             login.stale = (name, password, timeline[request.version].index)
             return false

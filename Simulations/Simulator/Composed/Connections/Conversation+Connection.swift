@@ -29,11 +29,8 @@ extension Conversation {
         return ["CLUSTERDOWN ", "LOADING ", "DISKFULL ", "BUSY ", "OOM "].contains(where: text.hasPrefix) ? text : nil
     }
 
-    /// A command may be refused only while the cause holds, and only if it needs what is missing.
+    /// A command may be refused only if it needs what is missing. `RefusalCauses` has checked that it was missing.
     func checkRefusal(_ error: String, of request: Request) throws(Violation) {
-        if !conditions.explains(error, since: request.sentAt) {
-            throw mismatch(request, "gets \(error), but the cause of that error did not hold on its node")
-        }
         let name: String = request.words[0]
         let isServed: Bool =
             if ["QUIT", "RESET"].contains(name) || Session.syntaxError(request.words) != nil {
@@ -55,7 +52,9 @@ extension Conversation {
 
     /// Checks an operation whose reply is suppressed and that is not in the log.
     func checkUnlogged(_ request: Request) throws(Violation) {
-        if DataCommand.named(request.words[0])?.isWrite == true, !conditions.mayHaveRefused(since: request.sentAt) {
+        guard DataCommand.named(request.words[0])?.isWrite == true else { return }
+        let mayBeRefused: Bool = conditions.mayHaveRefused(since: request.sentAt) || refusals.hasRecentFullDisk
+        if !conditions.world.tolerates(.unseenRefusal, if: mayBeRefused) {
             throw mismatch(request, "was sent without a reply, and is missing in the log")
         }
     }
@@ -75,8 +74,8 @@ extension Conversation {
         else { return }
         // A node answers at once if it stops, if the client has half-closed, or if the cluster version has no probes.
         let isCutShort: Bool = conditions.machine.isStopping || conditions.machine.generation != conditions.generation
-        if count < wanted, !isCutShort, !link.hasQuit, request.knowsProbes,
-            timeout == 0 || conditions.lastTurn < request.sentAt + .milliseconds(timeout)
+        if count < wanted, timeout == 0 || conditions.lastTurn < request.sentAt + .milliseconds(timeout),
+            !conditions.world.tolerates(.earlyWait, if: isCutShort || link.hasQuit || !request.knowsProbes)
         {
             throw mismatch(request, "gets \(count) before its timeout")
         }

@@ -7,8 +7,8 @@ import ReferenceModel
 /// What one incarnation of a node has been through, as far as it explains its refusals (docs/reference/errors.md) and delays.
 /// All times are on the node's monotonic clock.
 final class NodeConditions: Component {
-    private enum Condition: Int, CaseIterable {
-        case leaderless, longLeaderless, isolated, loading, busy
+    enum Condition: Int, CaseIterable {
+        case leaderless, longLeaderless, isolated, loading, busy, lowDisk, stopping, unsharded, replacedState
     }
 
     /// A CLIENT PAUSE that was acknowledged at `from`, and lasts at least until `until`.
@@ -20,6 +20,10 @@ final class NodeConditions: Component {
 
     let machine: Machine
     let generation: UInt64
+    /// In simulated time: its start, and its last turn that followed a long pause.
+    let startedAt: Instant
+    private(set) var resumedAt: Instant = Instant(nanoseconds: 0)
+    private(set) var contacts: ContactRecord
     /// The time of the node's last turn. Every reply so far was written by then.
     private(set) var lastTurn: Instant = Instant(nanoseconds: 0)
     private(set) var applied: LogIndex = .zero
@@ -34,6 +38,9 @@ final class NodeConditions: Component {
     private var wasInactive: Bool = true
     private var isLoading: Bool = true
     private var wasDiskFull: Bool = false
+    /// Its disk is full, or it has not recovered from that yet.
+    private var isLowOnDisk: Bool = false
+    private var isUnsharded: Bool = false
     private(set) var grace: Nanoseconds = Nanoseconds(0)
     private var busyThreshold: Nanoseconds = .milliseconds(5_000)
     private var pause: Pause?
@@ -56,6 +63,8 @@ final class NodeConditions: Component {
 
     init(_ world: World, of machine: Machine) {
         (self.machine, generation) = (machine, machine.generation)
+        startedAt = world.time
+        contacts = ContactRecord(shardCount: world.options.shardCount)
         super.init(world)
         guard let nodeOptions = machine.node?.options else { return }
         grace = nodeOptions.noLeaderGrace
@@ -70,19 +79,25 @@ final class NodeConditions: Component {
     /// Call at the node's start and at the end of each turn. A condition counts for a turn if it held before or after it.
     func observe(_ node: Node, at now: Instant, hasHistory: Bool) {
         // After a long gap between turns, a full disk can begin and end an outage within one turn.
-        let wasStuck: Bool = hasFullDisk && now - lastTurn >= min(grace, .milliseconds(1_000))
+        let wasStuck: Bool = hasHadFullDisk && now - lastTurn >= min(grace, .milliseconds(1_000))
         let isRefusing: Bool = node.isRefusingCommands
         mayCloseSubscribers =
             mayCloseSubscribersNext || isRefusing || wasStuck || node.stateReplacements != installCount && !hasHistory
         mayCloseSubscribersNext = isRefusing || mayCloseSubscribers && !node.openSnapshots.isEmpty
         if node.stateReplacements != installCount {
             installCount = node.stateReplacements
+            heldAt[Condition.replacedState.rawValue] = now
             skipped.append(min(applied.next, node.machine.appliedIndex).rawValue...node.machine.appliedIndex.rawValue)
         }
+        if time > startedAt && now - lastTurn >= .milliseconds(1_000) { resumedAt = time }
+        contacts.observe(node, at: now, grace: grace)
+        if node.isStopping { heldAt[Condition.stopping.rawValue] = now }
         (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)
         if !isHealthy { noteConditions() }
         isLoading =
             node.isRaftResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
+            || node.machine.shard?.knowsAllShards == false
+        isUnsharded = options.startsUnsharded && node.machine.shard == nil
         if node.isDiverged { distrustedAt = applied }
         let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
         // A leader that comes and goes while the node waits for its disk has served nobody, so the outage continues.
@@ -90,15 +105,18 @@ final class NodeConditions: Component {
         if !node.isActive || wasInactive { inactiveAt = now }
         wasInactive = !node.isActive
         suspendedSince = node.machine.isSuspended ? suspendedSince ?? now : nil
-        if machine.disk.capacity != .max { (wasDiskFull, world.hasHadFullDisk) = (true, true) }
+        if machine.disk.capacity != .max { wasDiskFull = true }
+        isLowOnDisk = machine.disk.capacity != .max || hasHadFullDisk && node.isLowOnDisk
         if !isHealthy { noteConditions() }
     }
 
-    private var isHealthy: Bool { leaderlessSince == nil && suspendedSince == nil && !isLoading }
+    private var isHealthy: Bool { leaderlessSince == nil && suspendedSince == nil && !isLoading && !isLowOnDisk && !isUnsharded }
 
     private func noteConditions() {
         func note(_ condition: Condition, if holds: Bool) { if holds { heldAt[condition.rawValue] = lastTurn } }
         note(.loading, if: isLoading)
+        note(.lowDisk, if: isLowOnDisk)
+        note(.unsharded, if: isUnsharded)
         if let leaderlessSince {
             note(.leaderless, if: true)
             if lastTurn - leaderlessSince >= options.cachesWithoutLeader { wasLeaderlessForCaches = true }
@@ -108,7 +126,7 @@ final class NodeConditions: Component {
         if let suspendedSince { note(.busy, if: lastTurn - suspendedSince >= busyThreshold) }
     }
 
-    private func held(_ condition: Condition, since: Instant) -> Bool { heldAt[condition.rawValue].map { $0 >= since } ?? false }
+    func held(_ condition: Condition, since: Instant) -> Bool { heldAt[condition.rawValue].map { $0 >= since } ?? false }
 
     /// The last entry that the node may have begun to apply. A suspended script interrupts an entry after its earlier commands.
     var lastStarted: UInt64 { applied.rawValue + (suspendedSince == nil ? 0 : 1) }
@@ -150,24 +168,20 @@ final class NodeConditions: Component {
 
     /// Whether the node may have checked permissions against its own copy of the users (docs/internals/access.md).
     func wasIsolated(since: Instant) -> Bool {
-        held(.isolated, since: since) || held(.longLeaderless, since: since) || held(.loading, since: since) || hasFullDisk
+        held(.isolated, since: since) || held(.longLeaderless, since: since) || held(.loading, since: since)
+            || held(.lowDisk, since: since)
     }
 
-    private var hasFullDisk: Bool { wasDiskFull || machine.diskWasFullIn == generation }
+    var hasHadFullDisk: Bool { wasDiskFull || machine.diskWasFullIn == generation }
 
-    /// Whether the documented cause of a temporary error has held since a command was sent.
-    func explains(_ error: String, since sentAt: Instant) -> Bool {
-        if error.hasPrefix("BUSY") { return wasBusy(since: sentAt) }
-        if error.hasPrefix("LOADING") { return held(.loading, since: sentAt) }
-        if error.hasPrefix("DISKFULL this node") { return hasFullDisk }
-        if error.hasPrefix("DISKFULL") { return world.hasHadFullDisk }
-        if error.hasPrefix("OOM") { return !options.evictionPolicies.isEmpty }
-        // A read also gives up when it has itself waited that long, or waits for an overdue script, and finds no leader.
-        return held(.longLeaderless, since: sentAt) || held(.leaderless, since: wasBusy(since: sentAt) ? sentAt : sentAt + grace)
+    /// A read also gives up when it has itself waited for the grace period, or waits for an overdue script, and finds no leader.
+    func wasWithoutLeader(since sentAt: Instant) -> Bool {
+        held(.longLeaderless, since: sentAt) || held(.leaderless, since: wasBusy(since: sentAt) ? sentAt : sentAt + grace)
     }
 
+    /// Whether something on this node may have refused a command that was sent then.
     func mayHaveRefused(since sentAt: Instant) -> Bool {
-        ["BUSY", "LOADING", "DISKFULL", "OOM", "CLUSTERDOWN"].contains { explains($0, since: sentAt) }
+        wasWithoutLeader(since: sentAt) || [Condition.busy, .loading, .lowDisk].contains { held($0, since: sentAt) }
     }
 
     // MARK: CLIENT PAUSE

@@ -61,10 +61,12 @@ struct ClientCache {
             // Only a blocked or silent read tracks a key before its reply.
             return false
         }
-        if !broadcasts && conversation.conditions.mayEvictTrackedKeys { return true }
         let ignored: ClientID? = tracking.flags.contains("NOLOOP") ? conversation.link.clientID : nil
-        return conversation.timeline.pushLog.writes[key, default: []].reversed().lazy.prefix { $0.index >= since }.contains {
-            ignored == nil || $0.writer != ignored
-        }
+        let hasChanged: Bool = conversation.timeline.pushLog.writes[key, default: []].reversed().lazy.prefix { $0.index >= since }
+            .contains {
+                ignored == nil || $0.writer != ignored
+            }
+        let conditions: NodeConditions = conversation.conditions
+        return hasChanged || conditions.world.tolerates(.evictedTrackedKey, if: !broadcasts && conditions.mayEvictTrackedKeys)
     }
 }

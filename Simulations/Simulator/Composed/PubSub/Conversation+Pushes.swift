@@ -69,7 +69,8 @@ extension Conversation {
         }
         // Generated commands flush databases outside the model.
         let wasFlushed: Bool = timeline.pushLog.lastFlush > cache.firstIndex ?? 0 || conditions.options.generatorCount > 0
-        guard parts.last == .null, wasFlushed || conditions.hasInstalled || conditions.wasLeaderlessForCaches else {
+        let mayHaveMissed: Bool = conditions.hasInstalled || conditions.wasLeaderlessForCaches
+        guard parts.last == .null, wasFlushed || conditions.world.tolerates(.cacheFlush, if: mayHaveMissed) else {
             throw unjustified
         }
         cache.takeFlush(applied: conditions.lastStarted)

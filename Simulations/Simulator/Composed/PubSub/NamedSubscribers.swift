@@ -31,6 +31,7 @@ final class NamedSubscribers: Component {
 
     private let timeline: ModelTimeline
     private var states: [Int: State] = [:]
+    private var isSettled: Bool = false
 
     init(_ world: World, timeline: ModelTimeline) {
         self.timeline = timeline
@@ -104,17 +105,20 @@ final class NamedSubscribers: Component {
             let first: Int = state.order.flatMap { $0.link === client.link && state.links.count > 1 ? $0.first : nil } ?? .min
             let lost: [Int] = published.filter { !model.pubSub.history.holds($0) || $0.number < first }.map(\.number)
             state.lost.formUnion(lost)
-            if !lost.isEmpty || model.pubSub.history.wasOff { return true }
+            let isExpired: Bool = model.pubSub.history.wasOff || published.contains { !model.pubSub.history.holds($0) }
+            if world.tolerates(.gapInReplay, if: isExpired) || world.tolerates(.gapForLateReplay, if: !lost.isEmpty) {
+                return true
+            }
             throw Violation(.channel, "client \(client.index) gets \(received), but the history has all its messages")
         }
         state.received[text, default: 0] += 1
         let numbers: [Int] = published.filter { $0.text == text && $0.channel.name == texts[texts.count - 2] }.map(\.number)
         let count: Int = numbers.count
-        // Without faults a connection usually ends with QUIT, which causes no duplicates.
+        // Until a fault strikes, a connection usually ends with QUIT, which causes no duplicates.
         // A connection that subscribes while the history is off has no name, and leaves an older departure in place.
         let isExact: Bool =
-            options.faultWeights.isEmpty && !state.mayGetDuplicates && !timeline.hasLostContact && !model.pubSub.history.wasOff
-        if count == 0 || isExact && state.received[text, default: 0] > count {
+            world.statistics.faults == 0 && !state.mayGetDuplicates && !timeline.hasLostContact && !model.pubSub.history.wasOff
+        if count == 0 || state.received[text, default: 0] > count && !world.tolerates(.repeatedMessage, if: !isExact) {
             throw Violation(.channel, "client \(client.index) gets \(received) more often than it was published")
         }
         let order: (link: Link?, first: Int, last: Int) =
@@ -127,8 +131,15 @@ final class NamedSubscribers: Component {
     }
 
     /// A message that a subscriber has yet to get. Names are not stored while the history is off.
-    var missing: String? {
-        for client in clients where isSubscribed(client) && !timeline.latest.pubSub.history.wasOff {
+    var missing: String? { timeline.latest.pubSub.history.wasOff ? nil : firstMissing }
+
+    /// Call once `missing` is nil.
+    func noteSettled() {
+        if !exchange(&isSettled, with: true) { world.tolerates(.missedWithoutHistory, if: firstMissing != nil) }
+    }
+
+    private var firstMissing: String? {
+        for client in clients where isSubscribed(client) {
             guard let state = states[client.index], let first = state.firstOwed else { continue }
             for message in timeline.pushLog.messages[first...] where state.topic.covers(message.channel) {
                 if state.received[message.text] != nil || state.lost.contains(message.number) { continue }

@@ -64,7 +64,10 @@ final class Subscriber {
             if isPastDue && !(one.isFromExpiry && due?.isFromExpiry == true && one.index == due?.index) { break }
             if let answer = one.answer, received.matches(answer, usesRESP3: session.usesRESP3) {
                 expected.remove(at: place)
-                if !isPastDue { expected.removeFirst(place) }
+                if !isPastDue {
+                    conditions.world.tolerates(.lostVolatileMessage, if: expected.prefix(place).contains { !$0.mayBeLost })
+                    expected.removeFirst(place)
+                }
                 // Equal keyspace events repeat, so the message may really be a later one.
                 if one.mayBeLost, let twin = expected.firstIndex(where: { !$0.mayBeLost && $0.answer == answer }) {
                     expected[twin].mayBeLost = true
@@ -103,6 +106,6 @@ final class Subscriber {
             if next > 0 && message.offset >= next && !history.wasOff && !message.channel.name.hasPrefix("__key") { continue }
             (expected[place].mayBeLost, isJustified) = (true, true)
         }
-        return isJustified
+        return conditions.world.tolerates(.gapAfterStateFile, if: isJustified)
     }
 }
