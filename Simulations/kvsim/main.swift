@@ -55,6 +55,9 @@ struct Request {
     var procedure: String?
     /// The names of the only rare branches to enable; nil if the seed chooses them.
     var rareBranches: [String]?
+    /// Whether every run begins with an earlier release, and whether it stays at that release's cluster version.
+    var upgrades: Bool
+    var staysAtPreviousVersion: Bool
 
     private var planted: PlantedFault? { fault?.switched }
 
@@ -74,6 +77,8 @@ struct Request {
         if isSharded { text += shards.map { " --shards \($0)" } ?? " --sharded" }
         if let procedure { text += " --procedure \(procedure)" }
         if let rareBranches { text += " --rare \(rareBranches.joined(separator: ","))" }
+        if upgrades { text += " --upgrade" }
+        if staysAtPreviousVersion { text += " --previous-version" }
         if let directory { text += " --from \(directory)" }
         return text
     }
@@ -90,9 +95,11 @@ struct Request {
         // A real cluster has taken none.
         if let names = cut == nil ? rareBranches : [] { options.enableRareBranches(names) }
         if hasFullLoad { options.pacesLoad = false }
+        if upgrades { options.mixesReleases = true }
         // The log of a real cluster has entries that let scripts continue for quotas of the default size.
         if cut != nil { options.scriptQuota = NodeOptions.defaultScriptQuota }
         for omission in Omission.all where without.contains(omission.name) { omission.apply(&options) }
+        if staysAtPreviousVersion { options.stayAtPreviousVersion() }
         return options
     }
 
@@ -201,6 +208,9 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     if request.historyForm != .commands && request.historyPath == nil {
         return fail("--history-form requires --history", usageExitCode)
     }
+    if request.staysAtPreviousVersion && (request.directory != nil || request.procedure != nil) {
+        return fail("--previous-version can't be combined with --from or --procedure", usageExitCode)
+    }
     if request.isQuiet && (request.statefulClients || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster can't be combined with --stateful-clients, --fault or --catalogue", usageExitCode)
     }
@@ -291,6 +301,7 @@ func main() -> Int32 {
     let crowd = Flag("crowd", help: "Older name of --stateful-clients.")
     let quiet = Flag("quiet-cluster", help: "Inject no faults, and send about one command per second.")
     let fullLoad: Flag = Flag("full-load", help: "Don't slow the clients down in runs that have many events.")
+    let upgrade: Flag = Flag("upgrade", help: "Start every run with an earlier release. By default a quarter of them do.")
     let sharded = Flag("sharded", help: "Simulate 2 to 4 shards. --nodes is then the size of each.")
     let shards = Option<Int>("shards", help: "Like --sharded, with this number of shards.") {
         (2...250).contains($0) ? nil : "a number from 2 to 250"
@@ -337,12 +348,13 @@ func main() -> Int32 {
     let tool = ToolCommand<Int>(
         "kvsim", abstract: "Simulates clusters deterministically from seeds, injects faults, and checks Coracle's guarantees.",
         discussion:
-            "Exit codes: 0 all checks passed, 1 a check failed, 64 usage error, 65 unusable snapshot, 73 can't write the history. With --trace or --history, a failed assertion stops kvsim itself.",
+            "Exit codes: 0 all checks passed, 1 a check failed, 64 usage error, 65 unusable snapshot or export, 73 can't write the history or export. With --trace or --history, a failed assertion stops kvsim itself.",
         version: Version.line(program: "kvsim"),
         declares: [
-            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, fullLoad, sharded, shards,
+            seed, count, variant, fork, nodes, duration, faults, fault, statefulClients, crowd, quiet, fullLoad, upgrade, sharded,
+            shards,
             from, procedure, rare, jobs, trace, catalogue, within, shrink, without, history, historyForm, json,
-        ], action: 0)
+        ] + ReplayFiles.declarations, action: 0)
     switch tool.parse(Array(CommandLine.arguments.dropFirst())) {
     case .message(let text):
         print(text, terminator: "")
@@ -364,8 +376,10 @@ func main() -> Int32 {
             without: values[ifGiven: without]?.split(separator: ",").compactMap { Omission.named(String($0))?.name } ?? [],
             historyPath: values[ifGiven: history], historyForm: values[historyForm], seedsMax: values[within],
             procedure: values[ifGiven: procedure],
-            rareBranches: values[ifGiven: rare]?.split(separator: ",").map { String($0) }
+            rareBranches: values[ifGiven: rare]?.split(separator: ",").map { String($0) },
+            upgrades: values[upgrade], staysAtPreviousVersion: values[ReplayFiles.previousVersion]
         )
+        if let code = ReplayFiles.run(request, values) { return code }
         return start(request, trace: values[trace], isCatalogue: values[catalogue], shrinks: values[shrink])
     }
 }

@@ -34,6 +34,19 @@ import Testing
         #expect(report.violation?.kind == .compatibility && report.summary.contains("gets " + format), "\(report.summary)")
     }
 
+    @Test func stepsOfAnExportCoverTheLog() throws {
+        var options = RunOptions.quiet(seed: 1, nodes: 1, duration: .milliseconds(2_000))
+        options.thinkTime = .milliseconds(50)
+        options.stayAtPreviousVersion()
+        let simulation = Simulation(options)
+        let report = simulation.run()
+        #expect(report.violation == nil && report.statistics.versions == [ReleaseReplay.version], "\(report.summary)")
+        var steps: [ReplayStep] = []
+        try ReleaseReplay(after: simulation).forEachStep(count: 3, of: nil) { steps.append($0) }
+        expectEqual(steps.map(\.first), [LogIndex(1)] + steps.prefix(2).map(\.last.next))
+        expectEqual(steps.last?.last.rawValue, report.statistics.committed)
+    }
+
     @Test(.long) func aHeldUpgradeIsFinalized() {
         let drawn = (1...300).lazy.map { RunOptions.sharded(seed: $0, duration: .milliseconds(2_000)) }.filter(\.mixesReleases)
         let isFound = drawn.contains { options in

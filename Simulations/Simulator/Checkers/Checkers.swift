@@ -8,6 +8,7 @@ struct Checkers {
     let continuations: ContinuationRunner
     let inspector: Inspector
     let formats: FormatChecker
+    let holds: HoldChecker
     let health: HealthChecker
     let refusals: RefusalCauses
 

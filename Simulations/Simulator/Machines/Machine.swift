@@ -105,6 +105,8 @@ final class Machine {
     /// Whether it has the current release. If not, it gets it at its first start from `upgradesAt` on.
     var isUpgraded: Bool = true
     var upgradesAt: Instant = .never
+    /// Whether it was last started with `--hold-version`, which the previous release ignores.
+    var hasHoldOption: Bool = false
     var allocations: AllocationHistory?
     /// Frames that were in flight in the cut that the run continues from. They are sent in the turn in which their link opens.
     var framesOfCut: [StartingPoint.Frame] = []

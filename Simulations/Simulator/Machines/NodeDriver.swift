@@ -15,6 +15,8 @@ final class NodeDriver: Component {
     private let observer: TurnObserver
     private let workloads: Workloads
     private let checkers: Checkers
+    /// Only in a run whose logs may be exported.
+    let recorder: LogRecorder?
 
     init(
         _ world: World, network: SimulatedNetwork, activeFaults: ActiveFaults, factory: MachineFactory, crashes: CrashInjector,
@@ -28,6 +30,7 @@ final class NodeDriver: Component {
         self.observer = observer
         self.workloads = workloads
         self.checkers = checkers
+        recorder = world.options.staysAtPreviousVersion ? LogRecorder() : nil
         super.init(world)
     }
 
@@ -199,6 +202,7 @@ final class NodeDriver: Component {
             node.handle(.peerDialFailed(to: peer, reason: reason), now: now, into: &machine.effects)
         case .bytes(let link, let side, let bytes):
             try checkers.formats.checkFrames(in: bytes, on: link, side: side, at: machine)
+            checkers.holds.noteBytes(on: link, side: side)
             takeBytes(link, side: side, bytes, machine, node, now)
         case .closed(let link, _) where link.halfClose != nil && !link.ends[0].isGone && link.pipes[1].endsAt == nil:
             guard link.halfClose == .sent, case .server(_, _, let id) = link.ends[1] else { return }
@@ -301,6 +305,8 @@ final class NodeDriver: Component {
 
     /// Executes the node's effects in the order that the driver contract requires.
     private func executeEffects(_ machine: Machine) throws(Violation) {
+        if let recorder, let node = machine.node { recorder.record(node.raft, of: machine.shard) }
+        try checkers.holds.check(machine, logged: machine.effects.log)
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
         for line in effects.log { observer.noteLogged(line.message, by: machine) }

@@ -131,6 +131,7 @@ final class PhaseController: Component {
         if try !workloads.composed.isSettled() { return false }
         if !groups.allSatisfy(\.budgets.hasNoLeaks) || !workloads.sharded.isSettled() { return false }
         if !workloads.sharded.allNodesKnow(checkers.groups.map(\.members.membership.configuration)) { return false }
+        if !checkers.holds.versionsHaveRisen { return false }
         if try !checkers.health.hasRecovered() { return false }
         if !checkers.inspector.hasMadeFinalVisits() { return false }
         try checkers.snapshots.checkParts()

@@ -141,6 +141,8 @@ package struct RunOptions: Sendable {
     package var changesMembers = false
     /// Whether nodes start with the previous release (`RollingUpgrade`).
     package var mixesReleases = false
+    /// Whether the upgrade is held to the end, and the logs are recorded (`stayAtPreviousVersion`).
+    var staysAtPreviousVersion: Bool = false
     /// The branches that the product takes on request.
     var rareBranches: [EnabledBranch] = []
     /// Whether each replica has an `AllocationHistory`.

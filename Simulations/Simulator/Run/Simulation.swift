@@ -67,7 +67,8 @@ package final class Simulation {
         let snapshots = SnapshotChecker(world, connections: connections, continuations: continuations)
         checkers = Checkers(
             groups: groups, snapshots: snapshots, continuations: continuations, inspector: Inspector(world),
-            formats: FormatChecker(world), health: HealthChecker(world), refusals: refusals)
+            formats: FormatChecker(world), holds: HoldChecker(world, upgrade: upgrade), health: HealthChecker(world),
+            refusals: refusals)
         let clusterOperator = ClusterOperator(
             world, activeFaults: activeFaults, connections: connections, groups: groups)
         triggers = FaultTriggers(

@@ -11,7 +11,6 @@ package enum StartingPointError: Error, Equatable, Sendable, CustomStringConvert
     /// Every node's part is needed, because Raft does not allow a node to forget its vote and its log.
     case partsMissing([NodeID])
     case inconsistentCut(String)
-    case damaged(StorageError)
     case sharded
 
     package var description: String {
@@ -19,7 +18,6 @@ package enum StartingPointError: Error, Equatable, Sendable, CustomStringConvert
         case .partsMissing(let nodes):
             "every node's part is needed, and these are missing: " + nodes.map { "node \($0)" }.joined(separator: ", ")
         case .inconsistentCut(let problem): "the parts do not form a consistent cut: \(problem)"
-        case .damaged(let error): "\(error)"
         case .sharded: "the simulator can't resume the snapshot of a sharded cluster"
         }
     }
@@ -53,7 +51,7 @@ extension StartingPoint {
         files = numbers.map { _ in [:] }
         for part in parts {
             let place = Int(part.state.nodeIncarnation.node.rawValue) - 1
-            files[place] = try StartingPoint.directory(of: part, identities[place], log, fileID: max(1, random.next()))
+            files[place] = StartingPoint.directory(of: part, identities[place], log, fileID: max(1, random.next()))
         }
         let times = parts.flatMap { [$0.state.recordedAt, $0.state.time] }
         wall = times.max() ?? WallTime(microseconds: 0)
@@ -118,21 +116,10 @@ extension StartingPoint {
 
     // MARK: files
 
-    /// A visitor for recovering an empty log.
-    private struct NoRecords: RecoveryVisitor {
-        mutating func entry(group: GroupID, index: LogIndex, term: Term, kind: Consensus.Entry.Kind, payload: ByteView) {}
-        mutating func hardState(group: GroupID, _ state: HardState) {}
-        mutating func commitHint(group: GroupID, index: LogIndex) {}
-        mutating func base(group: GroupID, index: LogIndex, term: Term) {}
-        mutating func restart(group: GroupID, index: LogIndex, term: Term) {}
-        mutating func incarnation(_ incarnation: Incarnation) {}
-        mutating func progress(bytesDone: Int, bytesTotal: Int) {}
-    }
-
     /// Builds a node's data directory: a state file of what it had applied, the rest of its log, its term, vote and incarnation.
     private static func directory(
         of part: SnapshotPartFile, _ identity: NodeIdentity, _ options: LogOptions, fileID: UInt64
-    ) throws(StartingPointError) -> [FileName: [UInt8]] {
+    ) -> [FileName: [UInt8]] {
         let directory = MemoryDirectory()
         directory.install(NodeIdentity.fileName, identity.encode())
         let state = part.state
@@ -146,11 +133,7 @@ extension StartingPoint {
                 for action in actions { directory.perform(action) }
             }
         }
-        let log: WriteAheadLog
-        do throws(StorageError) {
-            var visitor = NoRecords()
-            log = try WriteAheadLog.recover(from: directory, identity: identity, options: options, visitor: &visitor).log
-        } catch { throw .damaged(error) }
+        let log: WriteAheadLog = directory.createLog(of: identity, options: options)
         log.append(incarnation: state.nodeIncarnation.incarnation)
         if state.appliedIndex > .zero { log.restart(group: .first, after: state.appliedIndex, term: state.appliedTerm) }
         let hardState = HardState(term: state.term, vote: state.vote)
@@ -158,21 +141,7 @@ extension StartingPoint {
             RaftEffects.Persist(sequence: 1, hardState: hardState, entries: state.tail, commitHint: state.commitIndex),
             group: .first)
         log.seal()
-        write(log, to: directory)
+        directory.write(log)
         return directory.files
-    }
-
-    private static func write(_ log: WriteAheadLog, to directory: MemoryDirectory) {
-        var durable: [WriteAheadLog.Durable] = []
-        while true {
-            var operations: [DiskOperation] = []
-            _ = log.flush(into: &operations)
-            if operations.isEmpty { break }
-            for operation in operations {
-                directory.perform(operation.action)
-                log.completed(number: operation.number, durable: &durable)
-            }
-        }
-        check(log.isIdle, "a log in memory is written at once")
     }
 }

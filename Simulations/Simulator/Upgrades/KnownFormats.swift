@@ -57,5 +57,5 @@ struct KnownFormats {
 
 extension RunOptions {
     /// The release that nodes are upgraded from, if the run mixes releases.
-    var earlierRelease: KnownFormats { seed % 11 < 7 ? .previousRelease : .oldestRelease }
+    var earlierRelease: KnownFormats { seed % 11 < 7 || staysAtPreviousVersion ? .previousRelease : .oldestRelease }
 }

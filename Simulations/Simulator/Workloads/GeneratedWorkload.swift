@@ -28,6 +28,7 @@ final class GeneratedWorkload: Component {
             client.send([client.random.chance(1, in: 2) ? "SAVE" : "BGSAVE"], .any, to: buffer)
         }
         for words in cacheCommands(client) { client.send(words, .any, to: buffer) }
+        if options.staysAtPreviousVersion, let words = client.drawStoppedScript() { client.send(words, .any, to: buffer) }
         let isTransaction = options.wrapsGenerated && client.random.chance(1, in: 4)
         if isTransaction { client.send("MULTI", .queued, to: buffer) }
         let count = 1 + client.random.index(below: options.pipelineMax)
