@@ -8,7 +8,7 @@ import random
 import shutil
 
 import pytest
-from compatibility.releases import programs_of
+from compatibility.releases import HOLDABLE, programs_of
 from failover import faults, workloads
 from failover.rounds import Clients
 from harness import BIN, Process, until
@@ -17,8 +17,6 @@ from workloads.generated import GeneratedClient
 from workloads.node_clients import in_background
 from workloads.random_writes import sequence
 
-# The releases that a hold can return to, by cluster version.
-HOLDABLE = {6: "303c14ab", 7: "541c7637"}
 PREVIOUS = max(HOLDABLE)
 # A command of each family.
 FAMILIES = {"set", "hset", "hexpire", "rpush", "sadd", "zadd", "xadd", "setbit", "pfadd", "geoadd", "expire", "eval", "exec"}

@@ -11,6 +11,8 @@ RELEASED = Path(__file__).resolve().parents[1] / "released"
 SHARDED_ARCHIVES: list[Path] = sorted(RELEASED.glob("*-sharded.tar.xz"))
 ARCHIVES = sorted(set(RELEASED.glob("*.tar.xz")) - set(SHARDED_ARCHIVES))
 NAME_LISTS = sorted(RELEASED.glob("*.names"))
+# The releases that a hold can return to, by cluster version.
+HOLDABLE = {6: "303c14ab", 7: "541c7637"}
 
 
 def extract(archive, directory):
