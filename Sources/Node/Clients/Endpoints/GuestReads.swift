@@ -279,9 +279,7 @@ final class GuestReads: NodeComponent {
     /// commands. Without a reply, the guest sends it through the log.
     @inline(never)
     private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
-        guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments),
-            !takesRareBranch("readBlockMeetsLock")
-        else { return }
+        guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
         let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
         let isPoll: Bool = GuestReadOptions(rawValue: item.connection).contains(.poll)
         writer.array(reader.commands)

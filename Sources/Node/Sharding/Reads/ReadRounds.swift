@@ -98,7 +98,7 @@ final class ReadRounds: NodeComponent {
     private func send(listFrom first: Int, of round: Round, to shard: ShardID, for connection: ClientConnection) {
         let run: CommandRun = round.run
         let ownMark: ReadMark? = shard.rawValue == context.id.shard.rawValue ? ownReads.currentMark() : nil
-        (takesRareBranch("readRoundReportsChange") ? ReadMark() : ownMark ?? marks[shard.rawValue]).append(to: list)
+        (ownMark ?? marks[shard.rawValue]).append(to: list)
         var next: Int? = first
         while let position = next {
             list.append(byte: run.entries[position].wasExecuted ? 1 : 0)

@@ -52,9 +52,7 @@ final class OutboxSender: NodeComponent {
         where min(session.appliedMessages, outboxes[session.shard].last) > outboxes[session.shard].acknowledged
             && proposer.queue.appliedThrough >= session.messages.proposal
         {
-            let isAwaited: Bool =
-                session.shard == .first && replica.machine.shard?.moves.move.awaitsRelay == true
-                || takesRareBranch("messagesAcknowledgedAtOnce")
+            let isAwaited: Bool = session.shard == .first && replica.machine.shard?.moves.move.awaitsRelay == true
             let isLarge: Bool = outboxes[session.shard].byteCount >= OutboxSender.unacknowledgedBytesMax
             guard isDue || isAwaited || isLarge || takesRareBranch("outboxTrimmedAtOnce") else {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
@@ -82,7 +80,6 @@ final class OutboxSender: NodeComponent {
         if state.attachID != attachment.id || state.term != directory.role.term {
             (state.attachID, state.term, state.sentThrough) = (attachment.id, directory.role.term, applied)
         }
-        if state.sentThrough > applied && takesRareBranch("messagesResent") { state.sentThrough = applied }
         // As after a new attachment, the receiver skips what it has applied.
         if state.sentThrough > applied && state.sentThrough < box.last && takesRareBranch("outboxSentAgain") {
             state.sentThrough = applied
