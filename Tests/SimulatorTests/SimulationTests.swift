@@ -59,7 +59,7 @@ import Testing
     /// `forgetWrites` fails an assertion in a node, which would stop the test process. Run it with `kvsim --fault`.
     private static let worldFaults: [PlantedFault] = [
         .secondLeader, .otherState, .dropConnection, .swapReplies, .staleRead, .executeTwice, .loseReply, .deafNode,
-        .expireEarly, .strayWrite, .hideScanned,
+        .expireEarly, .strayWrite, .hideScanned, .refuseWithoutCause,
     ]
 
     @Test(.long, arguments: worldFaults)

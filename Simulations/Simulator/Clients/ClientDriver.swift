@@ -190,6 +190,8 @@ final class ClientDriver: Component, ClientEndpoint {
     }
 
     private func take(_ reply: Reply, _ client: Client) throws(Violation) {
+        let isPlanted: Bool = options.planted == .refuseWithoutCause && reply.text != nil && world.triggersPlantedBug()
+        let reply: Reply = isPlanted ? .error(Array("CLUSTERDOWN no leader is known".utf8)) : reply
         checkers.health.note(reply, to: client)
         try checkers.refusals.check(reply, to: client)
         if options.planted == .swapReplies, client.heldReply == nil, client.waiting.count > 1, world.triggersPlantedBug() {

@@ -78,6 +78,8 @@ package enum PlantedFault: String, CaseIterable, Sendable {
     case otherState
     /// A node closes a client's connection for no reason.
     case dropConnection
+    /// A read is refused although its node has a leader.
+    case refuseWithoutCause
     /// Two replies leave in the wrong order.
     case swapReplies
     /// A read returns an older value of the key.
@@ -190,6 +192,7 @@ package enum PlantedFault: String, CaseIterable, Sendable {
         case .otherState: [.stateDigest]
         case .keepEmptyChunk: [.stateDigest, .recovery]
         case .dropConnection: [.droppedConnection]
+        case .refuseWithoutCause: [.availability]
         // A swapped reply may look like a valid reply to the other command.
         case .swapReplies: [.reply, .linearizability, .exactlyOnce, .expiry, .stateDigest]
         // If the final read is the stale one, the writes that it misses look lost.

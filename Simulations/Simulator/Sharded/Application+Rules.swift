@@ -35,7 +35,8 @@ extension Application {
         let version: ClusterVersion? = client.link?.machines[1].flatMap { machines[$0].node?.machine.clusterVersion }
         send(["KV.SHARD", "RULES"], from: client, to: buffer) { [unowned self] reply throws(Violation) in
             // A new cluster may lack the command until it has raised its version.
-            guard let reply, !reply.isError || version ?? .first >= .placementRules else { return }
+            guard let reply else { return }
+            if world.tolerates(.earlierVersionAtStart, if: reply.isError && version ?? .first < .placementRules) { return }
             guard let status = RuleStatus(reply) else { throw unexpected(reply, to: "KV.SHARD RULES") }
             try check(status)
         }
@@ -60,10 +61,12 @@ extension Application {
     /// must follow the key through changes of rules and moves.
     final func incrementOnce(_ key: String, from client: Client, to buffer: ByteBuffer) {
         send(["KV.ONCE", key, "INCR", key], from: client, to: buffer) { [unowned self] reply throws(Violation) in
-            guard let reply, reply != .integer(1), !options.isDroppedOnceReply(reply) else { return }
+            guard let reply, reply != .integer(1) else { return }
+            if world.tolerates(.droppedOnceReply, if: options.isDroppedOnceReply(reply)) { return }
             if reply.wholeNumber == nil { throw unexpected(reply, to: "KV.ONCE") }
             // An id is kept for 24 hours.
-            if world.skippedTime.rawValue / 1_000 + world.jumpedMicroseconds > 23 * 3_600_000_000 { return }
+            let skipped: UInt64 = world.skippedTime.rawValue / 1_000 + world.jumpedMicroseconds
+            if world.tolerates(.forgottenOnceID, if: skipped > 23 * 3_600_000_000) { return }
             throw Violation(.exactlyOnce, "the KV.ONCE that increments \(key) has been executed \(reply) times")
         }
     }

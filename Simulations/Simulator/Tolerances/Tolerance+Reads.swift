@@ -30,7 +30,7 @@ extension Tolerance {
         page: "reference/shard-differences.md",
         says: "EVALSHA can get `NOSCRIPT` if the node that received the EVAL has restarted, resynced or reached")
     static let forgottenOnceID: Tolerance = Tolerance(
-        "forgottenOnceID", when: "A KV.ONCE executes again, and 24 hours have been skipped since its first attempt.",
+        "forgottenOnceID", when: "A KV.ONCE executes again, and the clocks have skipped the day for which its id is kept.",
         page: "guides/retries.md", says: "After that, a retry executes the command again.")
     static let droppedOnceReply: Tolerance = Tolerance(
         "droppedOnceReply", when: "A retry of KV.ONCE learns only that it was executed, in a run that sets `once-max-replies`.",
