@@ -68,7 +68,10 @@ enum ReplayFiles {
         let simulation: Simulation = Simulation(request.options(seed: request.first))
         let report: RunReport = simulation.run()
         complain(report.summary + "\n")
-        if report.violation != nil { return fail("replay: kvsim \(request.first)\(request.shape) --trace", 1) }
+        // A mutant tests the replay, even if a checker has found it too.
+        if report.violation != nil && values[ifGiven: mutant] == nil {
+            return fail("replay: kvsim \(request.first)\(request.shape) --trace", 1)
+        }
         makeDirectory(path)
         do throws(Violation) {
             try ReleaseReplay(after: simulation).forEachStep(count: values[steps], of: values[ifGiven: selection]) {

@@ -21,7 +21,7 @@ def test_replay_finds_a_missing_gate(tmp_path, rounds, mutant):
             try:
                 difference = first_difference(tmp_path, seed, *options)
             except RunFailed as error:
-                # One of the simulator's own checks has found it, which says nothing about the replay.
+                # An assertion has found it, which says nothing about the replay.
                 failure = error
                 continue
             if difference:

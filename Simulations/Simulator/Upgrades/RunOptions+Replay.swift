@@ -9,6 +9,8 @@ extension RunOptions {
         rareBranches.removeAll { $0.branch.isReplicated }
         // The quota decides where SCRIPT KILL ends a script.
         node.scriptQuota = NodeOptions.defaultScriptQuota
+        // These runs have an ACL file. With the usual weights, few of them would load it.
+        if seed % 4 == 1 { favouredFeatures = [AccessFeature.name] }
         // Other clusters have other logs.
         endsWithProcedure = false
         continuesFromCuts = false
