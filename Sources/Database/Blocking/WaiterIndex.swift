@@ -274,8 +274,8 @@ package final class WaiterIndex {
 
     // MARK: invariants
 
-    /// Checks the tables against each other between entries. Returns the wait lists with a client that can be served.
-    func checkInvariants() -> [KeyWaitList] {
+    /// Checks the tables against each other between entries.
+    func checkInvariants() {
         let all: [Waiter] = inOrder
         let lists: [KeyWaitList] = lines.values.flatMap { $0 }
         check(byClient.count == all.count && countByNode.values.reduce(0, +) == all.count, "each blocked client counts once")
@@ -294,7 +294,6 @@ package final class WaiterIndex {
                 "exactly the clients of present nodes are queued")
             check(!list.isReady || list.isEmpty, "the clients of a changed key are tried before the entry ends")
         }
-        return lists.filter { !$0.isEmpty }
     }
 
     // MARK: absent nodes

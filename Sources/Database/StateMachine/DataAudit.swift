@@ -44,7 +44,7 @@ struct DataAudit {
 }
 
 extension StateMachine {
-    package func checkDataInvariants() {
+    func checkDataInvariants() {
         check(
             !execution.savepoint.isOpen && revocable == nil && execution.scripting.undo == nil, "no rollback outlasts its entry")
         check(execution.keyspaces.allSatisfy { $0.savepoint == nil }, "only an open savepoint covers a keyspace")
@@ -52,7 +52,7 @@ extension StateMachine {
         check(
             execution.memory.limit > 0 || execution.budget.maxmemoryCeiling == MemoryBudget.unlimited,
             "without maxmemory the budget has no ceiling for it")
-        execution.checkBlockedClients(at: time)
+        execution.checkBlockedClients()
         var audit: DataAudit = dataAudit
         audit.run(self)
         dataAudit = audit
