@@ -42,6 +42,7 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.sharded.addClients()
         workloads.ballast.addClients()
         workloads.archive.addClients()
+        workloads.generated.rollbacks.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {

@@ -16,7 +16,7 @@ extension RunOptions {
         var extras = RandomGenerator(seed: seed ^ 0x6775_6573_7473)
         // This draw is kept so that the later ones stay the same for each seed.
         _ = extras.chance(1, in: 5)
-        wrapsGenerated = extras.chance(1, in: 4)
+        wrapsGenerated = extras.chance(1, in: 2)
         clientsQuit = extras.chance(1, in: 3)
         cachesWrites = extras.chance(1, in: 2)
         changesMembersAtElection = changesMembers && extras.chance(1, in: 2)

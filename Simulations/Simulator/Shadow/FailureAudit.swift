@@ -61,5 +61,5 @@ final class FailureAudit: Component {
 }
 
 extension String {
-    fileprivate func has(_ part: String) -> Bool { utf8.indices.contains { utf8[$0...].starts(with: part.utf8) } }
+    func has(_ part: String) -> Bool { utf8.indices.contains { utf8[$0...].starts(with: part.utf8) } }
 }

@@ -99,6 +99,8 @@ final class PollAudit: Component {
     func didExecute(_ words: [[UInt8]], reply logged: ByteView) throws(Violation) {
         // A request that waits for memory, or whose script has met a key of another shard, is sent again.
         guard let answered, !state.hasBouncedItem else { return }
+        let isStopped: Bool = ["OOM ", "the script was stopped"].contains(where: logged.text.has) && !reply.view.equals(logged)
+        if isStopped && world.toleratesRareRefusal(in: state.current.database) { return }
         world.statistics.auditedPolls += 1
         let names: [String] = words.filter { $0.count < 12 }.map { String(decoding: $0, as: UTF8.self).lowercased() }
         if !reply.view.equals(logged) && !names.contains(where: Self.unrepeatable.contains) {

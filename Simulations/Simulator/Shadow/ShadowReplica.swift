@@ -23,6 +23,8 @@ final class ShadowReplica: GroupComponent {
     private lazy var polls: PollAudit = PollAudit(world, state)
     private lazy var failures: FailureAudit = FailureAudit(world, state)
     private lazy var waiters: WaiterAudit = WaiterAudit(world, state)
+    private lazy var memory: MemoryAudit = MemoryAudit(world, state)
+    private lazy var evictions: EvictionAudit = EvictionAudit(state)
     private let reply: ByteBuffer = ByteBuffer()
     /// The log's time before the current entry, until its first item has run.
     private var earlierTime: WallTime?
@@ -79,17 +81,20 @@ final class ShadowReplica: GroupComponent {
         if isClient {
             polls.willExecute(logTime: earlierTime ?? state.time)
             failures.willExecute()
+            memory.willExecute()
         }
+        evictions.willExecute()
         earlierTime = nil
         reply.truncate(to: 0)
         state.execute(reply: ReplyWriter(reply, version: state.current.version))
     }
 
     private func checkItem() throws(Violation) {
-        guard let words else { return }
+        guard let words else { return try evictions.didExecute() }
         do throws(Violation) {
             try polls.didExecute(words, reply: reply.view)
             try failures.didExecute(reply: reply.view)
+            try memory.didExecute(reply: reply.view)
         } catch {
             throw Violation(error.kind, "\(words.prefix(24).map(abbreviated).joined(separator: " ")) \(error.message)")
         }

@@ -40,6 +40,13 @@ final class BallastWorkload: Component {
         }
         func fill(_ name: String) { send(["SETRANGE", name, "\(Self.valueBytes - 1)", "x"]) }
         guard phase == .safety else { return send(["STRLEN", hotKey()]) }
+        // `maxmemory` is too large for the nodes, so eviction starts shortly before their own limit.
+        if client.random.chance(1, in: 60), case let policy = client.random.choice(of: options.evictionPolicies),
+            policy.candidates == .allKeys
+        {
+            queue.mayBeEvicted = true
+            client.send("CONFIG SET maxmemory 1gb maxmemory-policy \(policy.name)", .any, to: buffer)
+        }
         if queue.isGuaranteed && client.random.chance(1, in: 2) {
             return queue.sendBatch(client, freeing: (0..<4).map { _ in key(below: Self.keyCount) }, to: buffer)
         }
@@ -84,9 +91,10 @@ final class BallastWorkload: Component {
         world.statistics.memoryPercent = max(world.statistics.memoryPercent, used * 100 / limit)
         let data: Int = node.machine.dataBytes
         if node.machine.clusterVersion < .memoryBudget { bytesWithoutBudget = max(bytesWithoutBudget, data) }
-        if used <= Self.bytesMax(limit: limit, data: data, withoutBudget: bytesWithoutBudget) { return }
-        if node.machine.clusterVersion < .memoryBudget { grewWithoutBudget = true }
-        if grewWithoutBudget { return }
+        if used <= limit { return }
+        let isWithinReserve: Bool = used <= Self.bytesMax(limit: limit, data: data, withoutBudget: bytesWithoutBudget)
+        if !isWithinReserve && node.machine.clusterVersion < .memoryBudget { grewWithoutBudget = true }
+        if world.tolerates(.dataWithoutBudget, if: isWithinReserve || grewWithoutBudget) { return }
         throw Violation(
             .memory,
             "node \(machine.id) holds \(used) bytes, over its limit of \(limit); its state has \(node.machine.usedMemory), "

@@ -10,7 +10,10 @@ final class GeneratedWorkload: Component {
     private static let newerAsUnknown: [String] = CommandTable.standard.commands
         .filter { $0.definition.version > KnownFormats.oldestRelease.version }.map { "ERR unknown command '\($0.name)'" }
 
+    private(set) lazy var rollbacks: RollbackWorkload = RollbackWorkload(world)
+
     func sendGenerated(_ client: Client, _ buffer: ByteBuffer) {
+        if rollbacks.owns(client) { return rollbacks.sendBatch(client, to: buffer) }
         // Reload from a fresh state file, or (NOSAVE) from the newest state file and the log after it.
         if client.random.chance(1, in: 60) {
             savesAsked += 1
@@ -60,7 +63,9 @@ final class GeneratedWorkload: Component {
         note("generated: \(words.map { abbreviated($0) }.joined(separator: " ")) → \(reply)")
         if world.isRefusal(reply) { return }
         // A node may forward a command of a newer version to a shard that has not reached it.
-        if reply.isError("ERR unknown command") && !(options.isSharded && Self.newerAsUnknown.contains(where: reply.isError)) {
+        if reply.isError("ERR unknown command"),
+            !world.tolerates(.newerCommandUnknown, if: options.isSharded && Self.newerAsUnknown.contains(where: reply.isError))
+        {
             throw Violation(.reply, "a generated command is answered with \(reply)")
         }
         world.statistics.drawn += 1
@@ -79,6 +84,16 @@ final class GeneratedWorkload: Component {
         let value = filler("c", count: client.random.index(below: 300))
         commands.append(["SET", "cache:\(client.random.index(below: 200))", value, "EX", "1000"])
         commands.append(["GET", "cache:\(client.random.index(below: 20))"])
-        return commands
+        return commands + (client.random.chance(1, in: 16) ? largeGrowth(client) : [])
+    }
+
+    /// Short commands whose results are too large to be admitted without a look at the budget.
+    private func largeGrowth(_ client: Client) -> [[String]] {
+        let (key, copy): (String, String) = ("{cache}:large", "{cache}:copy")
+        let creations: [[String]] = [
+            ["SETRANGE", key, "70000", "x"], ["SETBIT", key, "560000", "1"], ["BITFIELD", key, "SET", "u8", "560000", "1"],
+        ]
+        let copies: [[String]] = [["COPY", key, copy], ["BITOP", "NOT", copy, key], ["APPEND", key, "x"]]
+        return [client.random.choice(of: creations), client.random.choice(of: copies), ["DEL", key, copy]]
     }
 }

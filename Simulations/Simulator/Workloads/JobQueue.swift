@@ -36,6 +36,8 @@ final class JobQueue {
     /// The most jobs that the requests without a reply may have taken.
     private var unanswered: Int = 0
     private var requestCount: Int = 0
+    /// Whether a client has asked for an allkeys policy.
+    var mayBeEvicted: Bool = false
 
     init(_ world: World, tag: String) {
         self.world = world
@@ -115,7 +117,7 @@ final class JobQueue {
             for job in position.map({ elements[$0].elements ?? [] }) ?? elements {
                 guard case .bulk(let bytes) = job, bytes.count == Self.jobBytes,
                     let number = Int(String(decoding: bytes.prefix(8), as: UTF8.self)),
-                    received.insert(number).inserted || mayEvict
+                    received.insert(number).inserted || toleratesEviction()
                 else { throw Violation(.memory, "a consumer gets a job that is damaged, or was delivered before: \(job)") }
             }
             try checkCount()
@@ -127,12 +129,12 @@ final class JobQueue {
             && !["command was executed", "was stopped", "writes stay"].contains { reply.description.contains($0) }
     }
 
-    private var mayEvict: Bool { world.options.evictionPolicies.contains { $0.candidates == .allKeys } }
+    private func toleratesEviction() -> Bool { world.tolerates(.evictedJobs, if: mayBeEvicted) }
 
     /// Jobs leave the list in order, so each one before the latest was taken by a request.
     private func checkCount() throws(Violation) {
         let missing: Int = (received.max() ?? 0) - received.count
-        if missing <= unanswered || mayEvict { return }
+        if missing == 0 || world.tolerates(.unansweredJobs, if: missing <= unanswered) || toleratesEviction() { return }
         throw Violation(
             .memory, "\(missing) jobs have left the queue without reaching a consumer; unanswered requests explain \(unanswered)")
     }

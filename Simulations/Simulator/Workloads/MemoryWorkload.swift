@@ -95,7 +95,11 @@ final class MemoryWorkload: Component {
         for command in commands { client.send(command, check, to: buffer) }
     }
 
-    private func giveUp() { (steps, shortMachines) = ([], []) }
+    private func giveUp() {
+        world.tolerates(.memoryStepsInterrupted, if: !steps.isEmpty)
+        steps = []
+        shortMachines = []
+    }
 
     private func add(
         _ claim: String, after milliseconds: UInt64 = 1, eventually: Bool = false,
