@@ -52,11 +52,12 @@ final class Responder {
 
     /// Makes a request wait for several shards. No other request may precede it.
     ///
-    /// - Parameter copiesArguments: false if the caller has a copy, and supplies it when the command log needs it.
+    /// - Parameter copiesArguments: false if they may be large. The command log then gets only the command's name, unless the
+    ///   caller supplies them later.
     func beginWait(for request: Request, of connection: ClientConnection, copiesArguments: Bool = true) {
         if request.isNew { recorder.noteDispatched(request.command, request.clientArguments, from: connection) }
         connection.requests.beginWait(for: .shards, after: request.stage)
-        let words: [[UInt8]] = copiesArguments ? request.clientArguments.copies : []
+        let words: [[UInt8]] = copiesArguments ? request.clientArguments.copies : [request.clientArguments[0].array]
         connection.requests.remember(
             RequestQueue.Call(commandIndex: request.command.index, words: words, takenAt: context.now.instant))
     }

@@ -53,7 +53,7 @@ final class OnceLookups {
         } else if request.isBlock {
             watches.unwatch(connection)
         }
-        responder.beginWait(for: request, of: connection, copiesArguments: false)
+        responder.beginWait(for: request, of: connection, copiesArguments: copy != nil)
         ask(query, request.item, copy, otherwise: error, for: connection)
         return .taken
     }

@@ -51,6 +51,16 @@ import Testing
         #expect(exec("2").hasSuffix("-EXECABORT Transaction discarded because of previous errors. +PONG"))
     }
 
+    @Test func aLargeRepeatedReplyGoesIntoTheCommandLog() throws {
+        let cluster: MiniCluster = try MiniCluster(1)
+        _ = cluster.elect()
+        expectEqual(cluster.call("KV.ONCE 1 SCRIPT FLUSH"), "+OK")
+        expectEqual(cluster.call("KV.SHARD ENABLE"), "+OK")
+        expectEqual(cluster.call("CONFIG SET commandlog-reply-larger-than 0"), "+OK")
+        expectEqual(cluster.call("KV.ONCE 1 SCRIPT FLUSH"), "+OK")
+        #expect(cluster.call("COMMANDLOG GET 1 large-reply").contains("KV.ONCE 1 SCRIPT FLUSH"))
+    }
+
     @Test func aCommandThatAShardedClusterDoesNotWrap() throws {
         let cluster: MiniCluster = try MiniCluster(1)
         _ = cluster.elect()
