@@ -281,7 +281,7 @@ struct RuleChanger {
 }
 
 extension RuleChanger {
-    func checkInvariants() {
+    func checkInvariants(at time: WallTime) {
         let change: RuleChange = store.change
         let moves: SlotMoves = execution.shardState.moves
         check(change.deadline == 0 || change.holdsKeys && change.movesKeys, "only held keys have a pause limit")
@@ -297,7 +297,7 @@ extension RuleChanger {
         }
         if change.phase == .holding {
             check(change.missingSeals == 0, "the last vote follows all seals")
-            check(change.sealTime <= execution.now.microseconds, "no key that its source has found expired comes back")
+            check(change.sealTime <= time.microseconds, "no key that its source has found expired comes back")
         }
     }
 }

@@ -330,7 +330,7 @@ final class MoveSource {
 }
 
 extension MoveSource {
-    func checkInvariants(_ execution: Execution) {
+    func checkInvariants(at time: WallTime, _ execution: Execution) {
         let move: SlotMove = store.move
         check(!isVoid, "a flush ends the move in its own entry")
         if move.phase == .catchingUp || move.isFrozen { check(move.cursor == .end, "the source catches up after its walk") }
@@ -346,7 +346,7 @@ extension MoveSource {
         check(record.slots.owns(move.slots, record.shard), "the source owns the slots until the commit point")
         check(move.epoch == 0 && move.failure.isEmpty, "a move that can be aborted has no outcome")
         check(move.lastMessage <= execution.shardState.outboxes[move.peer].last, "the pacer waits for a message that exists")
-        if move.isFrozen { check(move.time <= execution.now.microseconds, "the pause has begun in the past") }
+        if move.isFrozen { check(move.time <= time.microseconds, "the pause has begun in the past") }
         if move.phase == .sealed {
             check(!execution.shardState.transactions.coordinator.store.hasID(in: move.slots), "no KV.ONCE is open after the seal")
         }
