@@ -89,6 +89,8 @@ final class RefusalCauses: Component {
             }
             return (.busyShard, shard < busyAt.count && isRecent(busyAt[shard], for: requests))
         case "TRYAGAIN" where error.hasPrefix(World.justSharded): return (.justSharded, node.held(.unsharded, since: sentAt))
+        case "OOM" where RollbackWorkload.isAskedFor(error, by: requests): return nil
+        case "OOM" where options.enablesRareRefusals && RollbackWorkload.hasSent(requests): return (.rareRefusal, true)
         case "OOM" where error.hasPrefix("OOM command not allowed"): return (.maxmemory, isRecent(nearMaxmemoryAt, for: requests))
         case "OOM" where !error.contains("(cross-shard-max-bytes)"): return (.nodeMemory, hasMemoryLimit)
         case "OOM", "CROSSSLOT": return cause(ofLimit: error, requests)

@@ -182,7 +182,10 @@ final class MemoryAudit: Component {
 extension World {
     /// Call for an `OOM` or a stopped script that no limit explains.
     func toleratesRareRefusal(in database: Int) -> Bool {
-        let isEnabled: Bool = RareBranch.refusals.contains { options.enables(rareBranch: $0.name) }
-        return tolerates(.rareRefusal, if: isEnabled && database == Execution.rareRefusalDatabase)
+        tolerates(.rareRefusal, if: options.enablesRareRefusals && database == Execution.rareRefusalDatabase)
     }
+}
+
+extension RunOptions {
+    var enablesRareRefusals: Bool { RareBranch.refusals.contains { enables(rareBranch: $0.name) } }
 }

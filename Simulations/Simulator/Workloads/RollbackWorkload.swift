@@ -44,6 +44,16 @@ final class RollbackWorkload: Component {
 
     func owns(_ client: Client) -> Bool { indexes.contains(client.index) }
 
+    /// Each of its batches begins with this SELECT.
+    static func hasSent(_ requests: OpenRequests) -> Bool {
+        requests.commands.contains([Array("SELECT".utf8), Array("\(database)".utf8)])
+    }
+
+    /// Whether an error is that of a script which has asked for its long string.
+    static func isAskedFor(_ error: String, by requests: OpenRequests) -> Bool {
+        error.has("a Lua string may take") && requests.commands.contains { $0.contains(Array("stop".utf8)) }
+    }
+
     func sendBatch(_ client: Client, to buffer: ByteBuffer) {
         client.send("SELECT \(Self.database)", .setup, to: buffer)
         guard phase == .safety else { return send(words("EXISTS", "string:0"), from: client, to: buffer) }
