@@ -246,7 +246,7 @@ let package = Package(
             [
                 "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures", "Database", "Forms", "Commands",
                 "Health", "Node",
-                "Restoring",
+                "JSON", "Restoring",
                 "ReferenceModel",
             ]),
         library("PlantedFaults", path: "Simulations/PlantedFaults"),

@@ -7,6 +7,8 @@ package indirect enum Answer: Equatable, Sendable {
     case text(String)
     /// A double in RESP3, a bulk string in RESP2.
     case double(String)
+    /// A double with this value in any notation, or a bulk string with one in RESP2 and from a script.
+    case number(Double, isText: Bool = false)
     case null
     case nullArray
     case array([Answer])

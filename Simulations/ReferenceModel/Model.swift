@@ -48,7 +48,10 @@ package struct Model: Sendable {
     package init() {}
 
     /// A model without a log, for `executeAlone`. Its clock stays at this time, in milliseconds.
-    package init(frozenAt time: Int) { data.now = time }
+    package init(frozenAt time: Int) {
+        data.now = time
+        data.hasClock = false
+    }
 
     /// Executes an operation of the only client. It must not block.
     package mutating func executeAlone(_ content: StoreOperation.Content, in database: Int, usesRESP3: Bool) -> Answer {
@@ -61,10 +64,17 @@ package struct Model: Sendable {
         return answer
     }
 
+    /// Executes a data command without any effect on other features, so that a client can aim its next command.
+    package mutating func rehearse(_ words: Words, in database: Int) {
+        _ = data.execute(words, in: database)
+        data.changes = []
+    }
+
     /// Applies the next entry, and returns what the clients must receive, in order.
     package mutating func apply(_ entry: LogEntry) -> [(client: ClientID, output: Output)] {
         index = entry.index
         data.now = max(data.now, entry.time / 1000)
+        data.clusterVersion = clusterVersion
         blocking.events = []
         usersByOperation = []
         pubSub.beginEntry(at: data.now)
@@ -88,6 +98,7 @@ package struct Model: Sendable {
             settle()
         }
         timeOutWaiters()
+        expireClaimTimers()
         data.removeExpired()
         settle()
         if clusterVersion >= 6 { pubSub.history.endEntry(at: data.now) }
@@ -171,6 +182,7 @@ package struct Model: Sendable {
         case "KV.SET-PARAMETER":
             for place in stride(from: 1, to: words.count - 1, by: 2) { parameters[words[place]] = words[place + 1] }
             pubSub.configure(parameters, at: data.now)
+            data.streamSettings = Stream.Settings(parameters)
             followOnceLimit()
             return .ok
         case "SELECT":
@@ -201,7 +213,9 @@ package struct Model: Sendable {
         case 32: watches.remove { $0 == client(0) }
         case 203: bounced.remove(client(0))
         case 79: scripts.cache(arguments[0].text)
-        case 96: clusterVersion = max(clusterVersion, arguments[0].number)
+        case 96:
+            clusterVersion = max(clusterVersion, arguments[0].number)
+            data.clusterVersion = clusterVersion
         case 97: endIncarnations(of: arguments[0].number, before: .max)
         default: break
         }

@@ -26,6 +26,43 @@ import Testing
     }
 
     @Test(arguments: [
+        (
+            "XRANGE s (1-0 3",
+            Answer.array([.array([.text("2-0"), .texts(["f", "2"])]), .array([.text("3-0"), .texts(["f", "3"])])])
+        ),
+        ("XADD s 3-* f 4", .text("3-1")),
+        ("XTRIM s MAXLEN ~ 1", .integer(0)),
+        ("XACK s g 2, XTRIM s MAXLEN 0 ACKED", .integer(1)),
+        ("XACKDEL s g ACKED IDS 2 1 3", .array([.integer(1), .integer(-1)])),
+        ("XDELEX s DELREF IDS 1 1, XGROUP DELCONSUMER s g c", .integer(1)),
+        ("XDEL s 1, XAUTOCLAIM s g d 0 0 COUNT 1", .array([.text("2-0"), .array([]), .texts(["1-0"])])),
+        ("XCLAIM s g d 0 2, XPENDING s g - + 9 d", .array([.array([.text("2-0"), .text("d"), .integer(0), .integer(2)])])),
+        ("XNACK s g SILENT IDS 1 2, XPENDING s g 2 + 9", .array([.array([.text("2-0"), .text(""), .integer(-1), .integer(0)])])),
+        ("XADD s IDMP p i * f 4, XADD s IDMP p i * f 5", .text("3-1")),
+    ])
+    func streamCommandsReplyAsInTheManual(commands: String, answer: Answer) {
+        var data: Databases = Databases()
+        run("XADD s 1 f 1, XADD s 2 f 2, XADD s 3 f 3, XGROUP CREATE s g 0, XREADGROUP GROUP g c COUNT 2 STREAMS s >", &data)
+        expectEqual(run(commands, &data), answer)
+    }
+
+    @Test(arguments: [
+        ("JSON.GET d $..a", #"[[1,2.5,{"a":"x"}],"x"]"#),
+        ("JSON.GET d $.a[-1,0:2]", #"[{"a":"x"},1,2.5]"#),
+        ("JSON.GET d $.a[?(@>1||@.a=~'^x')]", #"[2.5,{"a":"x"}]"#),
+        ("JSON.NUMMULTBY d $.a[*] 4e15;JSON.GET d a", #"[4000000000000000.0,1e16,{"a":"x"}]"#),
+        ("JSON.DEL d $.a;JSON.GET d", #"{"c":null,"b":true}"#),
+        (#"JSON.MERGE d $ {"a":{"e":null,"f":1},"c":null};JSON.GET d"#, #"{"a":{"f":1},"b":true}"#),
+        ("JSON.MSET d $.b 1 d $.x.y 2;JSON.GET d b", "true"),
+        ("JSON.ARRTRIM d a 1 -2;JSON.ARRPOP d a 9", "2.5"),
+    ])
+    func documentCommandsReplyAsInTheManual(commands: String, text: String) {
+        var data: Databases = Databases()
+        let all: [Substring] = [#"JSON.SET d $ {"a":[1,2.50,{"a":"x"}],"b":true,"c":null}"#] + commands.split(separator: ";")
+        expectEqual(all.map { data.execute($0.split(separator: " ").map(String.init), in: 8) }.last, .text(text))
+    }
+
+    @Test(arguments: [
         ("SET a 1 PX 5", "new set expire"), ("RPUSH a 1, LMOVE a b LEFT LEFT", "new rpush new lpush lpop del"),
         ("GET a, SADD a 1, SADD a 1, MOVE a 9", "keymiss new sadd new move_from move_to"),
     ])

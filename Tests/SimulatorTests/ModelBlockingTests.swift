@@ -37,6 +37,16 @@ import Testing
     private let log: Log = Log()
     private let watchedExec: StoreOperation.Content = .transaction([["PING"]], watches: true, onceID: nil)
 
+    @Test func aBlockedClaimWakesWhenAnEntryBecomesIdle() {
+        for command in ["XADD s 1 f v", "XGROUP CREATE s g 0", "XREADGROUP GROUP g a STREAMS s >"] { log.run(command) }
+        log.run("XREADGROUP GROUP g b BLOCK 0 CLAIM 50 STREAMS s >", from: 1)
+        for (time, woken) in [(1_049, 0), (1_050, 1)] {
+            log.milliseconds = time
+            log.run("PING")
+            expectEqual(log.unblocked.count, woken)
+        }
+    }
+
     @Test func aChangeThatIsUndoneAbortsTheTransaction() {
         log.run("WATCH key", from: 1)
         log.run("WATCH other", from: 2)

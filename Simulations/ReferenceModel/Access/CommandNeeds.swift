@@ -33,11 +33,19 @@ package struct CommandNeeds: Sendable {
         ("read sortedset", "r", "zrange zscore zrank zcount"), ("read sortedset", "n", "zcard"),
         ("write sortedset", "w", "zadd zrem"), ("write sortedset", "b", "zincrby zpopmin zpopmax zmpop"),
         ("write sortedset blocking", "b", "bzpopmin bzpopmax bzmpop"), ("write sortedset", "wr", "zrangestore"),
-        ("read stream", "r", "xrange xrevrange xpending"), ("read stream", "n", "xlen"), ("read stream blocking", "r", "xread"),
-        ("write stream", "w", "xadd xdel xtrim xack xnack xgroup|create xgroup|destroy"),
+        ("read stream", "r", "xrange xrevrange xpending xinfo|stream xinfo|groups xinfo|consumers"), ("read stream", "n", "xlen"),
+        ("read stream blocking", "r", "xread"),
+        ("write stream", "w", "xadd xdel xdelex xackdel xtrim xsetid xcfgset xidmprecord xack xnack xclaim"),
+        ("write stream", "w", "xgroup|create xgroup|destroy xgroup|setid xgroup|createconsumer xgroup|delconsumer"),
+        ("write stream", "b", "xautoclaim"),
         ("write stream blocking", "r", "xreadgroup"),
-        ("read json", "r", "json.get json.mget json.type"), ("write json", "w", "json.set json.mset json.del"),
-        ("write json", "b", "json.numincrby"),
+        (
+            "read json", "r",
+            "json.get json.mget json.type json.resp json.strlen json.arrlen json.arrindex json.objlen json.objkeys"
+        ),
+        ("write json", "w", "json.set json.mset json.merge json.del json.forget json.clear"),
+        ("write json", "w", "json.strappend json.arrappend json.arrinsert json.arrtrim"),
+        ("write json", "b", "json.numincrby json.nummultby json.numpowby json.toggle json.arrpop"),
         ("write list set sortedset", "rw", "sort"), ("write", "rw", "georadius georadiusbymember"),
         // MIGRATE only returns an error here, so it is not a write.
         ("keyspace", "b", "migrate"),
@@ -72,7 +80,7 @@ package struct CommandNeeds: Sendable {
 
     /// Nil for a command that the model has no permissions for, and for a malformed one.
     package init?(_ words: Words) {
-        let hasSubcommands: Bool = ["ACL", "CLIENT", "SCRIPT", "FUNCTION", "XGROUP"].contains(words[0])
+        let hasSubcommands: Bool = ["ACL", "CLIENT", "SCRIPT", "FUNCTION", "XGROUP", "XINFO"].contains(words[0])
         name = words.prefix(hasSubcommands ? 2 : 1).joined(separator: "|").lowercased()
         guard Session.syntaxError(words) == nil, var row = Self.table[name] else { return nil }
         categories = row.categories

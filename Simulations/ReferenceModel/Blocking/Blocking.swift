@@ -34,14 +34,18 @@ package struct Blocking: Sendable {
     }
 
     /// The clients that wait for one type of value at one key.
-    struct Queue: Equatable {
+    struct Queue: Hashable {
         var database: Int
         var key: String
         var type: String
     }
 
     /// In arrival order.
-    package internal(set) var waiters: [Waiter] = []
+    package internal(set) var waiters: [Waiter] = [] {
+        didSet { if !claimTimers.isEmpty { claimTimers = claimTimers.filter { hasClaimers(in: $0.key) } } }
+    }
+    /// When the waiters of a stream are retried without a write.
+    var claimTimers: [Queue: Int] = [:]
     /// Oldest first.
     package internal(set) var deliveries: [Delivery] = []
     var deliveryCount: Int = 0
@@ -77,6 +81,8 @@ package struct Blocking: Sendable {
             wake { waiter, _ in waiter.database == change.database }
         } else if change.kind == .value || change.event == "xgroup-destroy" {
             wake { $0.database == change.database && $1 == change.key }
+        } else if change.wakesClaimers {
+            wakeClaimers(of: change.key, in: change.database)
         }
         for (place, delivery) in deliveries.enumerated() {
             if change.kind == .flush && delivery.database == change.database { deliveries[place].undo = nil }

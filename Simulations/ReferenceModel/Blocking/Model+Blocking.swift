@@ -24,6 +24,9 @@ extension Model {
             blocking.waiters.append(
                 Blocking.Waiter(
                     caller: caller, words: fixed, wait: wait, expiryTime: wait.timeout == 0 ? nil : data.now + wait.timeout))
+            for key in wait.idleMin == nil ? [] : wait.keys {
+                setClaimTimer(of: Blocking.Queue(database: caller.database, key: key, type: wait.type))
+            }
         } else if wait.group != nil {
             // Only the first attempt creates the consumer.
             data = before
@@ -53,14 +56,15 @@ extension Model {
     mutating func serveWaiters() {
         while !blocking.ready.isEmpty {
             let queue: Blocking.Queue = blocking.ready.removeFirst()
-            var drainedGroups: [String?] = []
-            for waiter in blocking.members(of: queue) where isBlocked(waiter.client) && !drainedGroups.contains(waiter.wait.group)
-            {
+            var drained: [Wait] = []
+            for waiter in blocking.members(of: queue) where isBlocked(waiter.client) {
+                if drained.contains(where: { $0.group == waiter.wait.group && $0.idleMin == waiter.wait.idleMin }) { continue }
                 // XREADGROUP fails when its stream is gone. Other commands go on waiting.
                 if data.liveType(of: queue.key, in: queue.database) != queue.type && waiter.wait.group == nil { continue }
                 retry(waiter)
-                if isBlocked(waiter.client) && waiter.wait.group != nil { drainedGroups.append(waiter.wait.group) }
+                if isBlocked(waiter.client) && waiter.wait.group != nil { drained.append(waiter.wait) }
             }
+            setClaimTimer(of: queue)
         }
     }
 

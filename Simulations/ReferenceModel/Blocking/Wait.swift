@@ -7,6 +7,8 @@ package struct Wait: Sendable {
     package var timeout: Int
     /// The consumer group of XREADGROUP.
     package var group: String?
+    /// Its option CLAIM.
+    package var idleMin: Int?
 
     /// Nil if the command never blocks.
     package init?(_ words: Words) {
@@ -20,6 +22,7 @@ package struct Wait: Sendable {
             guard let block = words.firstIndex(of: "BLOCK"), let streams = words.firstIndex(of: "STREAMS") else { return nil }
             keys = Array(words.dropFirst(streams + 1).prefix((words.count - streams) / 2))
             (type, timeout, group) = ("stream", Int(words[block + 1]) ?? 0, words[0] == "XREADGROUP" ? words[2] : nil)
+            idleMin = words.number(after: "CLAIM")
             return
         default: return nil
         }

@@ -20,12 +20,17 @@ package struct DataCommand: Sendable {
         family(reads: "ZRANGE ZSCORE ZCARD", writes: "ZADD ZREM ZPOPMIN ZPOPMAX ZMPOP ZRANGESTORE") {
             try $0.sortedSet($1, writes: $2)
         },
-        family(reads: "XRANGE XLEN XREAD XPENDING", writes: "XADD XDEL XTRIM XREADGROUP XGROUP XACK XNACK") {
+        family(reads: "XRANGE XREVRANGE XLEN", writes: "XADD XDEL XDELEX XACKDEL XTRIM XSETID XCFGSET XIDMPRECORD") {
             try $0.stream($1, writes: $2)
         },
-        family(reads: "JSON.GET JSON.MGET JSON.TYPE", writes: "JSON.SET JSON.MSET JSON.DEL JSON.NUMINCRBY") {
-            try $0.json($1, writes: $2)
-        },
+        family(reads: "XREAD", writes: "XREADGROUP") { try $0.readStreams($1, inGroup: $2) },
+        family(reads: "XPENDING", writes: "XACK XNACK XCLAIM XAUTOCLAIM") { try $0.pendingEntries($1, writes: $2) },
+        family(reads: "XINFO", writes: "XGROUP") { try $2 ? $0.manageGroups($1) : $0.describeStream($1) },
+        family(
+            reads: "JSON.GET JSON.MGET JSON.TYPE JSON.RESP JSON.STRLEN JSON.ARRLEN JSON.ARRINDEX JSON.OBJLEN JSON.OBJKEYS",
+            writes: "JSON.SET JSON.MSET JSON.MERGE JSON.DEL JSON.FORGET JSON.CLEAR JSON.TOGGLE JSON.STRAPPEND JSON.NUMINCRBY "
+                + "JSON.NUMMULTBY JSON.NUMPOWBY JSON.ARRAPPEND JSON.ARRINSERT JSON.ARRPOP JSON.ARRTRIM"
+        ) { try $2 ? $0.writeDocument($1) : $0.readDocument($1) },
         family(
             reads: "EXISTS TYPE PTTL PEXPIRETIME DBSIZE KEYS SCAN RANDOMKEY",
             writes: "DEL UNLINK RENAME COPY MOVE PEXPIRE PEXPIREAT PERSIST FLUSHDB SWAPDB"
@@ -57,7 +62,7 @@ package struct DataCommand: Sendable {
         case "XREAD", "XREADGROUP": Array(words.rest(after: "STREAMS").prefix(words.rest(after: "STREAMS").count / 2))
         case "JSON.MGET": Array(words.dropFirst().dropLast())
         case "JSON.MSET": stride(from: 1, to: words.count, by: 3).map { words[$0] }
-        case "XGROUP": [words[2]]
+        case "XGROUP", "XINFO": [words[2]]
         default: Array(words.dropFirst().prefix(1))
         }
     }

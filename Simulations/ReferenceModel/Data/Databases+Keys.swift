@@ -114,9 +114,7 @@ extension Databases {
                     case .set: [["SMEMBERS", key]]
                     case .json: [["JSON.GET", key]]
                     case .sortedSet: [["ZRANGE", key, "0", "-1", "WITHSCORES"]]
-                    case .stream(let stream):
-                        [["XRANGE", key, "-", "+"]]
-                            + stream.groups.keys.sorted().map { ["XPENDING", key, $0, "-", "+", "10000"] }
+                    case .stream: [["XINFO", "STREAM", key, "FULL", "COUNT", "0"]]
                     }
                 return content + [["PEXPIRETIME", key]]
             }

@@ -24,6 +24,10 @@ package struct Databases: Sendable {
     package internal(set) var keys: [Int: [String: Stored]] = [:]
     /// The log's time in milliseconds.
     package internal(set) var now: Int = 0
+    /// False if `now` is not the cluster's time. The model has no log then, and doesn't know the cluster's parameters either.
+    package internal(set) var hasClock: Bool = true
+    var clusterVersion: UInt64 = .max
+    var streamSettings: Stream.Settings = Stream.Settings()
     /// Whether commands bypass the log. They then measure durations with their node's clock, which is not behind `now`.
     var bypassesLog: Bool = false
     /// The changes that have not been acted on yet, in order.

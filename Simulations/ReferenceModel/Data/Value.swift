@@ -19,8 +19,7 @@ package enum Value: Equatable, Sendable {
     /// In ascending order.
     case sortedSet([Member])
     case stream(Stream)
-    /// An object whose members are integers, in their order.
-    case json([Field])
+    case json(Document)
 
     /// As TYPE names it.
     package var type: String {
@@ -38,16 +37,16 @@ package enum Value: Equatable, Sendable {
     /// The elements, field names, members or entry IDs.
     package var names: [String] {
         switch self {
-        case .string: []
+        case .string, .json: []
         case .list(let names), .set(let names): names
-        case .hash(let fields), .json(let fields): fields.map(\.name)
+        case .hash(let fields): fields.map(\.name)
         case .sortedSet(let members): members.map(\.name)
         case .stream(let stream): stream.entries.map(\.id.text)
         }
     }
 
     /// Whether it is a collection that can't exist.
-    var isEmpty: Bool { [.list([]), .hash([]), .set([]), .sortedSet([]), .json([])].contains(self) }
+    var isEmpty: Bool { [.list([]), .hash([]), .set([]), .sortedSet([])].contains(self) }
 
     /// The letter for its commands in `notify-keyspace-events`.
     var eventClass: Character {
@@ -87,4 +86,6 @@ package struct Change: Sendable {
     package var eventClass: Character
     /// Whether expiry caused it, and not a client.
     package var isExpiry: Bool = false
+    /// Whether entries of a stream became pending, were released or got another delivery time.
+    var wakesClaimers: Bool = false
 }

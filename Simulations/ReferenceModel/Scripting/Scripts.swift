@@ -121,6 +121,7 @@ extension Answer {
         switch self {
         case .nullArray: .null
         case .double(let text): .text(text)
+        case .number(let number, _): .number(number, isText: true)
         case .integer(let number): .integer(Int(exactly: Double(number)) ?? .min)
         case .array(let parts), .pairs(let parts), .push(let parts): .array(parts.map(\.afterLua))
         case .unordered(let parts), .set(let parts): .unordered(parts.map(\.afterLua))

@@ -55,7 +55,7 @@ final class StateChecker: GroupComponent {
         // `ShadowReplica` does this after each entry, but has never loaded its indexes from a state file.
         if options.planted == nil && (isNew || node.machine.appliedIndex.rawValue % 16 == 0) { node.machine.checkInvariants() }
         try digests.applied(machine.id, through: node.machine.appliedIndex, digest: value)
-        try modelAudit?.compareCounts(node.machine, named: "node \(machine.id)")
+        try modelAudit?.observe(node.machine, named: "node \(machine.id)")
     }
 
     /// Compares the state of the `ShadowReplica`, which counts as node 0.

@@ -111,6 +111,8 @@ final class Client {
     /// The source of unique values. A run that continues an earlier one uses a different prefix.
     var tokens = 0
     var tokenPrefix = ""
+    /// Whether the run can afford commands of several KiB.
+    var sendsLargeValues: Bool = false
     /// The reply that `PlantedFault.swapReplies` holds back.
     var heldReply: Reply?
     /// The number of batches completed since the faults healed.

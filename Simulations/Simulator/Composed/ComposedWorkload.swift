@@ -19,6 +19,8 @@ final class ComposedWorkload: Component {
             PubSubFeature.self,
             CachingFeature.self,
             PollFeature.self,
+            StreamFeature.self,
+            DocumentFeature.self,
         ]
     }
 

@@ -29,10 +29,12 @@ struct DataDraw {
     private var score: String { draw.oneIn(8) ? draw.choice(["inf", "-inf", "1.5", "-0.25", "4294967296"]) : number(-3...9) }
 
     /// Mostly a unique token. Integers and values above 64 bytes have other encodings.
-    private var text: String {
-        if draw.oneIn(8) { return draw.choice([number(-2...9), number(-2...9), number(30_000...40_000), "\(Int.max - 3)"]) }
+    static func text(_ draw: any Drawing) -> String {
+        if draw.oneIn(8) { return "\(draw.number(draw.choice([-2...9, -2...9, 30_000...40_000, Int.max - 3...Int.max - 3])))" }
         return draw.client.nextToken() + filler("x", count: draw.oneIn(16) ? draw.number(50...300) : 0)
     }
+
+    private var text: String { DataDraw.text(draw) }
 
     /// Usually an element that the key has.
     private var name: String {
@@ -62,25 +64,8 @@ struct DataDraw {
         case "hash": return data.hashCommand()
         case "set": return data.setCommand()
         case "zset": return data.sortedSetCommand()
-        case "json", "ReJSON-RL": return draw.hasJSON ? data.jsonCommand() : data.keyCommand()
-        default: return data.streamCommand()
-        }
-    }
-
-    func jsonCommand() -> Words {
-        func member() -> String { "$." + draw.choice(["a", "b", "c"]) }
-        func path() -> String { draw.oneIn(3) ? "$" : member() }
-        func assignment() -> Words {
-            draw.oneIn(2) ? ["$", #"{"a":\#(number(0...999)),"c":\#(number(-9...9))}"#] : [member(), number(0...999)]
-        }
-        return switch draw.number(0...11) {
-        case 0...3: ["JSON.SET", key] + assignment() + draw.choice([[], [], ["NX"], ["XX"]])
-        case 4...5: ["JSON.MSET"] + several { [other] + assignment() }
-        case 6: ["JSON.DEL", key, path()]
-        case 7...8: ["JSON.NUMINCRBY", key, member(), number(-9...9)]
-        case 9: ["JSON.MGET"] + several { [other] } + [path()]
-        case 10: ["JSON.TYPE", key, path()]
-        default: ["JSON.GET", key] + (draw.oneIn(2) ? [] : [path()])
+        case "json", "ReJSON-RL": return draw.hasJSON ? DocumentDraw(draw, key: data.key).command() : data.keyCommand()
+        default: return StreamDraw(draw, key: data.key).command()
         }
     }
 
@@ -181,46 +166,6 @@ struct DataDraw {
         }
     }
 
-    /// The stream commands and options of cluster version 7.
-    private func newerStreamCommand(group: String, pending: Words) -> Words {
-        switch draw.number(0...2) {
-        case 0: return ["XADD", key, "IDMP", "producer" + number(0...1), "id" + number(0...5), "*", "field0", text]
-        case 1:
-            let ids: Words = several { [draw.choice(pending)] }
-            return ["XNACK", key, group, draw.choice(["SILENT", "FAIL"]), "IDS", "\(ids.count)"] + ids
-        default:
-            let options: Words = count + ["CLAIM", draw.choice(["0", "20", "500", "100000"])]
-            return ["XREADGROUP", "GROUP", group, "consumer" + number(0...1)] + options + ["STREAMS", key, ">"]
-        }
-    }
-
-    func streamCommand() -> Words {
-        let group: String = "group" + number(0...1)
-        var (ids, pending): (Words, Words) = (["0-1"], ["0-1"])
-        if case .stream(let stream)? = stored?.value {
-            (ids, pending) = (ids + (stored?.value.names ?? []), pending + stream.pendingIDs(of: group))
-        }
-        if draw.model.clusterVersion >= 7 && draw.oneIn(4) { return newerStreamCommand(group: group, pending: pending) }
-        switch draw.number(0...19) {
-        case 0...4:
-            return ["XADD", key] + (draw.oneIn(6) ? ["MAXLEN", number(0...9)] : []) + ["*"]
-                + several { ["field" + number(0...1), text] }
-        case 5: return ["XDEL", key] + several { [draw.choice(ids)] }
-        case 6: return draw.oneIn(2) ? ["XTRIM", key, "MAXLEN", number(0...5)] : ["XLEN", key]
-        case 7...9: return ["XGROUP", "CREATE", key, group, draw.choice(["0", "0", "$"])] + (draw.oneIn(2) ? ["MKSTREAM"] : [])
-        case 10:
-            return draw.oneIn(3) ? ["XGROUP", "DESTROY", key, group] : ["XACK", key, group] + several { [draw.choice(pending)] }
-        case 11...14:
-            let options: Words = count + (draw.oneIn(8) ? ["NOACK"] : [])
-            return ["XREADGROUP", "GROUP", group, "consumer" + number(0...1)] + options + [
-                "STREAMS", key, draw.oneIn(3) ? "0" : ">",
-            ]
-        case 15...16: return ["XPENDING", key, group, "-", "+", "20"]
-        case 17: return ["XREAD"] + count + ["STREAMS", key, draw.choice(ids)]
-        default: return ["XRANGE", key, draw.oneIn(2) ? "-" : draw.choice(ids), "+"] + count
-        }
-    }
-
     // MARK: steps
 
     /// Many TTLs that are set and moved in any order, or commands on a key or hash that has expired but is not yet removed.
@@ -245,13 +190,6 @@ struct DataDraw {
         let keys: Words = (0..<draw.number(780...860)).map { "k\($0)" }
         let kept: Int = draw.number(100...300)
         return [["MSET"] + keys.flatMap { [$0, "1"] }, ["DEL"] + keys[kept...], ["DBSIZE"], ["UNLINK"] + keys]
-    }
-
-    /// A consumer group with many pending entries.
-    func pendingStep() -> [Words] {
-        [["MULTI"], ["XGROUP", "CREATE", key, "group0", "0", "MKSTREAM"]]
-            + (0..<20).map { _ in ["XADD", key, "*", "field0", text] }
-            + (0...1).map { ["XREADGROUP", "GROUP", "group0", "consumer\($0)", "COUNT", "12", "STREAMS", key, ">"] } + [["EXEC"]]
     }
 
     /// A long value, many keys, or enough elements to leave a compact encoding.

@@ -19,6 +19,6 @@ final class DataFeature: Component, Feature {
             hasResized = true
             return data.resizingStep()
         }
-        return type == "stream" && draw.oneIn(2) ? data.pendingStep() : [data.bulkCommand(type)]
+        return [data.bulkCommand(type)]
     }
 }

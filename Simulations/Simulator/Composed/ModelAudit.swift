@@ -1,3 +1,4 @@
+import Base
 import Consensus
 import Database
 import ReferenceModel
@@ -6,6 +7,8 @@ import ReferenceModel
 struct ModelAudit {
     private let timeline: ModelTimeline
     private var nextSample: UInt64 = 0
+    private var values: ValueAudit = ValueAudit()
+    private var valuesIndex: LogIndex = .zero
 
     init(_ timeline: ModelTimeline) { self.timeline = timeline }
 
@@ -33,8 +36,19 @@ struct ModelAudit {
         }
     }
 
-    /// Checks at every eighth entry that expired keys and fields were removed, which replies don't show. It has no side effects.
-    func compareCounts(_ state: StateMachine, named name: @autoclosure () -> String) throws(Violation) {
+    /// Call when a node has applied entries. It has no side effects on the node.
+    mutating func observe(_ state: StateMachine, named name: @autoclosure () -> String) throws(Violation) {
+        try compareCounts(state, named: name())
+        // The digests show whether the other nodes agree with the first one that gets here.
+        guard state.appliedIndex > valuesIndex, let model = timeline.state(at: state.appliedIndex) else { return }
+        valuesIndex = state.appliedIndex
+        if let difference = values.difference(between: state, and: model) {
+            throw Violation(.model, "at \(name()) after entry \(state.appliedIndex), \(difference)")
+        }
+    }
+
+    /// Checks at every eighth entry that expired keys and fields were removed, which replies don't show.
+    private func compareCounts(_ state: StateMachine, named name: @autoclosure () -> String) throws(Violation) {
         // An entry removes a limited number of expired keys (docs/design.md, 4.7).
         guard state.appliedIndex.rawValue % 8 == 0, !state.hasExpiredKeys, let model = timeline.state(at: state.appliedIndex),
             model.clusterVersion >= Model.firstClusterVersion

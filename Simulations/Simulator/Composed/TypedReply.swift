@@ -39,6 +39,8 @@ private struct Matcher {
         case (.between(let range), .integer(let given)): return has(":", ":") && range.contains(Int(given))
         case (.text(let text), .bulk(let bytes)): return has("$", "$") && bytes.elementsEqual(text.utf8)
         case (.double(let text), .bulk(let bytes)): return has("$", ",") && bytes.elementsEqual(text.utf8)
+        case (.number(let number, let isText), .bulk(let bytes)):
+            return has("$", isText ? "$" : ",") && Double(String(decoding: bytes, as: UTF8.self)) == number
         case (.null, .null): return has("$", "_")
         case (.nullArray, .null): return has("*", "_")
         case (.array(let answers), .array(let parts)): return has("*", "*") && inOrder(parts[...], answers[...], at: start + 1)

@@ -96,6 +96,7 @@ final class World {
         // With tiny fragments or a small proposal window, a large command would take the whole run.
         let pieceBytes = min(options.limits.fragmentBytesMax, options.limits.unfragmentedBytesMax)
         if options.limits.proposalWindowBytes < 1000 || pieceBytes < 64 { client.generator.bytesMax = 6_000 }
+        client.sendsLargeValues = client.generator.bytesMax > 6_000 && options.latencyBound == nil
         if startingPoint != nil { client.tokenPrefix = "\(options.seed)/" }
         clients.append(client)
         return client

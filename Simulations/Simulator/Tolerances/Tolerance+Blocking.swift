@@ -1,4 +1,12 @@
 extension Tolerance {
     /// Blocking commands, queues and streams.
-    static let blocking: [Tolerance] = []
+    static let blocking: [Tolerance] = [redeliveryAfterStop, redeliveryAfterAbsence]
+
+    static let redeliveryAfterStop: Tolerance = Tolerance(
+        "redeliveryAfterStop", when: "an element was sent, and the log ends its node's incarnation before the confirmation",
+        page: "internals/blocking.md", says: "The element is delivered and also requeued, so it is delivered twice.")
+    static let redeliveryAfterAbsence: Tolerance = Tolerance(
+        "redeliveryAfterAbsence",
+        when: "an element was sent, and the leader gives up on its node after at least half of the requeue timeout",
+        page: "internals/blocking.md", says: "The node is paused or partitioned for more than 30 s at that moment.")
 }

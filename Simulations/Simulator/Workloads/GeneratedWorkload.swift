@@ -37,8 +37,9 @@ final class GeneratedWorkload: Component {
         let count = 1 + client.random.index(below: options.pipelineMax)
         for _ in 0..<count {
             var words = client.generator.draw()
-            // `ParameterWorkload` and `SettingsApplication` must know every value that was set.
-            if options.changesParameters || options.isSharded,
+            // `ParameterWorkload` and `SettingsApplication` must know every value that was set, and the model the size of stream pages.
+            if options.changesParameters || options.isSharded
+                || options.composedClientCount > 0 && words.contains(Array("stream-node-max-entries".utf8)),
                 String(decoding: words[0], as: UTF8.self).lowercased() == "kv.set-parameter"
             {
                 words = [Array("DBSIZE".utf8)]

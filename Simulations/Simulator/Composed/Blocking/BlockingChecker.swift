@@ -83,7 +83,10 @@ final class BlockingChecker: Component {
             }
             // The leader's timer may start a little before the entry is committed.
             let mayTimeOut: Bool = (now - open.poppedAt).rawValue > options.node.deliveryRequeueTimeout.rawValue / 2
-            if open.mayHaveArrived && (open.event == .requeued || open.event == .requeuedAfterTimeout && !mayTimeOut) {
+            if open.mayHaveArrived && open.event != .popped && open.event != .confirmed,
+                !world.tolerates(.redeliveryAfterStop, if: open.event == .requeuedAfterStop),
+                !world.tolerates(.redeliveryAfterAbsence, if: open.event == .requeuedAfterTimeout && mayTimeOut)
+            {
                 throw Violation(.exactlyOnce, "\(subject) was sent, but its elements are requeued too")
             }
             if open.event != .popped && open.event != .confirmed && open.isSent { world.statistics.redelivered += 1 }

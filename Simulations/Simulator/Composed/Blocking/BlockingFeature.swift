@@ -11,11 +11,11 @@ final class BlockingFeature: Component, Feature {
 
     func drawCommand(_ draw: Draw) -> Words? {
         guard let waiter = drawWaiter(draw), !draw.oneIn(4) else {
-            let type: String = draw.choice(["list", "list", "zset", "stream"])
+            let type: String = draw.choice(["list", "list", "zset", "stream", "stream"])
             return drawBlocking(on: key(type, draw), type, draw)
         }
         let (key, type): (String, String) = (draw.choice(waiter.wait.keys), waiter.wait.type)
-        if draw.oneIn(3) { return drawBlocking(on: key, type, draw) }
+        if draw.oneIn(type == "stream" ? 2 : 3) { return drawBlocking(on: key, type, draw) }
         return drawPush(to: key, type, draw)
     }
 
@@ -30,6 +30,10 @@ final class BlockingFeature: Component, Feature {
         guard let waiter = drawWaiter(draw), draw.oneIn(2) else { return drawCommand(draw).map(withGroup) ?? [] }
         let (key, type): (String, String) = (draw.choice(waiter.wait.keys), waiter.wait.type)
         let push: Words = drawPush(to: key, type, draw)
+        if type == "stream" && draw.oneIn(3) {
+            // The readers of the stream get different parts of these entries.
+            return [["MULTI"]] + (0..<draw.number(2...5)).map { _ in drawPush(to: key, type, draw) } + [["EXEC"]]
+        }
         switch draw.number(0...11) {
         case 0: return [["MULTI"], push, draw.choice([["DEL", key], drawBlocking(on: key, type, draw)]), ["EXEC"]]
         case 1: return [drawPush(to: "spare", type, draw), ["RENAME", "spare", key]]
@@ -83,7 +87,9 @@ final class BlockingFeature: Component, Feature {
         switch type {
         case "list": return [draw.choice(["LPUSH", "RPUSH"]), key] + elements
         case "zset": return ["ZADD", key] + elements.flatMap { ["\(draw.number(0...9))", draw.oneIn(4) ? "again" : $0] }
-        default: return draw.oneIn(8) ? ["XGROUP", "DESTROY", key, "group0"] : ["XADD", key, "*", "field", elements[0]]
+        default:
+            let stream: StreamDraw = StreamDraw(draw, key: key)
+            return draw.oneIn(3) ? draw.choice([stream.changePosition(), stream.changePending()]) : stream.add()
         }
     }
 
@@ -103,12 +109,7 @@ final class BlockingFeature: Component, Feature {
         case ("list", _): return [draw.choice(["BLPOP", "BRPOP"])] + keys + [seconds]
         case ("zset", 0...2): return ["BZMPOP", seconds, "\(keys.count)"] + keys + [draw.choice(["MIN", "MAX"])] + count
         case ("zset", _): return [draw.choice(["BZPOPMIN", "BZPOPMAX"])] + keys + [seconds]
-        case (_, let choice):
-            let streams: [String] = first == other ? [first] : keys
-            let start: Words =
-                choice < 3 ? ["XREAD"] : ["XREADGROUP", "GROUP", "group\(choice % 2)", "consumer\(draw.number(0...1))"]
-            let ids: Words = streams.map { _ in choice < 3 ? "$" : ">" }
-            return start + count + ["BLOCK", "\(milliseconds)", "STREAMS"] + streams + ids
+        default: return StreamDraw(draw, key: first).blockingRead(milliseconds: milliseconds)
         }
     }
 }

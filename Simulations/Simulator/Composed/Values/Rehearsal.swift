@@ -1,0 +1,23 @@
+import ReferenceModel
+
+/// Draws a long transaction, and aims each command at the state that the earlier ones leave. Its commands cost the cluster one entry,
+/// so a run reaches many more states than with single commands. They also meet in one millisecond, where idle times equal their limits.
+struct Rehearsal: Drawing {
+    let client: Client
+    let database: Int
+    let hasJSON: Bool
+    private(set) var model: Model
+
+    static func transaction(_ draw: any Drawing, of command: (any Drawing) -> Words) -> [Words] {
+        var rehearsal: Rehearsal = Rehearsal(
+            client: draw.client, database: draw.database, hasJSON: draw.hasJSON, model: draw.model)
+        var (commands, bytes): ([Words], Int) = ([], 0)
+        for _ in 0..<draw.number(2...40) where bytes < (draw.client.sendsLargeValues ? 8_000 : 300) {
+            let words: Words = command(rehearsal)
+            rehearsal.model.rehearse(words, in: draw.database)
+            commands.append(words)
+            bytes += words.reduce(0) { $0 + $1.utf8.count }
+        }
+        return [["MULTI"]] + commands + [["EXEC"]]
+    }
+}
