@@ -1,7 +1,7 @@
 extension RareBranch {
     /// The branches of `Node`, `Consensus` and `Storage`.
     static let ofNodes: [RareBranch] =
-        ofPolls + ofConnections + ofMemory + ofStateFiles + ofRouting + ofReadsAcrossShards + ofMovePacing
+        ofPolls + ofConnections + ofMemory + ofStateFiles + ofRouting + ofReadsAcrossShards
 
     private static let ofPolls: [RareBranch] = [
         .init("pollTriedAtOnce", "A write that would change nothing is tried as a poll the first time.", oneIn: [1, 1, 2]),
@@ -78,11 +78,5 @@ extension RareBranch {
         .init(
             "remoteKeyNotFollowed", "Another shard's key is invalidated directly after the reply, as if it were too long.",
             oneIn: [4, 16], needsShards: true),
-    ]
-
-    private static let ofMovePacing: [RareBranch] = [
-        .init("moveWaitsInKey", "A leader pauses between two fragments of a large key.", oneIn: [3, 10], needsShards: true),
-        .init("moveDelaysSeal", "A leader pauses while the slots of its move are frozen.", oneIn: [2, 3], needsShards: true),
-        .init("moveStepIsTiny", "A step of a move has the smallest budget.", oneIn: [2, 4], needsShards: true),
     ]
 }

@@ -4,9 +4,6 @@ import Database
 /// On a leader: proposes the steps of its shard's move or change of the rules. The state machine does the work, so
 /// any leader can continue it.
 final class SlotMover: NodeComponent {
-    /// About as long as a busy leader may take to reach the next step.
-    private static let rarePause: Nanoseconds = .milliseconds(15)
-
     private let context: NodeContext
     private let replica: Replica
     private let proposer: Proposer
@@ -15,8 +12,6 @@ final class SlotMover: NodeComponent {
     private let background: BackgroundBudget
     private var pacer: MovePacer
     private var lastProposal: UInt64 = 0
-    /// Set only by rare branches.
-    private var pausedUntil: Instant = Instant(nanoseconds: 0)
     /// In a change of the rules: the last message for each target, as of the move's latest send.
     private var awaited: (move: UInt64, send: UInt64, messages: [UInt64])?
 
@@ -41,12 +36,8 @@ final class SlotMover: NodeComponent {
             proposer.propose(.ruleStep, [replica.machine.execution.ruleChange.id, UInt64(pacer.check(now: context.now.instant))])
         } else if let reason = obstacle(to: move) {
             proposer.propose(words: ShardRequest.abort(id: move.id, reason: reason).words)
-        } else if takesRarePause(in: move) {
-            pausedUntil = context.now.instant + SlotMover.rarePause
-            return
         } else {
-            var budget: MoveBudget = pacer.step(move, sending: replica.machine.keyInTransit, now: context.now.instant)
-            if takesRareBranch("moveStepIsTiny") { (budget.visits, budget.bytes) = (1, 1) }
+            let budget: MoveBudget = pacer.step(move, sending: replica.machine.keyInTransit, now: context.now.instant)
             var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
             if let wholeBytes = budget.wholeBytesMax, commonVersion ?? .shards >= .largeKeyMoves {
                 numbers.append(UInt64(wholeBytes))
@@ -59,11 +50,6 @@ final class SlotMover: NodeComponent {
         lastProposal = proposer.lastNumber
     }
 
-    private func takesRarePause(in move: SlotMove) -> Bool {
-        move.phase == .frozen
-            ? takesRareBranch("moveDelaysSeal") : replica.machine.keyInTransit != nil && takesRareBranch("moveWaitsInKey")
-    }
-
     var activeDeadline: Instant {
         guard directory.role.leads, let shard = replica.machine.shard, shard.isChanging, replica.resync == nil,
             proposer.queue.appliedThrough >= lastProposal
@@ -74,7 +60,7 @@ final class SlotMover: NodeComponent {
         if obstacle(to: move) != nil { return context.now.instant }
         // A step that doesn't know the target's version would send a large key in one piece.
         if move.isOutgoing && commonVersion == nil { return .never }
-        return max(pausedUntil, pacer.nextStep(of: move, applied: lastApplied(of: move, shard), now: context.now.instant))
+        return pacer.nextStep(of: move, applied: lastApplied(of: move, shard), now: context.now.instant)
     }
 
     /// The `SlotMove.lastMessage` that has arrived. With several targets, a step waits until all have the last one.
