@@ -11,8 +11,8 @@ final class ModelApplication: Application {
     /// What has happened since a WATCH, besides the changes that the model knows.
     private final class Watch {
         let layout: LayoutHistory.Watch
-        /// A script has run that may write, and whose keys may be in several shards.
-        var followsScript: Bool = false
+        /// A script or XREADGROUP may have run on copies of keys from several shards.
+        var followsCopy: Bool = false
         var followsRefusal: Bool = false
 
         init(_ layout: LayoutHistory.Watch) { self.layout = layout }
@@ -92,7 +92,9 @@ final class ModelApplication: Application {
         let watch: Watch = Watch(world.layouts.beginWatch(of: Array(command.sent.dropFirst()), at: origin))
         send(command, keys, to: buffer)
         if keys.oneIn(2) { return watch }
-        watch.followsScript = change.sent[0] == "EVAL" && Set(change.keys).count > 1
+        let copies: Bool =
+            change.sent[0] == "EVAL" || change.sent[0] == "XREADGROUP" && options.enables(rareBranch: "elementsCopied")
+        watch.followsCopy = copies && Set(change.keys).count > 1
         send(change.sent, as: .command(change.modelled), under: watch, keys, to: buffer)
         return watch
     }
@@ -144,7 +146,7 @@ final class ModelApplication: Application {
         if reply != .null && !world.isRefusal(reply) { return false }
         let isIntact: Bool = keys.execute(.transaction([], watches: true, onceID: nil)) == .array([])
         if reply != .null || !isIntact || world.tolerates(.watchedWriteUndone, if: watch.followsRefusal) { return true }
-        if world.tolerates(.watchBrokenByScript, if: watch.followsScript) { return true }
+        if world.tolerates(.watchBrokenByCopy, if: watch.followsCopy) { return true }
         if let excuse = world.layouts.excuse(for: watch.layout) { return world.tolerates(excuse) }
         throw Violation(.transaction, "client \(keys.client.index) gets nil for \(content), but no watched key has changed")
     }

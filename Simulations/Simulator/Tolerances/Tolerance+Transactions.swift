@@ -1,7 +1,7 @@
 extension Tolerance {
     /// Commands and transactions across shards.
     static let transactions: [Tolerance] = [
-        watchedKeyMoved, localWatchLost, watchedWriteUndone, watchBrokenByScript, undeclaredKeysNeedUpgrade, modelledIDExpired,
+        watchedKeyMoved, localWatchLost, watchedWriteUndone, watchBrokenByCopy, undeclaredKeysNeedUpgrade, modelledIDExpired,
         deliveredByFailedNode, deliveredByAbsentNode, pendingForAbsentNode, groupReplyLost,
     ]
 
@@ -21,11 +21,11 @@ extension Tolerance {
         when: "EXEC returns nil, and a write to a watched key was refused meanwhile, or undone by a rare branch",
         page: "reference/shard-differences.md", says: "command on a watched key was refused at a limit or timeout")
 
-    static let watchBrokenByScript: Tolerance = Tolerance(
-        "watchBrokenByScript",
-        when: "EXEC returns nil after a script that may write to several watched keys",
+    static let watchBrokenByCopy: Tolerance = Tolerance(
+        "watchBrokenByCopy",
+        when: "EXEC returns nil after a script, or an XREADGROUP on copies, that may write to several watched keys",
         page: "reference/shard-differences.md",
-        says: "A script across shards also breaks watches and invalidates caches by a write without effect")
+        says: "also breaks watches and invalidates caches by a write without effect")
 
     static let undeclaredKeysNeedUpgrade: Tolerance = Tolerance(
         "undeclaredKeysNeedUpgrade",
