@@ -180,6 +180,12 @@ package struct Model: Sendable {
         case "SCRIPT", "FUNCTION": return scripts.manage(words)
         case let name where Scripts.runCommands.contains(name): return runScript(words, caller)
         case "KV.SET-PARAMETER":
+            let isNewer: (String) -> Bool = {
+                $0.hasPrefix("stream-idmp-") || $0 == "once-window-seconds" || $0 == "once-max-replies"
+            }
+            if data.clusterVersion < 7, let name = words.first(where: isNewer) {
+                return .error("ERR '\(name)' is not a parameter")
+            }
             for place in stride(from: 1, to: words.count - 1, by: 2) { parameters[words[place]] = words[place + 1] }
             pubSub.configure(parameters, at: data.now)
             data.streamSettings = Stream.Settings(parameters)

@@ -88,4 +88,6 @@ package struct Change: Sendable {
     package var isExpiry: Bool = false
     /// Whether entries of a stream became pending, were released or got another delivery time.
     var wakesClaimers: Bool = false
+    /// XNACK is the only change of a group that invalidates caches.
+    var isRelease: Bool = false
 }

@@ -106,7 +106,7 @@ extension Model {
 
     /// Publishes the keyspace events of a change, and notes what it invalidates.
     mutating func announce(_ change: Change, by writer: ClientID?) {
-        if change.kind != .event && change.kind != .groups {
+        if change.kind != .event && change.kind != .groups || change.isRelease {
             let isFlush: Bool = change.kind == .flush || change.kind == .swap
             pubSub.keyWrites.append(KeyWrite(key: isFlush ? nil : change.key, writer: change.isExpiry ? nil : writer))
         }

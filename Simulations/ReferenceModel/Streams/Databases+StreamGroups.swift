@@ -20,6 +20,7 @@ extension Databases {
             }
         stream.groups[words[2]] = group
         updateGroups(words[1], to: stream, wakesClaimers: wakesClaimers)
+        changes[changes.count - 1].isRelease = wakesClaimers && words[0] == "XNACK"
         return answer
     }
 

@@ -133,6 +133,11 @@ extension Conversation {
             isAbandoned = true
             return
         }
+        // Before a login, a command has at most 10 arguments (docs/reference/limits.md).
+        if request.words.count > 10 && reply.isError("ERR Protocol error: unauthenticated multibulk length") {
+            isAbandoned = true
+            return
+        }
         if !reply.isError("NOAUTH ") && Conversation.refusal(in: reply) == nil {
             throw mismatch(request, "gets \(reply) after a login as \(stale.name) with a revoked password", .access)
         }
