@@ -55,8 +55,8 @@ final class PrivateKeys: Drawing {
         let keysMin: Int = oneIn(3) ? 2 : 1
         while true {
             let drawn: Command = command(DataDraw.command(of: choice(types), self))
-            // The replies of these two depend on the time. A pattern may look like a key.
-            if Set(drawn.keys).count >= keysMin, !["PTTL", "XPENDING", "KEYS", "SCAN"].contains(drawn.sent[0]) { return drawn }
+            // The reply to PTTL depends on the time. A pattern may look like a key.
+            if Set(drawn.keys).count >= keysMin, !["PTTL", "KEYS", "SCAN"].contains(drawn.sent[0]) { return drawn }
         }
     }
 
@@ -69,7 +69,7 @@ final class PrivateKeys: Drawing {
         case "set": command(["SMEMBERS", key])
         case "zset": command(["ZRANGE", key, "0", "-1", "WITHSCORES"])
         case "json": command(["JSON.GET", key])
-        case "stream": command(["XRANGE", key, "-", "+"])
+        case "stream": command(StreamDraw(self, key: key).readBack())
         default: command(["PEXPIRETIME", key])
         }
     }

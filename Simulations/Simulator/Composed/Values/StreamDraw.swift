@@ -107,12 +107,13 @@ struct StreamDraw {
     /// Reads all state that a client can see. The count differs, because a pipeline has no equal commands.
     func readBack() -> Words { ["XINFO", "STREAM", key, "FULL", "COUNT", "\(draw.number(20...400))"] }
 
-    /// A rehearsal can't know the time that `*` will get.
     func add() -> Words {
+        // A rehearsal can predict what `*` gives only while the last ID is ahead of the clock.
+        if draw is Rehearsal && stream.lastID.time < now + 200 { return ["XADD", key, "\(now + 500)-*"] + fields }
         let start: Words = ["XADD", key] + sometimes("NOMKSTREAM", oneIn: 8) + (draw.oneIn(6) ? trimming : [])
         guard hasClock, hasNewerCommands, draw.oneIn(4) else {
             let time: UInt64 = min(stream.lastID.time + draw.choice([0, 0, 1]), hasClock ? .max : UInt64(now))
-            return start + [draw.choice(["*", draw is Rehearsal ? "\(time)-*" : "*", "\(time)-*", newID])] + fields
+            return start + [draw.choice(["*", "*", "\(time)-*", newID])] + fields
         }
         if draw.oneIn(3) {
             let pairs: Words = several { "\(draw.number(0...1))" }.flatMap { ["field" + $0, draw.choice(["0", "1"])] }
@@ -166,7 +167,7 @@ struct StreamDraw {
     }
 
     private func readGroup() -> Words {
-        let keys: Words = keys
+        let keys: Words = keys.filter { draw.oneIn(8) || $0 == key || StreamDraw(draw, key: $0).stream.groups[group] != nil }
         // Without a clock, the order of the delivery times is unknown.
         let claim: Words = hasNewerCommands ? sometimes("CLAIM", hasClock ? idleMin : StreamDraw.years, oneIn: 3) : []
         let starts: Words = keys.map { _ in draw.oneIn(4) ? draw.choice(["0", pendingID]) : ">" }
@@ -222,7 +223,7 @@ struct StreamDraw {
         let block: Words = count + ["BLOCK", "\(milliseconds)"]
         if draw.oneIn(2) {
             let keys: Words = keys
-            let ahead: String = "\(now + draw.number(0...30))-\(draw.number(0...1))"
+            let ahead: String = "\(max(now, Int(stream.lastID.time)) + draw.choice([0, 0, 1, 20]))-\(draw.number(0...3))"
             return ["XREAD"] + block + ["STREAMS"] + keys
                 + keys.map { _ in draw.choice(["$", "$", "+", stream.lastID.text, ahead, id]) }
         }

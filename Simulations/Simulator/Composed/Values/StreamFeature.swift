@@ -4,9 +4,17 @@ import ReferenceModel
 final class StreamFeature: Component, Feature {
     static let name: String = "consumerGroups"
 
+    private var quota: Rehearsal.Quota = Rehearsal.Quota()
+
     private func drawKey(_ draw: Draw) -> String { draw.choice(["stream2", "stream2", "stream2", "stream0"]) }
 
     func drawCommand(_ draw: Draw) -> Words? { StreamDraw(draw, key: drawKey(draw)).command() }
+
+    /// No other client changes this key, so the rehearsal is usually exact.
+    func drawUrgentStep(_ draw: Draw) -> [Words]? {
+        guard quota.take(draw, options) else { return nil }
+        return Rehearsal.transaction(draw) { StreamDraw($0, key: "stream1\(draw.client.index)").command() }
+    }
 
     func drawStep(_ draw: Draw) -> [Words] {
         let key: String = drawKey(draw)
@@ -14,7 +22,7 @@ final class StreamFeature: Component, Feature {
         switch draw.number(0...39) {
         case 0...1 where options.latencyBound == nil:
             return stream.fillingStep(entriesMax: draw.client.sendsLargeValues ? 60 : 12)
-        case 2...5, 30...39: return Rehearsal.transaction(draw) { StreamDraw($0, key: key).command() }
+        case 2...5, 36...39: return Rehearsal.transaction(draw) { StreamDraw($0, key: key).command() }
         // `ParameterWorkload` must know every value that was set.
         case 6 where !options.changesParameters:
             let limit: Words = draw.choice([

@@ -44,7 +44,7 @@ struct ValueAudit {
     }
 
     /// A part of a stream's state.
-    private enum Fact: Equatable {
+    enum Fact: Equatable {
         case position(last: StreamID, maxDeleted: StreamID, entriesAdded: Int)
         case entry(StreamID)
         case group(String, last: StreamID, entriesRead: Int)
