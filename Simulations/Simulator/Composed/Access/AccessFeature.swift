@@ -16,6 +16,8 @@ final class AccessFeature: Component, Feature {
         guard let user = draw.model.users[name: name] else {
             return [draw.oneIn(6) ? logIn(name, nil, draw) : create(name, draw)]
         }
+        // Few runs are replayed with the previous release, so each must load the file.
+        if options.staysAtPreviousVersion && world.hasUsersFile && draw.oneIn(8) { return [["ACL", "LOAD", drawFile(draw)]] }
         switch draw.number(0...25) {
         case 0...4: return [logIn(name, user, draw)]
         case 5: return [["AUTH", "default", "any"]]
@@ -32,15 +34,18 @@ final class AccessFeature: Component, Feature {
             let others: [Words] = [
                 ["CAT"], ["CAT", draw.choice(CommandNeeds.categories)], ["GENPASS"], ["GENPASS", "\(draw.number(1...4096))"],
             ]
-            // All loads of a pipeline have the same file. It drops or replaces one user.
-            let lines: [String] = draw.model.users.all.map(\.line).filter { !$0.hasPrefix("user cat ") }
-            let extra: String = draw.model.index % 2 == 0 ? "# no more users" : "user cat on >apple ~* +@all (&c* +publish)"
-            let file: String = (lines + ["", extra]).joined(separator: "\n")
-            return [["ACL"] + draw.choice(others + (world.hasUsersFile ? [["SAVE"], ["LOAD", file]] : []))]
+            return [["ACL"] + draw.choice(others + (world.hasUsersFile ? [["SAVE"], ["LOAD", drawFile(draw)]] : []))]
         default:
             let words: Words = draw.anyCommand()
             return CommandNeeds(words) != nil && CommandNeeds.areKnown(words) ? [["ACL", "DRYRUN", name] + words] : []
         }
+    }
+
+    /// All loads of a pipeline have the same file. It drops or replaces one user.
+    private func drawFile(_ draw: Draw) -> String {
+        let lines: [String] = draw.model.users.all.map(\.line).filter { !$0.hasPrefix("user cat ") }
+        let extra: String = draw.model.index % 2 == 0 ? "# no more users" : "user cat on >apple ~* +@all (&c* +publish)"
+        return (lines + ["", extra]).joined(separator: "\n")
     }
 
     /// Sends a login or a command that the node would decide differently if it used its own, older copy of the users.
