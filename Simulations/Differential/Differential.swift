@@ -2,8 +2,8 @@
 //
 // A seed and a number determine a sequence of commands (Generation/, Shapes/). All command families share a few keys, and
 // arguments are valid, nearly valid or invalid. The sequence runs on two *subjects* (Run/): first on the *peer*, a redis-server,
-// and then on Coracle. The replies are compared byte for byte, except where Redis guarantees less (Comparison/). Each intended
-// difference has a named rule (KnownDifferences.swift) and is documented in docs/reference/differences.md. Any other difference
+// and then on Coracle. The replies are compared byte for byte, except where Redis guarantees less (Tolerance.swift). Each
+// intended difference has a named rule (KnownDifferences.swift). docs/reference/differences.md documents both. Any other one
 // ends the run, and the sequence is shrunk while it still shows that difference.
 //
 // This module generates commands and compares replies. It opens no socket, starts no process and reads no clock; the program

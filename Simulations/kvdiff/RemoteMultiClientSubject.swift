@@ -121,7 +121,8 @@ func compareMultiClient(_ request: Request) -> Int32 {
         // The sequences expect at most three nodes, so take one of each shard.
         let nodes: [Address] = shards == 1 ? all : (0..<shards).map { all[$0 * request.mode.nodes + $0] }
         let run = MultiClientRun(
-            coracle: try RemoteMultiClientSubject(nodes, shards: shards), peer: try RemoteMultiClientSubject([peer]))
+            coracle: try RemoteMultiClientSubject(nodes, shards: shards), peer: try RemoteMultiClientSubject([peer]),
+            newerPeer: request.options.newerPeer)
         if request.isSelfTest { run.injectedBug = InjectedBug.swappedClients }
         var failures = 0
         for number in request.first..<(request.first + request.sequences) {
@@ -136,7 +137,7 @@ func compareMultiClient(_ request: Request) -> Int32 {
         }
         tell(
             "\(request.sequences) sequences, \(failures) failed; \(run.compared) commands compared, \(run.waited) blocked, "
-                + "\(run.served) deliveries to other clients\n")
+                + "\(run.served) deliveries to other clients\n" + Summary.lines("tolerated", run.tolerances))
         return (failures == 0) == !request.isSelfTest ? 0 : 1
     } catch {
         complain("kvdiff: \(error.text)\n\(servers.outputTail)")

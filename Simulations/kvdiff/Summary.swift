@@ -23,6 +23,11 @@ struct Summary {
                 + (request.mode == .direct ? "  \(forms.summary)\n" : "")
     }
 
+    /// A line for each count.
+    static func lines(_ label: String, _ counts: [String: Int]) -> String {
+        counts.sorted { $0.key < $1.key }.map { "  \(label) \($0.key): \($0.value)\n" }.joined()
+    }
+
     private static func plainText(_ request: Request, _ outcome: Workers.Outcome, _ seconds: Double) -> String {
         let commands = outcome.counters["commands"] ?? 0
         var text = "kvdiff: \(outcome.sequences) sequences of seed \(request.options.seed), mode \(request.mode.rawValue): "
@@ -32,9 +37,7 @@ struct Summary {
         if early > 0 { text += "  ended early by a known difference: \(early) sequences\n" }
         let restarts = outcome.counters["restarts from a state file"] ?? 0
         if restarts > 0 { text += "  node restarts from a state file: \(restarts)\n" }
-        for (name, count) in outcome.counters.sorted(by: { $0.key < $1.key }) where name.hasPrefix("difference ") {
-            text += "  known \(name): \(count)\n"
-        }
+        text += lines("known difference", outcome.counts(of: "difference")) + lines("tolerated", outcome.counts(of: "tolerance"))
         if !outcome.failures.isEmpty {
             text += "  failed sequences:\(outcome.failures.sorted().prefix(30).map(String.init).joined(separator: " "))\n"
         }
@@ -42,12 +45,14 @@ struct Summary {
     }
 
     private static func json(_ request: Request, _ outcome: Workers.Outcome, _ seconds: Double) -> String {
-        let differences = outcome.counters.filter { $0.key.hasPrefix("difference ") }.sorted { $0.key < $1.key }
-            .map { "\"\($0.key.dropFirst(11))\":\($0.value)" }
+        func object(_ counts: [String: Int]) -> String {
+            "{" + counts.sorted { $0.key < $1.key }.map { "\"\($0.key)\":\($0.value)" }.joined(separator: ",") + "}"
+        }
         let failures = outcome.failures.sorted().map(String.init).joined(separator: ",")
         return "{\"mode\":\"\(request.mode.rawValue)\",\"seed\":\(request.options.seed),\"sequences\":\(outcome.sequences),"
             + "\"commands\":\(outcome.counters["commands"] ?? 0),\"seconds\":\(seconds),"
-            + "\"endedEarly\":\(outcome.counters["ended early"] ?? 0),\"differences\":{\(differences.joined(separator: ","))},"
+            + "\"endedEarly\":\(outcome.counters["ended early"] ?? 0),\"differences\":\(object(outcome.counts(of: "difference"))),"
+            + "\"tolerances\":\(object(outcome.counts(of: "tolerance"))),"
             + "\"failures\":[\(failures)]}\n"
     }
 }

@@ -69,7 +69,7 @@ struct Worker {
         // HLEN counts expired hash fields until Redis removes them.
         if request.options.includesFieldDeadlines || request.options.newerPeer != nil { peer.pauseMicroseconds = 30_000 }
         peer.hasSetListpacks = request.options.newerPeer != nil
-        run = PairRun(coracle: coracle, peer: peer, newerPeer: request.options.newerPeer)
+        run = PairRun(coracle: coracle, peer: peer, newerPeer: request.options.newerPeer, clock: wallTime)
         if request.isSelfTest { run.injectedBug = InjectedBug.lengths }
     }
 
@@ -113,6 +113,7 @@ struct Worker {
         counters["commands", default: 0] += outcome.compared
         if outcome.endedEarly { counters["ended early", default: 0] += 1 }
         for (name, count) in outcome.differences { counters["difference " + name, default: 0] += count }
+        for (name, count) in outcome.tolerances { counters["tolerance " + name, default: 0] += count }
         if let mismatch = outcome.mismatch { return report(sequence, mismatch) }
         if let direct = coracle as? DirectSubject {
             direct.checkInvariants()

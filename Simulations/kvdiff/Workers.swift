@@ -12,6 +12,12 @@ struct Workers {
         var counters: [String: Int] = [:]
         /// A worker's fatal error.
         var error: String?
+
+        /// The counters named "KIND NAME", by NAME.
+        func counts(of kind: String) -> [String: Int] {
+            let found: [String: Int] = counters.filter { $0.key.hasPrefix(kind + " ") }
+            return Dictionary(uniqueKeysWithValues: found.map { (String($0.key.dropFirst(kind.count + 1)), $0.value) })
+        }
     }
 
     private let request: Request

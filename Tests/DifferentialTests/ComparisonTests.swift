@@ -88,9 +88,9 @@ private final class Script: Subject {
         ("smembers t1", "*2|$1|a|$1|b", "*2|$1|b|$1|a"), ("hgetall h1", "*4|$1|a|$1|1|$1|b|$1|2", "*4|$1|b|$1|2|$1|a|$1|1"),
         ("hgetall h1", "%2|$1|a|$1|1|$1|b|$1|2", "%2|$1|b|$1|2|$1|a|$1|1"), ("zscore z1 a", "$3|1.1", "$18|1.1000000000000001"),
         ("zscore z1 a", ",1.1", ",1.1000000000000001"), ("ttl s1", ":1000", ":999"), ("pttl s1", ":100000", ":99000"),
-        ("object encoding t1", "$8|listpack", "$9|hashtable"), ("object refcount s1", ":1", ":2147483647"),
+        ("object encoding t1", "$8|listpack", "$9|hashtable"),
         ("httl h1 fields 3 a b c", "*3|:100000|:-1|:-2", "*3|:99999|:-1|:-2"),
-        ("hpttl h1 fields 1 a", "*1|:100000000", "*1|:99990000"),
+        ("hpttl h1 fields 1 a", "*1|:100000000", "*1|:99999000"),
         ("hexpiretime h1 fields 1 a", "*1|:4000000000", "*1|:4000000001"),
         ("object encoding h1", "$8|listpack", "$10|listpackex"),
         ("scan -1", "*2|$1|0|*0", "-ERR invalid cursor"), ("hscan h1 -1", "-ERR syntax error", "-ERR invalid cursor"),
@@ -117,6 +117,74 @@ private final class Script: Subject {
     ]) func differentValidRandomChoicesAreAllowed(line: String, ours: String, theirs: String) throws {
         let before = ["smembers t1": "*3|$1|a|$1|b|$1|c", "hgetall h1": "*4|$1|a|$1|1|$1|b|$1|2"]
         #expect(try mismatch(line, ours, theirs, before: before) == nil)
+    }
+
+    private static let before: [String: String] = [
+        "type l1": "+list", "type t1": "+set", "get n1": "$1|5", "get s1": "$1|a",
+        "sort_ro l1 by nosort get # get #": "*4|$1|1|$1|1|$1|x|$1|x",
+        "sort_ro l1 by nosort get nosort get #": "*4|$-1|$1|a|$-1|$1|b",
+        "sort_ro t1 by nosort get nosort get #": "*4|$-1|$1|a|$-1|$1|b",
+        "sort_ro t1 by nosort get # get #": "*2|$1|1|$1|1",
+        "sort_ro l1 by nosort get s* get #": "*6|$1|x|$1|a|$1|x|$1|b|$1|y|$1|c",
+        "geosearch g1 asc count 1000000 withdist": "*3|*2|$1|a|$1|1|*2|$1|b|$1|1|*2|$1|c|$1|2",
+        "geosearch g1 count 1 count 1000000 withdist": "*3|*2|$1|a|$1|1|*2|$1|b|$1|1|*2|$1|c|$1|2",
+    ]
+    private static let notANumber = "-ERR One or more scores can't be converted into double"
+
+    /// Each row has a command with Coracle's reply and Redis's, and a similar exchange that must be a mismatch.
+    @Test(
+        arguments: [
+            ("sort-ties", ["sort l1 by s* alpha limit 0 1", "*1|$1|a", "*1|$1|b"], [nil, "*1|$1|c", nil]),
+            ("element-order", ["sort t1 by nosort", "*2|$1|a|$1|b", "*2|$1|b|$1|a"], ["sort l1 by nosort", nil, nil]),
+            ("sort-stale-range-error", ["sort t1", "*1|$1|1", notANumber], ["sort l1", nil, nil]),
+            ("geo-ties", ["geosearch g1 count 1", "*1|$1|a", "*1|$1|b"], [nil, "*1|$1|c", nil]),
+            (
+                "equal-distances", ["geosearch g1 asc", "*3|$1|a|$1|b|$1|c", "*3|$1|b|$1|a|$1|c"],
+                [nil, "*3|$1|b|$1|c|$1|a", nil]
+            ),
+            (
+                "double-text", ["zrange z1 0 -1 withscores", "*2|$1|1|$3|1.1", "*2|$1|1|$18|1.1000000000000001"],
+                [nil, "*2|$2|01|$3|1.1", nil]
+            ),
+            ("negative-zero", ["zscore z1 a", "$1|0", "$2|-0"], [nil, "$2|-0", "$1|0"]),
+            ("object-refcount", ["object refcount n1", ":2147483647", ":1"], ["object refcount s1", nil, nil]),
+            ("elapsed-time", ["pttl s1", ":100000", ":99000"], [nil, ":110000", nil]),
+            (
+                "elapsed-time", ["xpending q1 g - + 1", "*1|*4|$3|1-1|$1|c|:0|:1", "*1|*4|$3|1-1|$1|c|:9|:1"],
+                [nil, "*1|*4|$3|1-1|$1|c|:90000|:1", nil]
+            ),
+            (
+                "element-order", ["eval x 0 hgetall h1", "*4|$1|a|$1|1|$1|b|$1|2", "*4|$1|b|$1|2|$1|a|$1|1"],
+                [nil, "*4|$1|a|$1|2|$1|b|$1|1", nil]
+            ),
+        ] as [(String, [String], [String?])])
+    func aToleranceIsCountedAndNarrow(name: String, legal: [String], changes: [String?]) throws {
+        func outcome(_ exchange: [String]) throws -> PairOutcome {
+            let mine = Self.before.mapValues { [$0] }.merging([exchange[0]: [exchange[1]]]) { $1 }
+            return try PairRun(coracle: Script(mine), peer: Script([exchange[0]: [exchange[2]]])).run(
+                CommandSequence([Step(exchange[0])]))
+        }
+        let allowed = try outcome(legal)
+        expectEqual(allowed.mismatch, nil)
+        expectEqual(allowed.tolerances.merging(allowed.differences) { $1 }, [name: 1])
+        #expect(try outcome(zip(legal, changes).map { $1 ?? $0 }).mismatch != nil)
+    }
+
+    @Test func differencesOfRedis70AreNotAllowedAgainstNewerServers() throws {
+        #expect(try mismatch("object encoding t1", "$8|listpack", "$9|hashtable", before: Self.before, peer: .redis) != nil)
+    }
+
+    /// Redis's payload gives another digest, because each server has computed the field's expiry time.
+    @Test(arguments: [("$1|v", ":5000", true), ("$1|w", ":5000", false), ("$1|v", ":9000", false), ("$1|v", ":-1", false)])
+    func aRestoredHashWithFieldTTLsIsCompared(value: String, time: String, agrees: Bool) throws {
+        let coracle = Script([
+            "dump h1": ["$1|a"], "type {kvdiff}restored": ["+hash"], "hkeys {kvdiff}original": ["*1|$1|f"],
+            "debug digest-value {kvdiff}restored {kvdiff}original": ["*2|+1|+1", "*2|+2|+1"],
+            "hgetall {kvdiff}original": ["*2|$1|f|$1|v"], "hgetall {kvdiff}restored": ["*2|$1|f|" + value],
+            "hpexpiretime {kvdiff}original fields 1 f": ["*1|:5001"], "hpexpiretime {kvdiff}restored fields 1 f": ["*1|" + time],
+        ])
+        let run = PairRun(coracle: coracle, peer: Script(["dump h1": ["$1|b"]]))
+        try expectEqual(run.run(CommandSequence([Step("dump h1")])).mismatch == nil, agrees)
     }
 
     @Test func setsAreResynchronizedAfterSpop() throws {

@@ -64,6 +64,19 @@ import Testing
         return rows
     }
 
+    private func oneLine(_ text: String) -> String { text.split(whereSeparator: \.isWhitespace).joined(separator: " ") }
+
+    @Test func theManualAllowsEachTolerance() throws {
+        let manual = oneLine(try page("differences.md"))
+        expectEqual(Tolerance.all.filter { !manual.contains($0.sentence) }.map(\.name), [])
+    }
+
+    @Test func theManualExplainsWhatTheGeneratorsAvoid() throws {
+        let quotations = try page("../internals/differential.md").matches(of: #/\["([^"]+)"\]\(([^)#]+)/#)
+        #expect(quotations.count > 20, "the quotations must be found")
+        try expectEqual(quotations.filter { try !oneLine(page(String($0.2))).contains($0.1) }.map(\.1), [])
+    }
+
     @Test func documentedDifferencesMatchTheAppliedOnes() throws {
         let written = rows(try page("differences.md"))
         var applied: [String: [String]] = [:]

@@ -37,8 +37,8 @@ import Testing
             let results = [set, list].map { "*2\r\n" + $0.map { "$1\r\n\($0)\r\n" }.joined() }.joined()
             return try #require(ReplyNode(Array("*4\r\n+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n\(results)".utf8)))
         }
-        let rule = ShapeTable.rule(of: step)
-        #expect(try rule.agrees(step, reply("ab", "ab"), reply("ba", "ab")))
-        #expect(try !rule.agrees(step, reply("ab", "ab"), reply("ab", "ba")))
+        var comparison = ReplyComparison()
+        try expectEqual(comparison.agrees(step, reply("ab", "ab"), reply("ba", "ab")), true)
+        try expectEqual(comparison.agrees(step, reply("ab", "ab"), reply("ab", "ba")), false)
     }
 }

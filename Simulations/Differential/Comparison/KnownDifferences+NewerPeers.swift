@@ -12,8 +12,8 @@ extension KnownDifference {
             guard $0.theirs.isValidationError else { return false }
             if $0.ours.isError { return $0.ours.isWrongType || $0.ours.isValidationError }
             // In a transaction, no query has shown whether the key exists. These are the replies for an absent one.
-            if $0.before == nil { return $0.ours.integer == 0 || $0.ours.integer == -1 }
-            return $0.before?.text == "none".word || $0.ours.integer == 0 && isReversedNegativeRange($0.step)
+            if $0.before.type == nil { return $0.ours.integer == 0 || $0.ours.integer == -1 }
+            return $0.before.type == "none" || $0.ours.integer == 0 && isReversedNegativeRange($0.step)
         },
         KnownDifference("lset-index-overflow", ["lset"], peers: [.redis, .valkey], endsSequence: true) {
             $0.ours.text == "ERR index out of range".word && $0.theirs.text == "OK".word
@@ -22,25 +22,14 @@ extension KnownDifference {
         KnownDifference("lrem-lowest-count", ["lrem"], peers: [.redis, .valkey], endsSequence: true) {
             $0.theirs.text.starts(with: "ERR value is out of range".word) && $0.step.words[2] == "\(Int64.min)".word
         },
-        KnownDifference("xinfo-newer-fields", ["xinfo|stream"], peers: [.redis]) {
-            let theirs = StreamTimes.without($0.theirs, newerStreamFields)
-            return theirs != $0.theirs && hasOnlyDefaults($0.theirs) && StreamTimes.differOnlyInProgress($0.ours, theirs)
-        },
+        KnownDifference("xinfo-newer-fields", ["xinfo|stream"], peers: [.redis]),
         KnownDifference("unknown-command-text", [], peers: [.redis]) {
-            // A transaction has the error among the replies to its queued commands.
-            let (ours, theirs): ([ReplyNode], [ReplyNode]) =
-                $0.step.isTransaction ? ($0.ours.elements, $0.theirs.elements) : ([$0.ours], [$0.theirs])
-            return ours != theirs && ours.count == theirs.count
-                && zip(ours, theirs).allSatisfy {
-                    $0 == $1 || $0.isError && $0.text == $1.text + ", with args beginning with: ".word
-                }
+            $0.ours.isError && $0.ours.text == $0.theirs.text + ", with args beginning with: ".word
         },
         KnownDifference("xread-plus-text", ["xread"], peers: [.redis]) {
             $0.ours.text.starts(with: "ERR Unbalanced 'xread'".word) && $0.theirs.text.starts(with: "ERR Unbalanced 'xread'".word)
         },
-        KnownDifference("coordinate-text", ["geopos"] + searches, peers: [.redis]) {
-            !ReplyRule.sameNumbers($0.ours, $0.theirs) && GeoRule.agreeInSeventeenDecimals($0.ours, $0.theirs)
-        },
+        KnownDifference("coordinate-text", ["geopos"] + searches, peers: [.redis]),
         KnownDifference("bitcount-without-end", ["bitcount"], peers: [.valkey]) {
             $0.step.words.count == 3 && $0.ours.text == "ERR syntax error".word
         },
@@ -52,8 +41,9 @@ extension KnownDifference {
             hasNegativeOffset($0.step) && !$0.ours.isError && !$0.theirs.isError && $0.ours.elements.isEmpty
                 && $0.ours.integer ?? 0 == 0
         },
+        KnownDifference("valkey-stream-lag", ["xinfo|groups", "xinfo|stream"], peers: [.valkey]),
         KnownDifference("scan-unknown-type", ["scan"], peers: [.valkey]) {
-            $0.theirs.text.starts(with: "ERR unknown type name".word)
+            $0.theirs.text.starts(with: "ERR unknown type name".word) && $0.ours.elements.isEmpty
         },
         KnownDifference("getex-validation", ["getex"], peers: [.valkey]) {
             ($0.ours.isNull || $0.ours.isWrongType)
@@ -75,17 +65,6 @@ extension KnownDifference {
             $0.theirs.isError && isAboutFloat($0.theirs.text) && $0.step.words.contains(where: isLenientFloat)
         },
     ]
-
-    private static let newerStreamFields = Set(
-        ["idmp-duration", "idmp-maxsize", "pids-tracked", "iids-tracked", "iids-added", "iids-duplicates", "nacked-count"].map(
-            \.word))
-
-    /// Whether all `newerStreamFields` show a stream that has not used their features.
-    private static func hasOnlyDefaults(_ node: ReplyNode) -> Bool {
-        zip(node.elements, node.elements.dropFirst()).allSatisfy { name, value in
-            !newerStreamFields.contains(name.text) || value.integer == (name.text.starts(with: "idmp".word) ? 100 : 0)
-        } && node.elements.allSatisfy(hasOnlyDefaults)
-    }
 
     /// Redis 7.2's BITCOUNT answers 0 for such a range before it looks at the unit.
     private static func isReversedNegativeRange(_ step: Step) -> Bool {

@@ -59,15 +59,13 @@ struct FullScan: Equatable {
     /// Every distinct element, with its value or score if it has one.
     var found: [[UInt8]: [UInt8]] = [:]
 
-    /// Whether both sides found the same elements.
-    func agrees(_ other: FullScan, _ elements: ReplyRule.Elements) -> Bool {
-        if self == other { return true }
-        guard failure == other.failure, found.count == other.found.count else { return false }
-        return found.allSatisfy { key, value in
-            guard let theirs = other.found[key] else { return false }
-            let numbers = (value.withView { parseDouble($0) }, theirs.withView { parseDouble($0) })
-            return value == theirs || (elements == .scores && ReplyRule.sameNumber(numbers.0, numbers.1))
-        }
+    /// The failure, or the elements as one array.
+    var reply: ReplyNode {
+        failure ?? ReplyNode(elements: found.keys.sorted { $0.lexicographicallyPrecedes($1) }.map(ReplyNode.init(text:)))
+    }
+
+    static func startsAtCursorZero(_ step: Step) -> Bool {
+        step.words.dropFirst(step.name == "scan" ? 1 : 2).first == "0".word
     }
 
     /// A description for error messages.

@@ -20,6 +20,18 @@ package struct ReplyNode: Equatable, Sendable {
         self = node
     }
 
+    /// A bulk string.
+    init(text: Word) {
+        type = UInt8(ascii: "$")
+        self.text = text
+    }
+
+    /// An array.
+    init(elements: [ReplyNode]) {
+        type = UInt8(ascii: "*")
+        self.elements = elements
+    }
+
     private init?(_ bytes: [UInt8], _ position: inout Int) {
         guard position < bytes.count, let end = bytes[position...].firstIndex(of: 0x0D), end + 1 < bytes.count else { return nil }
         type = bytes[position]
@@ -70,5 +82,39 @@ package struct ReplyNode: Equatable, Sendable {
         let shown = elements.prefix(40).flatMap { $0.lines(indent: indent + "  ") }
         let rest = elements.count > 40 ? [indent + "  … \(elements.count - 40) more"] : []
         return [indent + own + "\(type == UInt8(ascii: "%") ? elements.count / 2 : elements.count)"] + shown + rest
+    }
+}
+
+// The structure of aggregates.
+extension ReplyNode {
+    struct Pair: Equatable {
+        let key: ReplyNode
+        let value: ReplyNode
+        var name: String { String(decoding: key.text, as: UTF8.self) }
+    }
+
+    /// The elements in groups of `count`, without an incomplete one.
+    func chunks(of count: Int) -> [[ReplyNode]] {
+        stride(from: 0, through: elements.count - count, by: count).map { Array(elements[$0..<($0 + count)]) }
+    }
+
+    /// The pairs of a map, or of an array in which keys and values alternate.
+    var pairs: [Pair] { chunks(of: 2).map { Pair(key: $0[0], value: $0[1]) } }
+
+    subscript(name: String) -> ReplyNode? { pairs.first { $0.key.text == name.word }?.value }
+
+    /// Whether both have the same type and number of elements.
+    func hasSameShape(as other: ReplyNode) -> Bool {
+        type == other.type && isNull == other.isNull && elements.count == other.elements.count
+    }
+
+    func hasSameElements(as other: ReplyNode) -> Bool {
+        func sorted(_ node: ReplyNode) -> [ReplyNode] { node.elements.sorted { $0.text.lexicographicallyPrecedes($1.text) } }
+        return isAggregate && sorted(self) == sorted(other)
+    }
+
+    func hasSamePairs(as other: ReplyNode) -> Bool {
+        func sorted(_ node: ReplyNode) -> [Pair] { node.pairs.sorted { $0.key.text.lexicographicallyPrecedes($1.key.text) } }
+        return isAggregate && hasSameShape(as: other) && elements.count % 2 == 0 && sorted(self) == sorted(other)
     }
 }

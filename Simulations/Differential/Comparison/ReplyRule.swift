@@ -1,6 +1,6 @@
 import Base
 
-/// How strictly a reply is compared, according to what Redis guarantees.
+/// How strictly a reply is compared, according to what Redis guarantees. `ReplyComparison` applies the rules.
 package enum ReplyRule: Sendable, Equatable {
     /// Every byte.
     case exact
@@ -8,13 +8,13 @@ package enum ReplyRule: Sendable, Equatable {
     case unordered
     /// Pairs of key and value, in any order.
     case unorderedPairs
-    /// Numbers in strings may be formatted differently.
+    /// Scores and coordinates, which the servers print differently.
     case scores
     /// A time, which advances between the runs on the two sides.
     case remaining
-    /// The time fields of stream replies are ignored.
+    /// A stream reply that has times.
     case streamTimes
-    /// Geo results: in any order unless one is requested, with numbers in any format.
+    /// Geo results: in any order unless one is requested.
     case places
     /// SORT: elements of equal weight may come in any order.
     case sorted
@@ -59,64 +59,14 @@ package enum ReplyRule: Sendable, Equatable {
         }
     }
 
-    /// Whether two replies with different bytes agree, for rules that need no extra queries.
-    package func agrees(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
-        // Replies of different types never agree, nor do different kinds of null or different errors.
-        guard ours.type == theirs.type, ours.isNull == theirs.isNull, !ours.isError else { return false }
-        switch self {
-        case .exact, .randomKey, .choice, .pop, .scan: return ours == theirs
-        case .dump: return true
-        case .streamTimes: return StreamTimes.without(ours) == StreamTimes.without(theirs)
-        case .script: return ScriptRule.agrees(step, ours, theirs)
-        case .transaction: return TransactionRule.agrees(step, ours, theirs)
-        case .places: return GeoRule.agrees(step, ours, theirs)
-        case .sorted: return ours.isAggregate && SortRule.agrees(step, ours, theirs)
-        case .unordered: return ours.isAggregate && ReplyRule.sorted(ours.elements) == ReplyRule.sorted(theirs.elements)
-        case .unorderedPairs:
-            return ours.isAggregate && ReplyRule.sortedPairs(ours.elements) == ReplyRule.sortedPairs(theirs.elements)
-        case .scores: return ReplyRule.sameNumbers(ours, theirs)
-        case .remaining: return ReplyRule.sameTime(step, ours, theirs)
-        }
-    }
-
-    static func sorted(_ elements: [ReplyNode]) -> [[UInt8]] {
-        elements.map { [$0.type] + $0.text }.sorted { $0.lexicographicallyPrecedes($1) }
-    }
-
-    static func sortedPairs(_ elements: [ReplyNode]) -> [[[UInt8]]] {
-        pairs(elements).sorted { $0[0].lexicographicallyPrecedes($1[0]) }
-    }
-
     /// Flat pairs, or arrays of two, as pairs of texts.
     static func pairs(_ elements: [ReplyNode]) -> [[[UInt8]]] {
         if let first = elements.first, first.isAggregate { return elements.map { $0.elements.map(\.text) } }
         return stride(from: 0, to: elements.count - 1, by: 2).map { [elements[$0].text, elements[$0 + 1].text] }
     }
 
-    static func sameNumbers(_ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
-        if ours == theirs { return true }
-        guard ours.type == theirs.type, ours.isNull == theirs.isNull else { return false }
-        if ours.isAggregate {
-            return ours.elements.count == theirs.elements.count
-                && zip(ours.elements, theirs.elements).allSatisfy { sameNumbers($0, $1) }
-        }
-        return sameNumber(ours.number, theirs.number)
-    }
-
     static func sameNumber(_ ours: Double?, _ theirs: Double?) -> Bool {
         guard let ours, let theirs else { return false }
         return ours == theirs || (ours.isNaN && theirs.isNaN)
-    }
-
-    /// Any two expiry times in a sequence differ by more than twice the tolerance used here.
-    private static func sameTime(_ step: Step, _ ours: ReplyNode, _ theirs: ReplyNode) -> Bool {
-        if ours.isAggregate {
-            return ours.elements.count == theirs.elements.count
-                && zip(ours.elements, theirs.elements).allSatisfy { $0 == $1 || sameTime(step, $0, $1) }
-        }
-        guard let ours = ours.integer, let theirs = theirs.integer else { return false }
-        let inMilliseconds = step.name.hasPrefix("p") || step.name.hasPrefix("hp")
-        if step.name == "object" { return ours >= 0 && theirs >= 0 && ours < 500 && theirs < 500 }
-        return ours > 0 && theirs > 0 && ours.distance(to: theirs).magnitude <= (inMilliseconds ? 499_000 : 499)
     }
 }

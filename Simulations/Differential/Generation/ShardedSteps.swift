@@ -60,7 +60,7 @@ package enum ShardedSteps {
             steps.append(Step(["watch".word] + g.several(4) { [g.anyKey()] }))
             steps += (0..<g.number(0...2)).map { _ in queued(families, g, mayCopyValues: true) }
             // A BITFIELD whose operations all overflow creates its key, but Redis doesn't count that as a change.
-            steps.removeAll { $0.words.contains("bitfield".word) }
+            steps.removeAll { $0.has("bitfield") && $0.has("fail") }
             if g.chance(10) { steps.append(Step("unwatch")) }
         }
         // A transaction can't both copy values between shards and use the whole keyspace.

@@ -43,6 +43,9 @@ package struct Step: Equatable, Sendable {
     /// The command's name in lower case; empty when there are no words.
     package var name: String { (words.first ?? []).lowercasedText }
 
+    /// Whether one of its words is this keyword, which is given in lower case.
+    func has(_ keyword: String) -> Bool { words.contains { $0.count == keyword.utf8.count && $0.lowercasedText == keyword } }
+
     /// The name of a mismatch in its reply. A shrunk sequence must have a mismatch with the same name.
     var mismatchName: String { isReload ? "debug reload" : name }
 

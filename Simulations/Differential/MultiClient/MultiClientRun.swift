@@ -22,8 +22,12 @@ package final class MultiClientRun {
     package private(set) var compared = 0
     package private(set) var waited = 0
     package private(set) var served = 0
+    /// How often each tolerance applied.
+    package private(set) var tolerances: [String: Int] = [:]
+    private let isPeerRedis70: Bool
 
-    package init(coracle: any MultiClientSubject, peer: any MultiClientSubject) {
+    package init(coracle: any MultiClientSubject, peer: any MultiClientSubject, newerPeer: NewerPeer? = nil) {
+        isPeerRedis70 = newerPeer == nil
         self.coracle = coracle
         self.peer = peer
     }
@@ -35,13 +39,15 @@ package final class MultiClientRun {
         for (index, step) in sequence.steps.enumerated() {
             // A blocked connection sends nothing.
             if peer.isWaiting(step.connection) { continue }
-            let theirs = MultiClientRun.ordered(try peer.run(step))
-            var ours = MultiClientRun.ordered(try coracle.run(step))
+            let theirs = try peer.run(step)
+            var ours = try coracle.run(step)
             if let injectedBug { ours = injectedBug(ours) }
             compared += 1
             waited += peer.isWaiting(step.connection) ? 1 : 0
             served += theirs.indices.count { $0 != step.connection && !theirs[$0].isEmpty }
-            if ours != theirs { return mismatch(index, step.line, step.words[0].lowercasedText, shown(ours), shown(theirs)) }
+            if !ours.indices.allSatisfy({ agree(ours[$0], theirs[$0], isSender: $0 == step.connection) }) {
+                return mismatch(index, step.line, step.words[0].lowercasedText, shown(ours), shown(theirs))
+            }
         }
         for step in MultiClientSequence.finalChecks {
             let (ours, theirs) = (try coracle.ask(step), try peer.ask(step))
@@ -58,15 +64,28 @@ package final class MultiClientRun {
         return ["message", "pmessage"].contains(String(decoding: kind, as: UTF8.self))
     }
 
-    /// Normalizes what each connection received, to hide differences between Redis 7.0 and 7.2. Redis 7.0 sends a client its own
-    /// message before the reply to PUBLISH, and gives a different error to a blocked reader whose group is deleted.
-    private static func ordered(_ replies: [[[UInt8]]]) -> [[[UInt8]]] {
-        replies.map { all in all.filter { !isMessage($0) }.map(withoutVersion) + all.filter(isMessage) }
+    /// Compares what one connection received.
+    private func agree(_ ours: [[UInt8]], _ theirs: [[UInt8]], isSender: Bool) -> Bool {
+        if ours == theirs { return true }
+        guard isPeerRedis70, ours.count == theirs.count else { return false }
+        if isSender {
+            let repliesFirst: [[UInt8]] = theirs.filter { !Self.isMessage($0) } + theirs.filter(Self.isMessage)
+            return tolerates(.ownMessage, if: ours == repliesFirst)
+        }
+        let isGone: Bool = zip(ours, theirs).allSatisfy {
+            $0 == $1 || $0.starts(with: "-NOGROUP No such key".utf8) && Self.errorsForDeletedGroups.contains($1)
+        }
+        return tolerates(.deletedGroup, if: isGone)
     }
 
-    private static func withoutVersion(_ reply: [UInt8]) -> [UInt8] {
-        let isGone = reply.starts(with: "-NOGROUP ".utf8) || reply.starts(with: "-UNBLOCKED the stream key no longer exists".utf8)
-        return isGone ? Array("-NOGROUP\r\n".utf8) : reply
+    private static let errorsForDeletedGroups: [[UInt8]] = [
+        "-NOGROUP the consumer group this client was blocked on no longer exists\r\n".word,
+        "-UNBLOCKED the stream key no longer exists\r\n".word,
+    ]
+
+    private func tolerates(_ tolerance: Tolerance, if applies: Bool) -> Bool {
+        if applies { tolerances[tolerance.name, default: 0] += 1 }
+        return applies
     }
 
     private func mismatch(_ index: Int, _ line: String, _ name: String, _ ours: String, _ theirs: String) -> Mismatch {

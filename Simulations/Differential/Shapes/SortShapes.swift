@@ -2,6 +2,9 @@
 enum SortShapes {
     static let family = ShapeFamily("sort", kinds: [.list, .set, .sortedSet, .string, .hash], sorting + moving)
 
+    /// The largest IDLETIME that RESTORE gets.
+    static let idleSeconds: Int64 = 100
+
     private static let sorting: [CommandShape] = [
         CommandShape("sort", .sorted, weight: 30, isSpoilt: false) { g in
             let stores = g.chance(25)
@@ -27,7 +30,7 @@ enum SortShapes {
         CommandShape("dump", .dump, weight: 15) { g in [g.anyKey()] },
         CommandShape("restore", weight: 20, isSpoilt: false) { g in
             [g.anyKey(), g.chance(70) ? "0".word : g.milliseconds(), payload(g)] + g.maybe(70, [g.word("REPLACE")])
-                + g.maybe(5, [g.word("IDLETIME"), g.pick(["0", "100", "-1", "abc", ""]).word])
+                + g.maybe(5, [g.word("IDLETIME"), g.pick(["0", "\(idleSeconds)", "-1", "abc", ""]).word])
                 + g.maybe(5, [g.word("FREQ"), g.count()])
                 + g.maybe(3, [g.strange()])
         },

@@ -85,8 +85,8 @@ enum SortedSetShapes {
         CommandShape("zcard", weight: 5) { g in [g.key(.sortedSet)] },
         CommandShape("zscore", .scores) { g in [g.key(.sortedSet), g.member()] },
         CommandShape("zmscore", .scores) { g in [g.key(.sortedSet)] + g.several(4) { [g.member()] } },
-        CommandShape("zrank") { g in [g.key(.sortedSet), g.member()] },
-        CommandShape("zrevrank") { g in [g.key(.sortedSet), g.member()] },
+        CommandShape("zrank", .scores) { g in [g.key(.sortedSet), g.member()] },
+        CommandShape("zrevrank", .scores) { g in [g.key(.sortedSet), g.member()] },
         CommandShape("zrandmember", .choice(.scores, option: "withscores"), isSpoilt: false) { g in
             [g.key(.sortedSet)] + g.maybe(75, [g.randomCount()] + g.maybe(50, [g.word("WITHSCORES")]) + g.maybe(3, [g.strange()]))
         },
@@ -98,6 +98,8 @@ enum SortedSetShapes {
         [
             CommandShape("zunion", .scores) { g in counting(g) + [g.word("WITHSCORES")] },
             CommandShape("zinter", .scores) { g in counting(g) + [g.word("WITHSCORES")] },
+            CommandShape("zrank", .scores) { g in [g.key(.sortedSet), g.member(), g.word("WITHSCORE")] },
+            CommandShape("zrevrank", .scores) { g in [g.key(.sortedSet), g.member(), g.word("WITHSCORE")] },
             CommandShape("zunionstore") { g in [g.key(.sortedSet)] + counting(g) },
             CommandShape("zinterstore") { g in [g.key(.sortedSet)] + counting(g) },
             CommandShape("zadd", .scores, weight: 30) { g in [g.key(.sortedSet)] + g.several(4) { [g.float(), g.member()] } },
