@@ -41,7 +41,7 @@ import Testing
         "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "JSON", "RESP"],
         "Simulator": [
             "Base", "RESP", "Commands", "Consensus", "Database", "Forms", "Structures", "DistributedSnapshot", "Storage", "Node",
-            "Health", "Restoring",
+            "Health", "JSON", "Restoring",
             "ReferenceModel",
         ],
         "Forms": ["Base", "Database", "JSON", "Structures"],
