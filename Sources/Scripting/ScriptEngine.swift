@@ -329,7 +329,7 @@ final class ScriptEngine {
             let needsLog: Bool =
                 (hasTime || hasDrawn(execution)) && !host.hasInspectedNode && label.withView { execution.scriptMayCallWrite($0) }
             if needsLog { return false }
-        } else if hasDrawn(execution) {
+        } else if hasDrawn(execution) || isStoppedByLimit(progress) {
             return false
         } else if hasTime {
             let client: ReplyWriter = reply
@@ -343,6 +343,11 @@ final class ScriptEngine {
         }
         finish(progress)
         return true
+    }
+
+    /// In the log, the error of a limit also says that the script's writes were undone.
+    private func isStoppedByLimit(_ progress: Engine.Progress) -> Bool {
+        if case .error = cause(progress) { false } else { true }
     }
 
     /// A poll goes through the log instead, where it can't hold up this node's entries and then turn out to write.

@@ -194,6 +194,15 @@ import Testing
         expectEqual(entries { expectEqual(client("\(script) used"), "10") }, 0)
     }
 
+    @Test func aScriptThatALimitStopsGetsTheErrorOfTheLog() {
+        let source: String = "\"redis.call('RPOP', KEYS[1]) local n = 0 for i = 1, ARGV[1] do n = n + i end return 0\""
+        _ = cluster.call("CONFIG SET script-max-instructions 10000", on: leader)
+        let logged: String = cluster.call("KV.ONCE id EVAL \(source) 1 jobs 100000", on: leader)
+        #expect(logged.contains("its writes were undone"), "\(logged)")
+        let client: ShardedClient = poller("EVAL \(source) 1 jobs 1", on: leader)
+        expectEqual(client("EVAL \(source) 1 jobs 100000"), logged)
+    }
+
     @Test func aPolledScriptCannotPublishOrSeeTheNode() {
         let script: String = "EVAL \"if ARGV[1] then return redis.call(unpack(ARGV)) end\" 0"
         let client: ShardedClient = poller(script, on: leader)
