@@ -200,6 +200,7 @@ final class ContinuationRunner: Component {
         // The inherited log has entries that let scripts continue for quotas of this size.
         next.scriptQuota = options.scriptQuota
         next.rareBranches = options.rareBranches
+        if !next.rareBranches.isEmpty { next.latencyBound = nil }
         next.clientCount = 3
         next.generatorCount = 1
         // No memory limits: workers need their keys, and the other checkers expect no OOM errors.
