@@ -7,7 +7,7 @@ PROGRAMS =
 DIST = dist
 
 programs = $(or $(PROGRAMS),.build/release)
-build = $(if $(PROGRAMS),true,CORACLE_TLS=$(if $(filter no,$(TLS)),0,1) swift build -c release --product $(1))
+build = $(if $(PROGRAMS),true,swift build -c release $(if $(filter no,$(TLS)),,--traits TLS) --product $(1))
 
 .PHONY: all install uninstall deb archive
 .NOTPARALLEL:

@@ -64,14 +64,6 @@ let linking: LinkerSetting =
     Context.environment["CORACLE_STATIC"] == "1"
     ? .unsafeFlags(["-static-executable"]) : .unsafeFlags(["-static-stdlib"], .when(configuration: .release))
 
-/// Release builds have TLS if the headers of OpenSSL 3 are installed. CORACLE_TLS=1 or 0 (`make`) decides it by hand. The trait
-/// TLS works too, but changes the command line of every module.
-let tls: [SwiftSetting] = {
-    let isWanted: Bool =
-        Context.environment["CORACLE_TLS"].map { $0 != "0" } ?? (access("/usr/include/openssl/provider.h", R_OK) == 0)
-    return isWanted ? [.define("TLS", .when(configuration: .release))] : []
-}()
-
 /// For code that runs only once. It compiles in a quarter of the time (docs/decisions/0058-modules-side-by-side.md).
 let unoptimized: [SwiftSetting] =
     [.unsafeFlags(["-Onone"], .when(configuration: .release))]
@@ -130,10 +122,10 @@ func fuzzer() -> Target {
 /// Tests compile faster with little debug information.
 let testSettings: [SwiftSetting] = settings + tuning(["-Xfrontend", "-gline-tables-only"])
 
-func tests(_ name: String, _ dependencies: [Target.Dependency], _ own: [SwiftSetting] = [], data: [String] = []) -> Target {
+func tests(_ name: String, _ dependencies: [Target.Dependency], data: [String] = []) -> Target {
     .testTarget(
         name: name, dependencies: dependencies + ["TestSupport"], path: "Tests/\(name)", exclude: data,
-        swiftSettings: testSettings + own)
+        swiftSettings: testSettings)
 }
 
 func support(_ layer: String, _ dependencies: [Target.Dependency]) -> Target {
@@ -183,7 +175,7 @@ let package = Package(
     traits: [
         .trait(
             name: "Simulation", description: "For kvsim: counts coverage marks."),
-        .trait(name: "TLS", description: "Builds kvd and kvctl with TLS, also in debug builds; needs OpenSSL 3."),
+        .trait(name: "TLS", description: "Encrypts connections of kvd and kvctl; needs OpenSSL 3."),
     ],
     targets: [
         // CPU instructions that Swift does not expose.
@@ -213,7 +205,8 @@ let package = Package(
         // The I/O layer and the server. The pure modules above do no I/O.
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
         .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
-        library("Posix", ["Base", "CLinux", "COpenSSL", "Storage"], tls),
+        library(
+            "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
         library("Server", ["Base", "CLinux", "RESP", "HTTP", "Database", "Storage", "Node", "Posix"]),
         server(),
 
@@ -309,7 +302,7 @@ let package = Package(
                 "Restoring", "Compression", "StorageTestSupport", "DatabaseTestSupport", "NodeTestSupport",
             ]),
         tests("PosixTests", ["Base", "CLinux", "Storage", "Posix"]),
-        tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"], tls),
+        tests("ServerTests", ["Base", "Consensus", "HTTP", "Storage", "Node", "Posix", "Server", "kvd"]),
         tests(
             "SimulatorTests",
             [

@@ -1,8 +1,8 @@
-// OpenSSL, for builds with TLS, and functions for those of its macros that Swift does not import.
+// OpenSSL, for builds with the trait TLS, and functions for those of its macros that Swift does not import.
 #pragma once
 
 #if !__has_include(<openssl/ssl.h>)
-#error "TLS needs the headers of OpenSSL (Debian: libssl-dev); 'make TLS=no' builds without it"
+#error "the trait TLS needs the headers of OpenSSL (Debian: libssl-dev)"
 #endif
 
 #include <openssl/err.h>
@@ -10,7 +10,7 @@
 #include <openssl/x509v3.h>
 
 #if OPENSSL_VERSION_MAJOR < 3
-#error "TLS needs OpenSSL 3.0 or later; 'make TLS=no' builds without it"
+#error "the trait TLS needs OpenSSL 3.0 or later"
 #endif
 
 static inline uint64_t coracle_ssl_options(void) {

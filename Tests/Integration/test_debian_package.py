@@ -90,7 +90,7 @@ def sharded_guide(word):
 def readme():
     """The README's quick start, with the installed kvctl."""
     script = commands("README.md", "cluster up") + commands("README.md", "cluster down")
-    script = re.sub(r"^(swift run -c release |\.build/release/)", "", script, flags=re.MULTILINE)
+    script = re.sub(r"^(swift run -c release --traits TLS |\.build/release/)", "", script, flags=re.MULTILINE)
     return "".join(re.findall(r"^kvctl .*\n", script.replace("redis-cli -p", "kvctl -s"), re.MULTILINE))
 
 

@@ -1,4 +1,4 @@
-"""TLS and the peer secret on loopback, with kvctl, redis-cli, redis-py and openssl. It needs a build with TLS."""
+"""TLS and the peer secret on loopback, with kvctl, redis-cli, redis-py and openssl. It needs a build with --traits TLS."""
 
 import contextlib
 import itertools

@@ -183,9 +183,9 @@ struct ClusterUp {
     }
 
     private func hints(_ status: ClusterStatus, _ values: Values) -> String {
-        // A binary under .build is not installed, so suggest `swift run`.
+        // A binary under .build is not installed. `swift run` would rebuild it if its traits differ.
         let isBuilt = CommandLine.arguments.first.map { $0.contains("/.build/") || $0.hasPrefix(".build/") } ?? false
-        var tool = isBuilt ? "swift run -c release kvctl" : "kvctl"
+        var tool = isBuilt ? ".build/release/kvctl" : "kvctl"
         if values[Tool.data] != Tool.dataDefault { tool += " --data \(shellWord(values[Tool.data]))" }
         let leader = status.leader ?? status.nodes[0]
         var lines = [
