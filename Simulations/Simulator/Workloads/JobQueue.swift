@@ -21,11 +21,12 @@ final class JobQueue {
         """
     private static let consumer: String =
         "local jobs = {} for i = 1, ARGV[1] do jobs[i] = redis.call('LPOP', KEYS[1]) or nil end return jobs"
-    /// It moves the jobs that it takes, and then asks for more memory than any node has.
+    /// It moves the jobs that it takes, and then asks for more memory than any node has. If it is delayed until the faults have
+    /// healed, the nodes have that much, and Lua's limit for a string stops it instead.
     private static let wasteful: String = """
         for i = 1, ARGV[1] do redis.call('LPUSH', KEYS[1], redis.call('RPOP', KEYS[1]) or 'none') end
         redis.call('LTRIM', KEYS[1], 2, -1)
-        redis.pcall('SETRANGE', KEYS[2], 500000000, 'x')
+        if type(redis.pcall('SETRANGE', KEYS[2], 500000000, 'x')) == 'number' then string.rep('x', 2 ^ 30) end
         return {}
         """
 
@@ -108,6 +109,7 @@ final class JobQueue {
         unanswered += jobsMax
         return .checked { [unowned self] reply throws(Violation) in
             unanswered -= jobsMax
+            if world.tracer != nil { world.note("job queue: a request for at most \(jobsMax) jobs → \(reply)") }
             world.statistics.applicationReplies += 1
             if isWholeRefusal(reply) { return try checkCount() }
             guard let elements = reply.elements, !elements.contains(where: \.isError) else {
