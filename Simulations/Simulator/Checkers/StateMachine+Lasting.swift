@@ -3,15 +3,6 @@ import Database
 import Structures
 
 extension StateMachine {
-    /// Whether a key is equal to its copy in another state, or differs only in what has expired in one of them.
-    ///
-    /// - Parameter time: the later of the two states' times.
-    func hasSame(_ entry: StoredKey, as copy: StoredKey?, in other: StateMachine, at time: WallTime, _ world: World) -> Bool {
-        if copy.map({ other.digest(of: $0, seed: 1) }) == digest(of: entry, seed: 1) { return true }
-        let isDueOnly: Bool = lastingDigest(of: entry, after: time) == copy.flatMap { other.lastingDigest(of: $0, after: time) }
-        return world.tolerates(.expiryByOtherClock, if: isDueOnly)
-    }
-
     /// The digest of a key without the hash fields that are due by `time`; nil if the key or all its fields are.
     func lastingDigest(of entry: StoredKey, after time: WallTime) -> Digest? {
         if entry.expiryTime ?? .max <= time.milliseconds { return nil }

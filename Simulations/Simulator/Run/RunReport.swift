@@ -65,6 +65,8 @@ package struct RunStatistics: Equatable, Sendable {
     package var ruleChanges: Int = 0
     package var movingRuleChanges: Int = 0
     package var failedRuleChanges: Int = 0
+    /// The large keys that were edited while they moved, and the keys that changes of the rules have moved (`MoveChecker`).
+    var movedKeys: EventCounts = EventCounts()
     /// Replicas whose state was corrupted.
     package var corruptions: Int = 0
     /// The final cluster version of each shard, if the run has nodes of the previous release.
@@ -116,6 +118,7 @@ package struct RunReport: Sendable {
         if s.ruleChanges + s.failedRuleChanges > 0 {
             text += ", \(s.ruleChanges) changes of rules (\(s.failedRuleChanges) more failed, \(s.movingRuleChanges) copied keys)"
         }
+        if !s.movedKeys.names.isEmpty { text += ", moved keys " + s.movedKeys.text }
         if !s.versions.isEmpty { text += ", ends at cluster version " + s.versions.map(\.description).joined(separator: "/") }
         if s.losses > 0 { text += ", \(s.losses) data losses" }
         if s.memberChanges > 0 { text += ", \(s.memberChanges) membership changes" }

@@ -23,7 +23,7 @@ final class LimitsApplication: Application {
 
 extension RunOptions {
     /// Whether `LimitsApplication` limits the stored replies of KV.ONCE. In the other runs every retry must get its reply.
-    var dropsOnceReplies: Bool { availabilityCheck == nil && seed % 3 != 0 }
+    var dropsOnceReplies: Bool { availabilityCheck == nil && seed % 3 != 0 || hasSmallOnceShare }
 
     /// Whether a retry of KV.ONCE has learned only that its command was executed, in a run that allows this.
     func isDroppedOnceReply(_ reply: Reply) -> Bool { dropsOnceReplies && reply.isError(Model.droppedReplyError) }

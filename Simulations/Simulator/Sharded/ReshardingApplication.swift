@@ -8,8 +8,7 @@ final class ReshardingApplication: Application {
 
     /// By client: what it sends next, after it has seen the status of its node's shard.
     private var plans: [Int: [String]] = [:]
-    /// The moves whose keys have been compared, and the highest epoch that any node has shown.
-    private var compared: Set<[UInt64]> = []
+    /// The highest epoch that any node has shown.
     private var epoch: UInt64 = 0
     /// From then on the operator empties and removes the last shard.
     private var shrinksAt: Instant = .never
@@ -88,46 +87,11 @@ final class ReshardingApplication: Application {
 
     // MARK: checks
 
-    /// Call after a node's turn. When a target is ready, it must have what the source has.
-    func observe(_ machine: Machine) throws(Violation) {
-        guard let target = machine.node?.machine, let state = target.shard, !target.isSuspended,
-            machine.node?.isResyncing == false
-        else { return }
-        if state.record.slots.epoch > epoch {
-            world.statistics.moves += Int(state.record.slots.epoch - epoch)
-            epoch = state.record.slots.epoch
-        }
-        let move: SlotMove = state.moves.move
-        if move.phase != .ready || compared.contains([UInt64(move.peer.rawValue), move.id]) { return }
-        let sources: [StateMachine] = world.group(move.peer).compactMap(\.node).filter { !$0.isResyncing }.map(\.machine)
-        guard
-            let source = sources.first(where: {
-                !$0.isSuspended && $0.shard?.moves.move.phase == .sealed && $0.shard?.moves.move.id == move.id
-            })
-        else { return }
-        compared.insert([UInt64(move.peer.rawValue), move.id])
-        if source.execution.rules.all != target.execution.rules.all {
-            throw Violation(.placement, "at the switch of move \(move.id), the shards have different placement rules")
-        }
-        for database in 0..<Execution.databases {
-            try compare(source, with: target, in: database, move)
-            try compare(target, with: source, in: database, move)
-        }
-    }
-
-    private func compare(_ one: StateMachine, with other: StateMachine, in database: Int, _ move: SlotMove) throws(Violation) {
-        var different: [UInt8]?
-        let rules: [PlacementRule] = one.execution.rules.all
-        one.forEachEntry(database) { entry in
-            guard move.slots.contains(World.slot(of: entry.key.array, rules)) else { return }
-            let copy: StoredKey? = other.entry(of: entry.key, database)
-            // Each shard expires keys and fields by its own time.
-            if !one.hasSame(entry, as: copy, in: other, at: max(one.time, other.time), world) { different = entry.key.array }
-        }
-        guard let different else { return }
-        throw Violation(
-            .placement, "at the switch of move \(move.id), the shards differ in \(abbreviated(different)) of database \(database)"
-        )
+    /// Call after a node's turn.
+    func observe(_ machine: Machine) {
+        guard let newest = machine.node?.machine.shard?.record.slots.epoch, newest > epoch else { return }
+        world.statistics.moves += Int(newest - epoch)
+        epoch = newest
     }
 
     /// Call after the healing. Once the shards agree on which of them are in the cluster, it switches the others off.

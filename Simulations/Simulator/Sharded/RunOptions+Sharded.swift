@@ -61,6 +61,7 @@ extension RunOptions {
         if options.endsWithInterleavings { options.endsWithProcedure = true }
         options.duration = duration ?? options.duration
         options.drawRareBranches()
+        options.constrainMoveBranches()
         options.constrainNodeOptions()
         return options
     }

@@ -95,6 +95,7 @@ final class ShardedWorkload: Component {
     private(set) var checkedThrough: [LogIndex] = []
     /// By shard: the slots of the last move that one of its nodes had.
     private lazy var lastMoved: [SlotSet] = options.shards.map { _ in SlotSet() }
+    private lazy var moves: MoveChecker = MoveChecker(world)
     private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
     private lazy var ruleChanges: RuleChangeApplication? = applications.lazy.compactMap { $0 as? RuleChangeApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
@@ -158,7 +159,8 @@ final class ShardedWorkload: Component {
             lastMoved[machine.shard.rawValue] = move.slots
             world.movedSlots = SlotSet(world.movedSlots.ranges + move.slots.ranges)
         }
-        try resharding?.observe(machine)
+        try moves.observe(machine)
+        resharding?.observe(machine)
         ruleChanges?.observe(machine)
     }
 
