@@ -34,6 +34,8 @@ final class World {
     /// The placement rules of the workloads' keys, and whether `RuleApplication` still has to set them.
     var rules: [PlacementRule]
     var awaitsRules: Bool
+    /// The patterns of those keys for which `RuleChangeApplication` has sent a later change.
+    var changedPatterns: Set<[UInt8]> = []
     var layouts: LayoutHistory = LayoutHistory()
     /// No move begins before then, because a move would make the next change of the rules fail.
     var movesWaitUntil: Instant = Instant(nanoseconds: 0)

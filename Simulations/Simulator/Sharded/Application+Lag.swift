@@ -1,4 +1,5 @@
 import Base
+import Database
 
 extension Application {
     struct Lag {
@@ -11,10 +12,12 @@ extension Application {
         func mayLoseMessages(since earlier: Lag) -> Bool { installs > earlier.installs && jumps > earlier.jumps }
     }
 
-    /// Whether the slot of a key or shard channel has been in a move.
+    /// Whether the slot of a key or shard channel has been in a move, or a later rule has been sent for it.
     final func hasMoved(_ name: String) -> Bool {
+        let changed: [PlacementRule] = world.changedPatterns.map { PlacementRule(pattern: $0, tag: [0]) }
+        if World.pinnedTag(of: Array(name.utf8), changed) != nil { return true }
         // The drawn rules may not be in force yet.
-        [[], world.rules].contains { world.movedSlots.contains(World.slot(of: Array(name.utf8), $0)) }
+        return [[], world.rules].contains { world.movedSlots.contains(World.slot(of: Array(name.utf8), $0)) }
     }
 
     /// That of the node at the other end.

@@ -46,15 +46,23 @@ extension Application {
     /// node that has not applied the rule may redirect the client.
     final func refuseRedirection(of key: String, on link: Link) -> (Reply) throws(Violation) -> Void {
         let origin: Machine = machines[link.machines[1] ?? 0]
-        func hasRule() -> Bool {
-            guard let state = origin.node?.machine, !state.isSuspended else { return false }
-            return World.pinnedTag(of: Array(key.utf8), state.execution.rules.all) != nil
+        /// Nil unless the node has the rule. Two later changes could have removed and restored it.
+        func generation() -> UInt64? {
+            guard let state = origin.node?.machine, !state.isSuspended else { return nil }
+            return World.pinnedTag(of: Array(key.utf8), state.execution.rules.all).map { _ in state.execution.rulesGeneration }
         }
-        let hadRule: Bool = hasRule()
+        let earlier: UInt64? = generation()
         return { [unowned self] reply throws(Violation) in
             if !reply.isError("MOVED ") { throw unexpected(reply, to: "a command on \(key)") }
-            if hadRule && hasRule() { throw Violation(.placement, "\(key) is pinned, but node \(origin.id) answers \(reply)") }
+            if earlier != nil && earlier == generation() {
+                throw Violation(.placement, "\(key) is pinned, but node \(origin.id) answers \(reply)")
+            }
         }
+    }
+
+    /// Call when a KV.ONCE has been executed again. An id is kept for 24 hours.
+    final func mayHaveForgottenOnceID() -> Bool {
+        world.tolerates(.forgottenOnceID, if: world.skippedTime.rawValue / 1_000 + world.jumpedMicroseconds > 23 * 3_600_000_000)
     }
 
     /// Increments a counter with a KV.ONCE whose id is the key. The reply is 1 however often this is repeated, so the stored reply
@@ -64,9 +72,7 @@ extension Application {
             guard let reply, reply != .integer(1) else { return }
             if world.tolerates(.droppedOnceReply, if: options.isDroppedOnceReply(reply)) { return }
             if reply.wholeNumber == nil { throw unexpected(reply, to: "KV.ONCE") }
-            // An id is kept for 24 hours.
-            let skipped: UInt64 = world.skippedTime.rawValue / 1_000 + world.jumpedMicroseconds
-            if world.tolerates(.forgottenOnceID, if: skipped > 23 * 3_600_000_000) { return }
+            if mayHaveForgottenOnceID() { return }
             throw Violation(.exactlyOnce, "the KV.ONCE that increments \(key) has been executed \(reply) times")
         }
     }

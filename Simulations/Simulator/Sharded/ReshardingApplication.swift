@@ -71,8 +71,10 @@ final class ReshardingApplication: Application {
 
     /// A part of the slots, so that no shard collects them all, or only one that the applications use.
     private func draw(from own: SlotSet, _ random: inout RandomGenerator) -> SlotSet {
-        let used: [[UInt8]] = (tags + otherTags).map { Array($0.utf8) } + world.rules.compactMap(\.tag)
-        let busy: [Int] = used.map { World.slot(of: $0) }.filter(own.contains)
+        let rules: [PlacementRule] = world.leader()?.node?.machine.execution.rules.all ?? world.rules
+        let used: [[UInt8]] = (tags + tags + otherTags).map { Array($0.utf8) }
+        let busy: [Int] = (used.map { World.slot(of: $0, rules) } + rules.compactMap(\.tag).map { World.slot(of: $0) }).filter(
+            own.contains)
         if !busy.isEmpty && random.chance(1, in: 2) {
             let slot: Int = random.choice(of: busy)
             return SlotSet([slot..<slot + 1])

@@ -55,13 +55,17 @@ final class RuleApplication: Application {
 
     /// The other checks take the rules from the states, and so rely on this one.
     override func checkFinalState() throws(Violation) {
+        // A snapshot doesn't tell which patterns its run had changed.
+        let changed: Set<[UInt8]> =
+            world.startingPoint == nil ? world.changedPatterns : Set(options.changingPatterns.map { Array($0.utf8) })
         let stored: [PlacementRule] = world.finalState(of: .first).execution.rules.all.filter {
-            !$0.pattern.starts(with: RuleChangeApplication.prefix.utf8)
+            !$0.pattern.starts(with: RuleChangeApplication.prefix.utf8) && !changed.contains($0.pattern)
         }
         if stored.isEmpty && world.awaitsRules { return }
         // The last attempt may have had no answer.
-        let drawn: [PlacementRule] = world.awaitsRules && stored[0].matchesWholeKey ? world.rules.map(\.onWholeKey) : world.rules
+        var drawn: [PlacementRule] = world.rules.filter { !changed.contains($0.pattern) }
+        if world.awaitsRules && stored[0].matchesWholeKey { drawn = drawn.map(\.onWholeKey) }
         if stored.count == drawn.count && drawn.allSatisfy(stored.contains) { return }
-        throw Violation(.placement, "the rules are \(stored.flatMap(\.words)), not \(world.rules.flatMap(\.words))")
+        throw Violation(.placement, "the rules are \(stored.flatMap(\.words)), not \(drawn.flatMap(\.words))")
     }
 }

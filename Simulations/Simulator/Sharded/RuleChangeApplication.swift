@@ -4,6 +4,8 @@ import Node
 
 /// An operator keeps changing the rule for a prefix, while other clients read, watch and block on its keys, and begin to write them
 /// at a drawn phase of the change, or have written them before. The keys then move. A change may fail, but the lists must stay strictly serializable (`ListHistory`).
+///
+/// Most changes also give some keys of the other applications another shard, which their checks must not notice.
 final class RuleChangeApplication: Application {
     override class var name: String { "ruleChanges" }
 
@@ -23,6 +25,8 @@ final class RuleChangeApplication: Application {
         let pattern: String
         /// Nil to remove the rule.
         let rule: PlacementRule?
+        /// The rules for other applications' keys that are set in the same change.
+        let others: [PlacementRule]
         /// Nil if this attempt starts no writes.
         let writesBeginIn: RuleChange.Phase?
         let dueAt: Instant
@@ -113,7 +117,9 @@ final class RuleChangeApplication: Application {
         if time < attempt.dueAt || isMoving && time < world.movesWaitUntil { return client.send("PING", .any, to: buffer) }
         self.attempt?.sentAt = time
         groups[current].changeCount += 1
-        send(["KV.SHARD", "PLACE"] + (attempt.rule?.words ?? ["REMOVE", attempt.pattern]), from: client, to: buffer) {
+        world.changedPatterns.formUnion(attempt.others.map(\.pattern))
+        let words: [String] = (attempt.rule?.words ?? ["REMOVE", attempt.pattern]) + attempt.others.flatMap(\.words)
+        send(["KV.SHARD", "PLACE"] + words, from: client, to: buffer) {
             [unowned self] reply in
             // An error may have many causes, such as a move or another change.
             if let id = reply?.wholeNumber { self.attempt?.id = id } else { endAttempt() }
@@ -133,10 +139,29 @@ final class RuleChangeApplication: Application {
         let rule: PlacementRule = PlacementRule(pattern, tag: random.chance(1, in: 6) ? nil : random.choice(of: options.pinTags))
         let moment: RuleChange.Phase? = random.choice(of: Self.moments)
         // The delay lets the other clients turn to the group.
-        attempt = Attempt(pattern: pattern, rule: removes ? nil : rule, writesBeginIn: moment, dueAt: time + options.thinkTime)
+        attempt = Attempt(
+            pattern: pattern, rule: removes ? nil : rule, others: drawOthers(&random), writesBeginIn: moment,
+            dueAt: time + min(options.thinkTime, .milliseconds(100)))
         if random.chance(1, in: 4) { groups[current].writesBeginAt = min(groups[current].writesBeginAt, time) }
         if random.chance(5, in: 6) { world.movesWaitUntil = time + .milliseconds(600) }
         if blockedOn.map(isCurrent) == false { releaseBlockedClients() }
+    }
+
+    private func drawOthers(_ random: inout RandomGenerator) -> [PlacementRule] {
+        // Without moves, the other checks expect each key in its first shard. At cluster version 6 the change would fail.
+        let movesKeys: Bool = world.shards.allSatisfy { shard in
+            world.group(shard).contains { $0.node?.machine.clusterVersion ?? .first >= .movingRuleChanges }
+        }
+        guard options.movesSlots, !world.awaitsRules, movesKeys else { return [] }
+        var rules: [PlacementRule] = []
+        for _ in 0..<random.choice(of: [0, 1, 1, 2, 3]) {
+            let pattern: String = random.choice(of: options.changingPatterns)
+            // The scripts of the job queue need their prefix pinned.
+            let isSpread: Bool = !pattern.hasPrefix(JobApplication.prefix) && random.chance(1, in: 4)
+            let rule: PlacementRule = PlacementRule(pattern, tag: isSpread ? nil : random.choice(of: options.pinTags))
+            if !rules.contains(where: { $0.pattern == rule.pattern }) { rules.append(rule) }
+        }
+        return rules
     }
 
     private func poll(_ id: Int64, _ attempt: Attempt, from client: Client, to buffer: ByteBuffer) {
@@ -149,7 +174,8 @@ final class RuleChangeApplication: Application {
             let stored: PlacementRule? = status.rules.first { $0.pattern == Array(attempt.pattern.utf8) }
             let hasSucceeded: Bool = status.failure.isEmpty
             if hasSucceeded { world.statistics.ruleChanges += 1 } else { world.statistics.failedRuleChanges += 1 }
-            if hasSucceeded ? stored == attempt.rule : stored == nil || groups[current].changeCount > 1 { return }
+            let isInForce: Bool = stored == attempt.rule && attempt.others.allSatisfy(status.rules.contains)
+            if hasSucceeded ? isInForce : stored == nil || groups[current].changeCount > 1 { return }
             throw Violation(
                 .placement,
                 "change \(id) of \(attempt.pattern) has \(hasSucceeded ? "succeeded" : "failed"), but its rule is \(stored?.words ?? [])"

@@ -28,6 +28,14 @@ extension RunOptions {
         "counted:", "counted:1", "scan", "modes", "ballast:",
     ]
 
+    /// The patterns that `RuleChangeApplication` may change while the other clients use their keys. A hash tag takes along keys of
+    /// all types and databases, with their watches, caches, blocked clients and shard channels, and so is listed more often.
+    var changingPatterns: [String] {
+        let tags: [String] = [0, 0, 0, 0, 1].flatMap { number in shards.prefix(4).map { bareTag(in: $0, number: number) } }
+        let prefixes: [String] = ["key:", "key:", "list", "hash", "s", "counted:", JobApplication.prefix]
+        return tags + (prefixes + (evictionPolicies.isEmpty ? ["expiring:"] : [])).map { $0 + "*" }
+    }
+
     /// Either pins some prefixes and names, or pins everything and spreads some.
     mutating func drawRules(_ random: inout RandomGenerator) {
         let (tags, pinsAll): ([String], Bool) = (pinTags, random.chance(1, in: 3))

@@ -79,7 +79,7 @@ extension RunOptions {
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
             CacheApplication.name, ModelApplication.name, EventApplication.name, RuleChangeApplication.name, JobApplication.name,
-            GroupApplication.name,
+            GroupApplication.name, OnceApplication.name,
         ]
         return options
     }
@@ -87,8 +87,8 @@ extension RunOptions {
     private mutating func drawMoves(_ random: inout RandomGenerator) {
         movePause = .milliseconds(random.choice(of: [10, 60, 300]))
         node.moveStep.visits = random.choice(of: [4, 30, 2048, 2048])
-        node.moveStep.bytes = random.choice(of: [1, 150, 150, 2_000, node.moveStep.bytes])
-        node.moveStep.wholeBytesMax = random.choice(of: [1, 1, 40, 40, 1_000, node.moveStep.wholeBytesMax])
+        node.moveStep.bytes = random.choice(of: [1, 150, 150, 600, 2_000, node.moveStep.bytes])
+        node.moveStep.wholeBytesMax = random.choice(of: [1, 1, 40, 40, 150, 1_000, node.moveStep.wholeBytesMax])
         // A flush aborts every move.
         if random.chance(1, in: 2) { omittedFeatures.append(FlushApplication.name) }
         guard availabilityCheck == nil, random.chance(1, in: 3) else { return }
@@ -133,10 +133,10 @@ extension RunOptions {
         (generatorCount, expiryClientCount) = (random.choice(of: [0, 1]), random.choice(of: [0, 1]))
         (streamerCount, streamPause) = (min(streamerCount, 2), max(streamPause, .milliseconds(20)))
         thinkTime = random.choice(of: [.milliseconds(35), .milliseconds(100), max(thinkTime, .milliseconds(40))])
-        for type in ShardedWorkload.applicationTypes
-        where type != ProbeApplication.self && type != ReshardingApplication.self && type != MovingKeyApplication.self
-            && random.chance(1, in: 3)
-        {
+        let kept: [String] = [
+            ProbeApplication.name, ReshardingApplication.name, MovingKeyApplication.name, RuleChangeApplication.name,
+        ]
+        for type in ShardedWorkload.applicationTypes where !kept.contains(type.name) && random.chance(1, in: 3) {
             omittedFeatures.append(type.name)
         }
     }

@@ -19,7 +19,7 @@ extension Tolerance {
         says: "A replay that would follow a newer message becomes a [gap message]")
     static let gapAfterMove: Tolerance = Tolerance(
         "gapAfterMove",
-        when: "The shard channel's slot has been in a move, and no new message has arrived yet. The client's name has "
+        when: "The shard channel has been in a move or a rule change, and no new message has arrived yet. The client's name has "
             + "subscribed before, or time has jumped.", page: "internals/pubsub.md",
         says: "after a gap message if it may lack an earlier one")
     static let repeatedMessage: Tolerance = Tolerance(
@@ -34,7 +34,7 @@ extension Tolerance {
         "lostVolatileMessage", when: "A state file has skipped the entry with a message of a volatile channel.",
         page: "guides/subscriptions.md", says: "Messages on matching channels arrive at most once")
     static let repeatedExpiryEvent: Tolerance = Tolerance(
-        "repeatedExpiryEvent", when: "`expired` arrives again for a key whose slot has been in a move.",
+        "repeatedExpiryEvent", when: "`expired` arrives again for a key that has been in a move or a rule change.",
         page: "reference/shard-differences.md", says: "`expired` or `hexpired` may arrive twice")
     static let droppedEvent: Tolerance = Tolerance(
         "droppedEvent", when: "A keyspace event is missing in a run in which the nodes have a small, fixed memory limit.",

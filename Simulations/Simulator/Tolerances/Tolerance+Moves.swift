@@ -1,6 +1,6 @@
 extension Tolerance {
     /// Slot moves and changes of the placement rules.
-    static let moves: [Tolerance] = [olderTargetFailsMove, fullTargetFailsMove, onceIDExpired]
+    static let moves: [Tolerance] = [olderTargetFailsMove, fullTargetFailsMove]
 
     static let olderTargetFailsMove: Tolerance = Tolerance(
         "olderTargetFailsMove", when: "a target below cluster version 7 can't read what the source sends",
@@ -8,7 +8,4 @@ extension Tolerance {
     static let fullTargetFailsMove: Tolerance = Tolerance(
         "fullTargetFailsMove", when: "a target reports a lack of memory in a run with a memory limit or with `moveTargetIsFull`",
         page: "guides/scaling.md", says: "It stops at once if the target runs out of memory or disk space")
-    static let onceIDExpired: Tolerance = Tolerance(
-        "onceIDExpired", when: "a retry of KV.ONCE executes again after the clocks have skipped 23 hours",
-        page: "guides/retries.md", says: "After that, a retry executes the command again.")
 }

@@ -16,7 +16,8 @@ extension Tolerance {
         "jumpedClock", when: "A wall clock has jumped, so a read is not compared with the real time.",
         page: "reference/configuration.md", says: "It can shift expiry, but never affects durability or consistency.")
     static let expiredInNewOwner: Tolerance = Tolerance(
-        "expiredInNewOwner", when: "A key has expired for a client but not in its node's state, which lacks a newer slot map.",
+        "expiredInNewOwner",
+        when: "A key has expired for a client but not in its node's state, which lacks a newer slot map or rule.",
         page: "reference/shard-differences.md", says: "Each shard follows its own clocks")
     static let expiryByOtherClock: Tolerance = Tolerance(
         "expiryByOtherClock", when: "Two states differ only in a key or in hash fields that are due by the later of their times.",
@@ -33,6 +34,7 @@ extension Tolerance {
         "forgottenOnceID", when: "A KV.ONCE executes again, and the clocks have skipped the day for which its id is kept.",
         page: "guides/retries.md", says: "After that, a retry executes the command again.")
     static let droppedOnceReply: Tolerance = Tolerance(
-        "droppedOnceReply", when: "A retry of KV.ONCE learns only that it was executed, in a run that sets `once-max-replies`.",
+        "droppedOnceReply",
+        when: "A retry of KV.ONCE learns only that it was executed, in a run with `once-max-replies` or a small share.",
         page: "guides/retries.md", says: "or beyond `once-max-replies`, the cluster drops the oldest replies but keeps their ids")
 }

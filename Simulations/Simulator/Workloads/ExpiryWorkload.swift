@@ -70,7 +70,10 @@ final class ExpiryWorkload: Component {
         // A node that has not applied a move yet may know the new owner already, and forward the read there.
         let epoch: UInt64 = state.shard?.record.slots.epoch ?? .max
         let lacksMove: Bool = machines.contains { $0.node?.machine.shard?.record.slots.epoch ?? 0 > epoch }
-        if world.tolerates(.expiredInNewOwner, if: lacksMove) { return }
+        let lacksRules: Bool = machines.contains {
+            $0.node?.machine.execution.rulesGeneration ?? 0 > state.execution.rulesGeneration
+        }
+        if world.tolerates(.expiredInNewOwner, if: lacksMove || lacksRules) { return }
         throw Violation(
             .expiry,
             "node \(machines[index].id) reported \(abbreviated(expiries.name(number))) as expired, but its state still has the key"
