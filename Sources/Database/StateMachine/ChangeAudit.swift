@@ -11,6 +11,22 @@ package final class ChangeAudit {
         /// Digest of the value and expiry time. A new version alone is not a change: SETBIT may write the bit that was already
         /// there.
         let content: Digest
+        let stream: Stream?
+    }
+
+    /// A stream's groups change without a report or a new version, so a later rollback must not look like a change.
+    private struct Stream {
+        let metadataVersion: UInt64
+        /// Covers what every reported change of a stream alters.
+        var summary: Digest
+
+        init?(_ entry: StoredKey) {
+            guard entry.type == .stream, let value = entry.collection as? StreamValue else { return nil }
+            metadataVersion = value.metadataVersion
+            summary = value.positionDigest
+            summary.append(UInt64(value.count))
+            summary.append(UInt64(bitPattern: entry.expiryTime ?? -1))
+        }
     }
 
     private let databases: [Int]
@@ -48,11 +64,15 @@ package final class ChangeAudit {
             subtable.forEachEntry { entry in
                 let id = id(entry.key, database)
                 let old = before?.first { $0.id == id }
-                if let old, old.version == entry.version { return present.append(old) }
+                let stream: Stream? = Stream(entry)
+                let hasSameGroups: Bool = old?.stream?.metadataVersion == stream?.metadataVersion
+                if let old, old.version == entry.version, hasSameGroups { return present.append(old) }
                 var content = keyspace.content(entry, number)
                 content.append(UInt64(bitPattern: entry.expiryTime ?? -1))
-                present.append(Key(id: id, version: entry.version, content: content))
-                if before == nil || reported.contains(id) || old?.content == content { return }
+                present.append(Key(id: id, version: entry.version, content: content, stream: stream))
+                if before == nil || reported.contains(id) || old?.content == content || old?.version == entry.version { return }
+                // A restored copy has no `metadataVersion`.
+                if let stream, stream.summary == old?.stream?.summary, !hasSameGroups || stream.metadataVersion == 0 { return }
                 unreported = "key \(String(decoding: entry.key.rawBuffer, as: UTF8.self)) of database \(database) has changed"
             }
         }
