@@ -58,6 +58,7 @@ extension RunOptions {
         // Nor does a node have that many writes in flight. With 0, every write waits for others.
         if random.chance(3, in: 4) { options.node.limits.ungroupedWritesMax = random.choice(of: [0, 0, 1, 2]) }
         options.delaysRaces = random.chance(3, in: 4)
+        if random.chance(2, in: 5) { options.favourMoves(&random) }
         if options.endsWithInterleavings { options.endsWithProcedure = true }
         options.duration = duration ?? options.duration
         options.drawRareBranches()
@@ -95,6 +96,22 @@ extension RunOptions {
         layoutChanges = random.choice(of: [(true, false), (false, true), (true, true)])
         // The snapshot checks expect every shard in every cut.
         takesSnapshots = false
+    }
+
+    /// Under the usual faults, most runs complete at most a few moves and changes of the rules. These runs are short and fast, and
+    /// have few faults.
+    private mutating func favourMoves(_ random: inout RandomGenerator) {
+        guard movesSlots, availabilityCheck == nil, evictionPolicies.isEmpty else { return }
+        duration = min(duration, .milliseconds(2_000))
+        faultInterval = max(faultInterval, .milliseconds(800))
+        faultDuration = min(faultDuration, .milliseconds(100))
+        let quick: ClosedRange<Nanoseconds> = .microseconds(100)...Nanoseconds.microseconds(500)
+        disk = SimulatedDisk.Speed(write: quick, create: quick, read: quick)
+        if delay.upperBound > quick.upperBound { delay = quick }
+        movePause = min(movePause, .milliseconds(30))
+        thinkTime = max(thinkTime, .milliseconds(60))
+        if random.chance(1, in: 2) { omittedFeatures.append(FlushApplication.name) }
+        if random.chance(1, in: 2) { omittedFeatures.removeAll { $0 == RuleApplication.name } }
     }
 
     /// The generators set the limit and write keys with a TTL. The other clients' keys have none, so under an allkeys policy only
