@@ -7,6 +7,8 @@ extension RunOptions {
         mixesReleases = true
         staysAtPreviousVersion = true
         rareBranches.removeAll { $0.branch.isReplicated }
+        // A corrupted state can spread to a majority, and then is the shard's (docs/internals/divergence.md).
+        faultWeights.removeAll { $0.kind == .corruptReplica }
         // The quota decides where SCRIPT KILL ends a script.
         node.scriptQuota = NodeOptions.defaultScriptQuota
         // These runs have an ACL file. With the usual weights, few of them would load it.
