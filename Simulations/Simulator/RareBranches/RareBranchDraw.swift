@@ -25,6 +25,8 @@ extension RunOptions {
             let enabled: EnabledBranch = EnabledBranch(branch: branch, oneIn: own.choice(of: branch.rates))
             return own.chance(1, in: enabledOneIn) && (isSharded || !branch.needsShards) ? enabled : nil
         }
+        // The reference model has no expiry quota, and so predicts the entry in which a key is removed.
+        if composedClientCount > 0 { rareBranches.removeAll { $0.branch.name == "expiryBehind" } }
     }
 
     /// Enables exactly these branches.

@@ -99,6 +99,8 @@ final class PollAudit: Component {
     func didExecute(_ words: [[UInt8]], reply logged: ByteView) throws(Violation) {
         // A request that waits for memory, or whose script has met a key of another shard, is sent again.
         guard let answered, !state.hasBouncedItem else { return }
+        // SCRIPT KILL is another request, which a poll would have preceded.
+        if logged.text.hasPrefix("-ERR Script killed by user") { return }
         let isStopped: Bool = ["OOM ", "the script was stopped"].contains(where: logged.text.has) && !reply.view.equals(logged)
         if isStopped && world.toleratesRareRefusal(in: state.current.database) { return }
         world.statistics.auditedPolls += 1
