@@ -157,6 +157,8 @@ final class OpenValues {
             guard let entry = value.entry else { return (nil as StoredKey?, false) }
             // The value is more than one page, so it stays an object and the entry gets the reference.
             guard !entry.hasFieldExpiries, let page = value.detachPageIfBare() else {
+                // A command may convert a value without changing it, as an SADD of many existing members does.
+                open.keyspace._withUnsafeGuaranteedRef { $0.account(value, of: entry, bytes: value.collection.memoryBytes) }
                 return (resized(entry, for: 0, open.keyspace), false)
             }
             return (unwrap(value, page, of: entry, open.keyspace), true)

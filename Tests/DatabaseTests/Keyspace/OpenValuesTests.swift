@@ -20,6 +20,20 @@ import Testing
         ("hset k f v", "hset k g 7", "hgetall k"),
     ]
 
+    @Test(arguments: [
+        ("sadd k a", "sadd k a a a"), ("sadd k 1", "sadd k 1 1 1"), ("zadd k 1 a", "zadd k xx 1 b 2 c 3 d"),
+        ("geoadd k 1 1 a", "geoadd k nx 1 1 a 1 1 a 1 1 a"),
+    ])
+    func conversionWithoutAChangeIsAccounted(make: String, convert: String) throws {
+        let driver = LogDriver(make)
+        for name in ["set-max-listpack-entries", "set-max-intset-entries", "zset-max-listpack-entries"] {
+            driver.run("kv.set-parameter \(name) 2")
+        }
+        driver.run(convert)
+        let key = try #require(entry(driver, "k"))
+        #expect(key.object != nil && key.collectionBytes == key.collection.memoryBytes)
+    }
+
     /// A small collection is inline again after each command that creates, changes or reads it.
     @Test func smallCollectionsAreInlineBetweenCommands() {
         for row in OpenValuesTests.small {
