@@ -11,6 +11,9 @@ extension Execution {
 
     @inline(never)
     private func isRefusedOnRequest(_ name: StaticString) -> Bool {
-        !isRead && item.kind != .internalCommand && takesRareBranch(name, occasion: Int(truncatingIfNeeded: changes))
+        if isRead || item.kind == .internalCommand { return false }
+        // The copies of a `ReplyForecaster` count their changes since this replica started.
+        let isTrial: Bool = indexes.replyAllowances.transaction?.role == .trial
+        return takesRareBranch(name, occasion: isTrial ? 0 : Int(truncatingIfNeeded: changes))
     }
 }

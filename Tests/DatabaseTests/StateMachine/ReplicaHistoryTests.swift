@@ -67,6 +67,28 @@ import Testing
             }, after: { $0.exec("del k", "rpush k a") })
     }
 
+    @Test func rareRefusalsInAForecastIgnoreEarlierForecasts() throws {
+        final class Recorder: RareBranchChooser {
+            var seeds: [UInt64?] = []
+
+            func takes(_ name: StaticString, seed: UInt64?) -> Bool {
+                if name.description == "growthRefused" { seeds.append(seed) }
+                return false
+            }
+        }
+        let commands = ["select \(Execution.rareRefusalDatabase)", "rpush a x", "copy a b replace", "lpop b 1"]
+        let seeds = try [false, true].map { restarts in
+            let (driver, recorder) = (LogDriver(), Recorder())
+            driver.execution.budget.workBytes = 1 << 20
+            driver.exec(commands)
+            if restarts { try driver.reload() }
+            driver.execution.budget.workBytes = 1 << 20
+            _ = recorder.choose { driver.exec(commands) }
+            return recorder.seeds
+        }
+        #expect(seeds[0].count == 2 && seeds[0] == seeds[1])
+    }
+
     /// An aborted transaction across shards does this.
     @Test func hashCanBePutBackAfterAReadHasFoundAllItsFieldsExpired() throws {
         let driver = LogDriver("debug set-active-expire 0", "hsetex h px 5 fields 1 a 1")
