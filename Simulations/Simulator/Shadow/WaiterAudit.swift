@@ -49,6 +49,8 @@ final class WaiterAudit: Component {
     private let state: StateMachine
     /// When the first client was due after the previous entry, in milliseconds.
     private var firstWakeTime: Int64 = .max
+    /// By database and key: the newest entry of a stream when XGROUP SETID had left a reader blocked.
+    private var rewound: [[UInt8]: StreamID] = [:]
 
     init(_ world: World, _ state: StateMachine) {
         self.state = state
@@ -62,7 +64,7 @@ final class WaiterAudit: Component {
             throw Violation(.latency, "a blocked client wakes \(delay) ms late")
         }
         firstWakeTime = .max
-        if state.waitingCommands == 0 { return }
+        if state.waitingCommands == 0 { return rewound.removeAll() }
         var waiters: [(command: Blocked?, timeout: Int64?)] = []
         state.execution.forEachSystemKey(.waiter) { (_, record: ByteView, timeout: Int64?) in
             waiters.append((Blocked(record), timeout))
@@ -99,7 +101,14 @@ final class WaiterAudit: Component {
             let after: StreamID? = command.words[place + command.keys.count].withView { StreamID.parse($0)?.id }
             return newest > after ?? .zero ? .min : nil
         }
-        guard let group = groupName.withView({ stream.group($0) }), newest <= group.lastID else { return .min }
+        guard let group = groupName.withView({ stream.group($0) }) else { return .min }
+        if newest > group.lastID {
+            // A rollback gives the key a new version, so the stream is remembered until it gets another entry.
+            let name: [UInt8] = [UInt8(command.database)] + command.words[place]
+            let isRewound: Bool = stream.metadataVersion > entry.version || rewound[name] == newest
+            if isRewound { rewound[name] = newest }
+            return world.tolerates(.rewoundGroupWakesNoReader, if: isRewound) ? nil : .min
+        }
         guard let idleMin = command.option("claim").flatMap({ Int64(String(decoding: $0, as: UTF8.self)) }) else { return nil }
         var first: Int64?
         group.forEachPending { (id: StreamID, pending: StreamPending) in

@@ -23,7 +23,9 @@ package final class ChangeAudit {
         init?(_ entry: StoredKey) {
             guard entry.type == .stream, let value = entry.collection as? StreamValue else { return nil }
             metadataVersion = value.metadataVersion
-            summary = value.positionDigest
+            // XSETID changes the last ID without a report.
+            let newest: StreamID = value.entries.lastID ?? .zero
+            summary = Digest(high: newest.milliseconds, low: newest.sequence)
             summary.append(UInt64(value.count))
             summary.append(UInt64(bitPattern: entry.expiryTime ?? -1))
         }
