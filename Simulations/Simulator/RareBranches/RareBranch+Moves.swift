@@ -29,16 +29,16 @@ extension RareBranch {
             "moveEditsAreBacklogged", "The outbox has no room for an entry's edits.", oneIn: [3, 12], needsShards: true,
             isReplicated: true),
         .init(
-            "moveSourceAborts", "The source aborts in the middle of a step.", oneIn: [60, 300], needsShards: true,
+            "moveSourceAborts", "The source aborts in the middle of a step.", oneIn: [250, 1_500], needsShards: true,
             isReplicated: true),
         .init(
-            "moveTargetIsFull", "The target has no memory for a message of copies.", oneIn: [60, 300], needsShards: true,
+            "moveTargetIsFull", "The target has no memory for a message of copies.", oneIn: [250, 1_500], needsShards: true,
             isReplicated: true),
         .init(
             "moveTargetWaitsForClock", "The target takes its slots 20 ms of log time later.", oneIn: [1, 3], needsShards: true,
             isReplicated: true),
         .init(
-            "ruleChangeIsRefused", "A shard refuses a change of the rules before its last vote.", oneIn: [60, 300],
+            "ruleChangeIsRefused", "A shard refuses a change of the rules before its last vote.", oneIn: [250, 1_500],
             needsShards: true, isReplicated: true),
         .init(
             "ruleChangeDelaysSeal", "A shard that has sent its keys waits for another entry.", oneIn: [2, 4], needsShards: true,

@@ -9,8 +9,9 @@ final class MovingKeyApplication: Application {
 
     /// It shares the generators' database, so their keys are targets too.
     private static let database: Int = CommandGenerator.databases[0]
+    private static let prefix: String = "moving:"
     private static let batchesPerMoveMax: Int = 40
-    private static let batchesPerStageMax: Int = 3
+    private static let batchesPerStageMax: Int = 4
     /// Across shards, its first run finds the undeclared key missing, and is rolled back.
     private static let repeatedScript: String = "redis.pcall(unpack(ARGV)) return redis.call('EXISTS',KEYS[2]..':absent')"
 
@@ -61,7 +62,7 @@ final class MovingKeyApplication: Application {
             var types: [ValueType] = ValueType.allCases
             writers[0].random.permute(&types)
             // With tiny steps, more values would leave time for too few moves.
-            values += types.prefix(options.node.moveStep.bytes < 100 ? 3 : 5).map { ("moving:\($0)" + tag, $0) }
+            values += types.prefix(options.node.moveStep.bytes < 100 ? 3 : 5).map { ("\(Self.prefix)\($0)" + tag, $0) }
         }
     }
 
@@ -76,7 +77,10 @@ final class MovingKeyApplication: Application {
 
     override func observeLeader(_ machine: Machine, _ state: StateMachine) {
         guard let move = state.sendingTransfer, let writer = writers.first(where: isIdle) else { return }
-        let large: [LargeKeyInMove] = state.largeKeysInMove.filter { $0.database == Self.database }
+        // Other clients keep their own keys busy.
+        let large: [LargeKeyInMove] = state.largeKeysInMove.filter {
+            $0.database == Self.database && $0.key.starts(with: Self.prefix.utf8)
+        }
         let stage: Stage = Stage(phase: move.phase, key: large.first { !$0.isComplete }?.key)
         var known: Progress =
             progress[machine.shard].flatMap { $0.move == move.id ? $0 : nil } ?? Progress(move: move.id, stage: stage)

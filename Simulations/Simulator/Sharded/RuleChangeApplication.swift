@@ -30,6 +30,8 @@ final class RuleChangeApplication: Application {
         /// Nil if this attempt starts no writes.
         let writesBeginIn: RuleChange.Phase?
         let dueAt: Instant
+        /// Whether the operator aborts it if it lasts long enough.
+        let isAborted: Bool
         var sentAt: Instant?
         var id: Int64?
     }
@@ -82,7 +84,7 @@ final class RuleChangeApplication: Application {
 
     override func pause(of client: Client) -> Nanoseconds {
         guard client.setsRules else { return options.thinkTime }
-        return attempt == nil ? max(options.movePause, .milliseconds(150)) : .milliseconds(10)
+        return attempt == nil ? max(options.movePause, .milliseconds(100)) : .milliseconds(10)
     }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
@@ -135,15 +137,17 @@ final class RuleChangeApplication: Application {
         }
         let stem: String = "\(Self.prefix)\(current):"
         let pattern: String = stem + random.choice(of: ["*", "*", "*", "*", "a", "b*"])
-        let removes: Bool = groups[current].changeCount > 0 && random.chance(1, in: 2)
+        let exists: Bool =
+            world.leader()?.node?.machine.execution.rules.all.contains { $0.pattern == Array(pattern.utf8) } == true
+        let removes: Bool = random.chance(exists ? 8 : 1, in: 16)
         let rule: PlacementRule = PlacementRule(pattern, tag: random.chance(1, in: 6) ? nil : random.choice(of: options.pinTags))
         let moment: RuleChange.Phase? = random.choice(of: Self.moments)
         // The delay lets the other clients turn to the group.
         attempt = Attempt(
             pattern: pattern, rule: removes ? nil : rule, others: drawOthers(&random), writesBeginIn: moment,
-            dueAt: time + min(options.thinkTime, .milliseconds(100)))
+            dueAt: time + min(options.thinkTime, .milliseconds(50)), isAborted: random.chance(1, in: 8))
         if random.chance(1, in: 4) { groups[current].writesBeginAt = min(groups[current].writesBeginAt, time) }
-        if random.chance(5, in: 6) { world.movesWaitUntil = time + .milliseconds(600) }
+        if random.chance(7, in: 8) { world.movesWaitUntil = time + .milliseconds(1_000) }
         if blockedOn.map(isCurrent) == false { releaseBlockedClients() }
     }
 
@@ -154,7 +158,7 @@ final class RuleChangeApplication: Application {
         }
         guard options.movesSlots, !world.awaitsRules, movesKeys else { return [] }
         var rules: [PlacementRule] = []
-        for _ in 0..<random.choice(of: [0, 1, 1, 2, 3]) {
+        for _ in 0..<random.choice(of: [0, 1, 2, 2, 3, 4]) {
             let pattern: String = random.choice(of: options.changingPatterns)
             // The scripts of the job queue need their prefix pinned.
             let isSpread: Bool = !pattern.hasPrefix(JobApplication.prefix) && random.chance(1, in: 4)
@@ -165,7 +169,7 @@ final class RuleChangeApplication: Application {
     }
 
     private func poll(_ id: Int64, _ attempt: Attempt, from client: Client, to buffer: ByteBuffer) {
-        if client.random.chance(1, in: 40) { send(["KV.SHARD", "ABORT"], from: client, to: buffer) { _ in } }
+        if attempt.isAborted && client.random.chance(1, in: 4) { send(["KV.SHARD", "ABORT"], from: client, to: buffer) { _ in } }
         askForRules(from: client, to: buffer) { [unowned self] status throws(Violation) in
             if status.changeID < id || status.changeID == id && !status.isFinished { return }
             endAttempt()

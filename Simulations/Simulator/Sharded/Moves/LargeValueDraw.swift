@@ -35,14 +35,19 @@ struct LargeValueDraw {
         case .sortedSet: commands.append(["ZADD", key] + elements.flatMap { ["\(random.index(below: 12))", $0] })
         case .hash: commands += hash(elements, &random)
         case .stream: commands += stream(&random)
-        case .json:
-            let array: String = (0..<2 * count).map { "\($0 * 7)" }.joined(separator: ",")
-            let inner: String =
-                #"{"a":[1,{"n":2}],"n":3,"s":"x","f":false"# + members.map { #","member\#($0)":1"# }.joined() + "}"
-            commands.append(["JSON.SET", key, "$", #"{"a":[\#(array)],"n":1,"o":\#(inner),"s":"\#(long)","f":true}"#])
+        case .json: commands.append(["JSON.SET", key, "$", document(&random)])
         }
         if random.chance(1, in: 3) { commands.append(["PEXPIRE", key, random.choice(of: ["400", "1000000", "1000000"])]) }
         return commands
+    }
+
+    /// Its array, object or string usually takes it above 1 KiB, from where it is stored in pages and its changes travel as edits.
+    private func document(_ random: inout RandomGenerator) -> String {
+        let large: Int = random.index(below: 7) / 2
+        let array: String = (0..<(large == 0 ? 400 : count)).map { "\($0 * 7)" }.joined(separator: ",")
+        let extra: String = (0..<(large == 1 ? 110 : 2)).map { #","member\#($0)":1"# }.joined()
+        let text: String = filler("s", count: large == 2 ? 1_100 : 3)
+        return #"{"a":[\#(array)],"n":1,"o":{"a":[1,{"n":2}],"n":3,"s":"x","f":false\#(extra)},"s":"\#(text)","f":true}"#
     }
 
     /// Some fields expire during a move, and some outlive the margin of its verification.
