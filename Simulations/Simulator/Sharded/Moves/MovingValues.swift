@@ -26,17 +26,22 @@ struct MovingValues {
         /// A hash has its fields instead, because each shard expires them by its own clock.
         fileprivate var digest: Digest?
         fileprivate var fields: [[UInt8]: Field] = [:]
-        /// What clients can see besides the elements.
-        fileprivate var details: [Reply] = []
+        /// Of the stored fields, which include the expired ones that are not yet removed.
+        fileprivate var earliestFieldExpiryTime: Int64?
+        fileprivate var encoding: String
+        /// The names and values of XINFO STREAM FULL.
+        fileprivate var streamInfo: [Reply] = []
     }
 
     private(set) var values: [Name: Value] = [:]
     /// The log's time, in ms.
     private let time: Int64
+    private let clusterVersion: ClusterVersion
 
     /// - Parameter earlier: from the same shard. Keys whose version is the same are not read again.
     init(of state: StateMachine, reusing earlier: MovingValues?, where isSelected: (ByteView) -> Bool) {
         time = state.time.milliseconds
+        clusterVersion = state.clusterVersion
         var found: [(name: Name, entry: StoredKey)] = []
         for database in 0..<Execution.databases {
             state.forEachEntry(database) {
@@ -54,12 +59,15 @@ struct MovingValues {
         func ask(_ command: String, _ rest: [[UInt8]] = []) -> Reply {
             StateReader(state).ask(command.split(separator: " ").map { Array($0.utf8) } + [name.key] + rest, in: name.database)
         }
-        var value: Value = Value(expiryTime: entry.expiryTime, version: entry.version, details: [ask("OBJECT ENCODING")])
-        if entry.type == .stream { value.details.append(ask("XINFO STREAM", ["FULL", "COUNT", "0"].map { Array($0.utf8) })) }
+        var value: Value = Value(expiryTime: entry.expiryTime, version: entry.version, encoding: "\(entry.encodingName)")
+        if entry.type == .stream {
+            value.streamInfo = ask("XINFO STREAM", ["FULL", "COUNT", "0"].map { Array($0.utf8) }).elements ?? []
+        }
         if entry.type != .hash {
             value.digest = state.digest(of: entry, seed: 1)
             return value
         }
+        if entry.hasFieldExpiries { value.earliestFieldExpiryTime = (entry.collection as? HashValue)?.earliestFieldExpiryTime }
         let pairs: [Reply] = ask("HGETALL").elements ?? []
         let fields: [[UInt8]] = stride(from: 0, to: pairs.count, by: 2).map {
             if case .bulk(let bytes) = pairs[$0] { bytes } else { [] }
@@ -79,32 +87,59 @@ struct MovingValues {
         guard var value = values[name], value.expiryTime ?? .max > time else { return nil }
         if value.digest != nil { return value }
         value.fields = value.fields.filter { $0.value.expiryTime ?? .max > time }
+        let losesLastTTL: Bool =
+            value.earliestFieldExpiryTime ?? .max <= time && value.fields.values.allSatisfy { $0.expiryTime == nil }
+        if losesLastTTL && value.encoding == "listpackex" { value.encoding = "listpack" }
         return value.fields.isEmpty ? nil : value
     }
 
     /// Describes the first difference that expiry by either clock does not explain. Only the given keys of `original` count.
     func difference(from original: MovingValues, among isSelected: (Name) -> Bool, _ world: World) -> String? {
-        if difference(from: original, among: isSelected, at: .min) == nil { return nil }
-        let lasting: String? = difference(from: original, among: isSelected, at: max(time, original.time))
+        if difference(from: original, among: isSelected, at: .min, world) == nil { return nil }
+        let lasting: String? = difference(from: original, among: isSelected, at: max(time, original.time), world)
         return world.tolerates(.expiryByOtherClock, if: lasting == nil) ? nil : lasting
     }
 
-    private func difference(from original: MovingValues, among isSelected: (Name) -> Bool, at time: Int64) -> String? {
+    private func difference(from original: MovingValues, among isSelected: (Name) -> Bool, at time: Int64, _ world: World)
+        -> String?
+    {
         for name in Set(values.keys).union(original.values.keys.filter(isSelected)).sorted() {
             switch (original.value(of: name, at: time), value(of: name, at: time)) {
             case (nil, nil): continue
             case (_, nil): return "the key \(name) is missing"
             case (nil, _): return "the key \(name) should not exist"
             case (let old?, let new?):
-                if let difference = Self.difference(old, new) { return "the key \(name) has \(difference)" }
+                let difference: String? = Self.difference(old, new) ?? streamDifference(old, of: original, new, world)
+                if let difference { return "the key \(name) has \(difference)" }
             }
+        }
+        return nil
+    }
+
+    /// For values with equal digests. Those cover a stream's nodes and all its idempotent ids, expired or not.
+    private func streamDifference(_ old: Value, of original: MovingValues, _ new: Value, _ world: World) -> String? {
+        let (wanted, found): ([Reply], [Reply]) = (old.streamInfo, new.streamInfo)
+        if wanted.count != found.count { return "the description \(found), not \(wanted)" }
+        for place in wanted.indices where wanted[place] != found[place] {
+            guard place % 2 == 1, case .bulk(let bytes) = wanted[place - 1] else {
+                return "\(found[place]), not \(wanted[place])"
+            }
+            let name: String = String(decoding: bytes, as: UTF8.self)
+            let countsInnerPages: Bool = min(clusterVersion, original.clusterVersion) < .historyIndependence
+            if world.tolerates(.innerPagesOfCopy, if: name == "radix-tree-nodes" && countsInnerPages) { continue }
+            let isLower: Bool = found[place].wholeNumber ?? 0 < wanted[place].wholeNumber ?? 0
+            let laterHasFewer: Bool = isLower ? time > original.time : time < original.time
+            if world.tolerates(.idsByOtherClock, if: ["pids-tracked", "iids-tracked"].contains(name) && laterHasFewer) {
+                continue
+            }
+            return "\(name) \(found[place]), not \(wanted[place])"
         }
         return nil
     }
 
     private static func difference(_ old: Value, _ new: Value) -> String? {
         if old.expiryTime != new.expiryTime { return "the expiry time \(new.expiryTime ?? -1), not \(old.expiryTime ?? -1)" }
-        if let (wanted, found) = zip(old.details, new.details).first(where: { $0 != $1 }) { return "\(found), not \(wanted)" }
+        if old.encoding != new.encoding { return "the encoding \(new.encoding), not \(old.encoding)" }
         if old.digest != new.digest { return "another value" }
         let fields: [[UInt8]] = Set(old.fields.keys).union(new.fields.keys).filter { old.fields[$0] != new.fields[$0] }
         return fields.min { $0.lexicographicallyPrecedes($1) }.map { "another field \(abbreviated($0))" }
