@@ -68,10 +68,8 @@ final class MovingKeyApplication: Application {
 
     override func pause(of client: Client) -> Nanoseconds { .milliseconds(filledCount < values.count ? 5 : 300) }
 
-    override func releaseBlockedClients() {
-        if let blocker, !blocker.waiting.isEmpty { connections.disconnect(blocker) }
-        endPauses(of: writers + [blocker].compactMap { $0 })
-    }
+    /// The blocker's commands have timeouts, so it keeps its connection.
+    override func releaseBlockedClients() { endPauses(of: writers + [blocker].compactMap { $0 }) }
 
     // MARK: aiming
 
