@@ -19,6 +19,7 @@ final class RefusalCauses: Component {
     private var nearMaxmemoryAt: Instant?
     private var smallValuesAt: Instant?
     private lazy var busyAt: [Instant?] = options.shards.map { _ in nil }
+    private lazy var leaderlessAt: [Instant?] = options.shards.map { _ in nil }
     /// By the number of a cluster version: a leader has served with it.
     private var ledAt: [Instant?] = Array(repeating: nil, count: Int(ClusterVersion.newest.rawValue) + 1)
     /// The values of `cross-shard-timeout-ms`.
@@ -35,6 +36,7 @@ final class RefusalCauses: Component {
         own.observe(node, at: now, hasHistory: hasHistory)
         if own.held(.lowDisk, since: now) { lowDiskAt = time }
         if own.held(.busy, since: now) { busyAt[machine.shard.rawValue] = time }
+        if own.held(.leaderless, since: now) { leaderlessAt[machine.shard.rawValue] = time }
         let limit: Int = state.execution.memory.limit
         if limit > 0 && state.keyBytes > limit / 4 { nearMaxmemoryAt = time }
         // A new shard serves nobody until it has met the others.
@@ -122,7 +124,15 @@ final class RefusalCauses: Component {
         }
         if error.contains("limit") { return (.shardQueueFull, hasMemoryLimit) }
         guard let shard else { return (.noLeader, node.wasWithoutLeader(since: sentAt)) }
+        if error.contains("has lost its leadership") { return (.deposedHost, hasGivenUpRead(shard, requests)) }
         return (.shardWithoutLeader, node.contacts.wasOut(shard, since: sentAt))
+    }
+
+    /// As `NodeConditions.wasWithoutLeader`, for a node of another shard, whose clock may be faster.
+    private func hasGivenUpRead(_ shard: Int, _ requests: OpenRequests) -> Bool {
+        guard shard < leaderlessAt.count, let last = leaderlessAt[shard], last >= requests.since else { return false }
+        let wasBusy: Bool = busyAt[shard].map { $0 >= requests.since } ?? false
+        return wasBusy || (last - requests.since).rawValue + world.skippedTime.rawValue >= requests.node.grace.rawValue / 10 * 9
     }
 
     private func cause(ofLimit error: String, _ requests: OpenRequests) -> Cause? {

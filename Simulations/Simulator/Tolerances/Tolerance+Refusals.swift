@@ -1,7 +1,8 @@
 extension Tolerance {
     /// Errors that say that a command was not executed. `RefusalCauses` judges them for all clients.
     static let refusals: [Tolerance] = [
-        noLeader, shardWithoutLeader, forwardingQueueFull, noClusterPort, stoppingNode, lockTimeout, valueExpiredInTransit,
+        noLeader, shardWithoutLeader, deposedHost, forwardingQueueFull, noClusterPort, stoppingNode, lockTimeout,
+        valueExpiredInTransit,
         onceLookupFailed, shardQueueFull, loading, ownDiskFull, disksFull, busyScript, busyShard, justSharded, maxmemory,
         nodeMemory, crossShardBytes, earlierVersion, earlierVersionAtStart, unconfirmedChange, discardedTransaction,
         procedureRetry,
@@ -18,6 +19,10 @@ extension Tolerance {
     static let shardWithoutLeader: Tolerance = Tolerance(
         "shardWithoutLeader",
         when: "CLUSTERDOWN: the named shard's leader has not answered the node for the grace period, or never since its start.",
+        page: errors, says: namedCauses)
+    static let deposedHost: Tolerance = Tolerance(
+        "deposedHost",
+        when: "CLUSTERDOWN: a node of the named shard has no leader after a read has waited for the grace period or a script.",
         page: errors, says: namedCauses)
     static let forwardingQueueFull: Tolerance = Tolerance(
         "forwardingQueueFull", when: "CLUSTERDOWN: the node lacks the named shard's leader, and more than its limit is waiting.",

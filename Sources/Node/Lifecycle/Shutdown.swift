@@ -100,16 +100,20 @@ final class Shutdown: NodeComponent {
     }
 
     /// Tells the state machine that this node's connections are closing, so that it pops no more elements for them. Pending
-    /// deliveries get time to be sent first, and so does an EXEC that may come back and still needs its watches.
+    /// deliveries get time to be sent first, and so does an EXEC that still needs its watches.
     /// A poll that misses may block, so it must reach the log first too.
     private func endIncarnation() {
         // A command that is going into the log in fragments could subscribe or block after the end.
         if large.isBusy { return }
         if context.now.instant + .milliseconds(1_000) < activeDeadline,
-            clients.all.contains(where: { !$0.deliveries.isEmpty || $0.hasPolls || $0.watchPlace == .handedOver && !$0.isIdle })
+            clients.all.contains(where: {
+                !$0.deliveries.isEmpty || $0.hasPolls || $0.needsShardWatches || $0.watchPlace == .handedOver && !$0.isIdle
+            })
         {
             return
         }
+        // Without its watches, the EXEC could return nil although no key has changed.
+        for connection in clients.ordered where connection.needsShardWatches { clients.close(connection, .afterOutput) }
         subscribers.reportProgress(atOnce: true)
         context.lifecycle.hasEndedIncarnation = true
         // The leader and the other shards are told in the next turn.

@@ -165,7 +165,7 @@ final class GuestReads: NodeComponent {
     private func execute(_ item: CommandBatch.Item, of guest: NodeID, _ outcome: ReadQueue.Outcome, limit: Int) {
         let (machine, writer): (StateMachine, ReplyWriter) = (replica.machine, ReplyWriter(replies, version: item.version))
         guard case .confirmed(let wall) = outcome else {
-            if case .refused(let error) = outcome { writer.error(text: error) }
+            if case .refused(let error) = outcome { writer.error(text: refusal(error, for: guest)) }
             return
         }
         let options: GuestReadOptions = GuestReadOptions(rawValue: item.connection)
@@ -193,6 +193,12 @@ final class GuestReads: NodeComponent {
         if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
+    }
+
+    /// A guest passes the error on, and its client must not conclude that the guest has no leader.
+    private func refusal(_ error: String, for guest: NodeID) -> String {
+        if guest == context.id || error != ErrorText.noLeader { return error }
+        return ErrorText.noLeader(in: context.id.shard, reason: "node \(context.id) has lost its leadership")
     }
 
     /// Answers a write, a script or a MULTI block if it changes nothing. Without a reply, the guest sends it through the log.

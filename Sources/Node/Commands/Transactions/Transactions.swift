@@ -316,6 +316,7 @@ final class Transactions: NodeComponent {
             if outcome != .taken && outcome != .inFragments { return outcome }
             drop(connection)
             if connection.watchPlace == .node { localWatches.drop(connection) }
+            if connection.isWatching { connection.routing?.needsWatchesThrough = connection.requests.nextPosition }
             connection.isWatching = false
             if transaction.changesConnection { connection.requests.hold() }
             return outcome

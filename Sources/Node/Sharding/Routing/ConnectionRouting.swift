@@ -11,6 +11,8 @@ final class ConnectionRouting {
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []
     /// The shards of the watched keys. Valid while `ClientConnection.isWatching`.
     var watched: [ShardID] = []
+    /// What `RequestQueue.answeredCount` will be once its last EXEC with watches is answered.
+    var needsWatchesThrough: UInt64 = 0
     var channels: ShardChannels?
     /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
@@ -90,6 +92,9 @@ extension ClientConnection {
     var maySubscribeInOtherShards: Bool {
         routing.map { !$0.subscriptions.isEmpty || requests.answeredCount < $0.subscribesThrough } ?? false
     }
+
+    /// Whether an EXEC is in flight whose watches a shard may still have to check.
+    var needsShardWatches: Bool { !isClosing && requests.answeredCount < routing?.needsWatchesThrough ?? 0 }
 
     /// `routing`, which is created on first use.
     var shardRouting: ConnectionRouting {

@@ -90,6 +90,29 @@ import Testing
         Console(cluster, on: 1).expect("RPUSH {a}q 1 => :1\nLLEN {a}q => :1")
     }
 
+    @Test(arguments: [(50, "[+OK]"), (1_500, "(closed)")])
+    func stoppingNodeKeepsTheWatchesOfAnExecInFlight(delay: Int, reply: String) throws {
+        let cluster: MiniCluster = try .serving(shards: 3)
+        let origin: Console = Console(cluster, on: 0)
+        origin.expect("WATCH a c => +OK\nMULTI => +OK\nMSET a 1 c 1 => +QUEUED")
+        cluster.paused = [1, 2]
+        origin.expect("EXEC =>")
+        origin.report(.shutdownRequested)
+        cluster.run(milliseconds: delay)
+        cluster.paused = []
+        cluster.run(milliseconds: 10)
+        origin.expect("=> \(reply)…")
+    }
+
+    @Test func readThatADeposedLeaderRefusesNamesItsShard() throws {
+        let cluster: MiniCluster = try .serving(shards: 2, nodes: 2) { $0.noLeaderGrace = .milliseconds(100) }
+        let origin: Console = Console(cluster, on: 0)
+        cluster.crash(try #require(cluster.indexOfLeader(in: 1)) == 2 ? 3 : 2)
+        origin.expect("GET a =>")
+        cluster.skip(milliseconds: 2_500)
+        origin.expect("=> -\(down)")
+    }
+
     @Test func restartedNodeHoldsAClusterClientForAtMostFiveSeconds() throws {
         let cluster: MiniCluster = try .serving(shards: 2)
         for index in 0..<2 { cluster.crash(index) }
