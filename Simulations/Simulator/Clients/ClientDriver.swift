@@ -43,6 +43,7 @@ final class ClientDriver: Component, ClientEndpoint {
         workloads.ballast.addClients()
         workloads.archive.addClients()
         workloads.generated.rollbacks.addClients()
+        workloads.generated.boundaries.addClients()
     }
 
     func clientTimer(_ client: Client, epoch: UInt64) throws(Violation) {

@@ -91,7 +91,7 @@ extension CommandGenerator {
         ],
         "xack": ["$k g|g|h $id+"],
         "xclaim": ["$k g|g|h c1|c2|c3 0 $id+ JUSTID|FORCE|"],
-        "xautoclaim": ["$k g|g|h c1|c2|c3 0 0 COUNT $n JUSTID|"],
+        "xautoclaim": ["$k g|g|h c1|c2|c3 0|30|100000 0 COUNT $n JUSTID|"],
         "xpending": ["$k g|g|h", "$k g|g|h - + $n", "$k g|g|h IDLE 1 - + $n c1|c2|c3"],
         "xrange": ["$k - + COUNT $n", "$k $id +"],
         "xrevrange": ["$k + -", "$k + $id COUNT $n"],

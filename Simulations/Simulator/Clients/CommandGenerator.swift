@@ -69,10 +69,9 @@ package struct CommandGenerator: Sendable {
     /// Draws a write whose first key is the given one. Most suit its type, and change its value in place.
     mutating func drawWrite(to key: [UInt8], of type: ValueType) -> [[UInt8]] {
         let isGeneric: Bool = random.chance(1, in: 10)
-        let family: String = "\(type.name)"
-        var writes: [Command] = families.filter {
-            isGeneric ? $0[0].definition.group == .generic : Self.keyFamily($0[0].definition.group) == family
-        }.joined().filter { $0.scope == .write && $0.definition.group != .coracle }
+        var writes: [Command] = commands(for: isGeneric ? nil : type).filter {
+            $0.scope == .write && $0.definition.group != .coracle
+        }
         // The other commands for strings replace the value.
         if type == .string && !isGeneric && random.chance(3, in: 4) {
             writes.removeAll { !["append", "setrange", "setbit", "bitfield"].contains($0.fullName) }
@@ -80,6 +79,26 @@ package struct CommandGenerator: Sendable {
         aimedKey = key
         defer { aimedKey = nil }
         return words(of: random.choice(of: writes))
+    }
+
+    /// Draws a command that has a poll function, with the given first key.
+    mutating func drawPoll(of key: [UInt8], of type: ValueType) -> [[UInt8]] {
+        let polls: [Command] = commands(for: random.chance(1, in: 10) ? nil : type).filter { $0.pollArgumentsMin != .max }
+        let command: Command = random.choice(of: polls)
+        aimedKey = key
+        defer { aimedKey = nil }
+        var words: [[UInt8]] = words(of: command)
+        // Without BLOCK it is a read.
+        if command.fullName == "xread" { words.insert(contentsOf: [Array("BLOCK".utf8), Array("5".utf8)], at: 1) }
+        return words
+    }
+
+    /// - Parameter type: nil for the generic commands.
+    private func commands(for type: ValueType?) -> [Command] {
+        let family: String? = type.map { "\($0.name)" }
+        return families.filter {
+            family == nil ? $0[0].definition.group == .generic : Self.keyFamily($0[0].definition.group) == family
+        }.flatMap { $0 }
     }
 
     /// Draws a command without its arguments.
@@ -203,6 +222,8 @@ package struct CommandGenerator: Sendable {
     }
 
     static let keyFamilies = ["string", "list", "set", "hash", "zset", "stream", "hll", "ReJSON-RL"]
+    static let keyNames: Set<[UInt8]> = Set(
+        keyFamilies.flatMap { (family: String) in (0..<3).map { Array("\(family):\($0)".utf8) } })
 
     /// Which keys the commands of a group work on.
     private static func keyFamily(_ group: CommandGroup) -> String {

@@ -68,7 +68,7 @@ package struct Omission: Sendable {
         setting("lostFiles", \.filesLostOneIn, 0), setting("upgrades", \.mixesReleases, false),
         setting("coincidences", \.coincidesOneIn, 0), setting("aiming", \.aimedOneIn, 0),
         setting("allocations", \.variesAllocations, false), setting("raceDelays", \.delaysRaces, false),
-        setting("wrapping", \.wrapsGenerated, false),
+        setting("wrapping", \.wrapsGenerated, false), setting("boundaries", \.probesBoundaries, false),
         setting("slowConsumers", \.hasSlowConsumers, false),
         setting("composed", \.composedClientCount, 0), setting("quitting", \.clientsQuit, false),
         setting("pageCache", \.cachesWrites, false), setting("failedReads", \.disk.failedReadsOneIn, 0),

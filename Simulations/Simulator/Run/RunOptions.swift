@@ -166,6 +166,8 @@ package struct RunOptions: Sendable {
     var archivesLog: Bool { wantsArchive && takesSnapshots && !isSharded }
 
     var wantsShadowReplica: Bool = true
+    /// Whether a run that suits `BoundaryWorkload` has its clients.
+    var probesBoundaries: Bool = true
     /// Whether the `Inspector` visits the nodes.
     package var inspects: Bool = false
 

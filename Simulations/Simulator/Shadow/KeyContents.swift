@@ -13,6 +13,8 @@ final class KeyContents {
     struct Snapshot {
         /// Nil for all keys.
         fileprivate let scope: (database: Int, names: [[UInt8]])?
+        /// Keys and stream consumers. The recent seen times of these consumers in these keys don't count.
+        fileprivate var readers: [[UInt8]] = []
         /// Nil for a key that any command may change, because it or one of its fields has expired.
         fileprivate var digests: [Key: Digest?] = [:]
     }
@@ -27,6 +29,11 @@ final class KeyContents {
 
     func of(_ names: [[UInt8]], in database: Int) -> Snapshot { take(Snapshot(scope: (database, names))) }
 
+    /// Ignores the seen time of the consumers that a request names, while it is less than a second old.
+    func exceptSeenTimes(of words: [[UInt8]], in database: Int?) -> Snapshot {
+        take(Snapshot(scope: database.map { ($0, words) }, readers: words))
+    }
+
     /// Describes a key that has changed; nil if there is none.
     func difference(from before: Snapshot) -> String? {
         var (changed, found): (String?, Int) = (nil, 0)
@@ -34,7 +41,7 @@ final class KeyContents {
             let old: Digest?? = before.digests[key]
             if old == .some(nil) { return }
             found += 1
-            if old == .some(digest(of: entry, key, mayUseCache: before.scope == nil)) { return }
+            if old == .some(digest(of: entry, key, for: before)) { return }
             changed = "the key \(abbreviated(entry.key.array)) of database \(key.database)"
         }
         return changed ?? (found < before.digests.values.count { $0 != nil } ? "a key that is gone now" : nil)
@@ -46,7 +53,7 @@ final class KeyContents {
         forEachEntry(in: empty) { (key: Key, entry: StoredKey) in
             let field: Int64? = entry.hasFieldExpiries ? (entry.collection as? HashValue)?.earliestFieldExpiryTime : nil
             let isDue: Bool = min(entry.expiryTime ?? .max, field ?? .max) <= now
-            snapshot.digests[key] = .some(isDue ? nil : digest(of: entry, key, mayUseCache: empty.scope == nil))
+            snapshot.digests[key] = .some(isDue ? nil : digest(of: entry, key, for: empty))
         }
         return snapshot
     }
@@ -64,12 +71,38 @@ final class KeyContents {
         }
     }
 
-    private func digest(of entry: StoredKey, _ key: Key, mayUseCache: Bool) -> Digest {
+    private func digest(of entry: StoredKey, _ key: Key, for snapshot: Snapshot) -> Digest {
+        if entry.type == .stream, snapshot.readers.contains(entry.key.array), let stream = entry.collection as? StreamValue {
+            var digest: Digest = digest(of: stream, readers: snapshot.readers)
+            digest.append(UInt64(bitPattern: entry.expiryTime ?? -1))
+            return digest
+        }
+        let mayUseCache: Bool = snapshot.scope == nil
         let version: UInt64 = max(
             entry.version, entry.type == .stream ? (entry.collection as? StreamValue)?.metadataVersion ?? 0 : 0)
         if mayUseCache || entry.memoryBytes > 16 << 10, let known = cache[key], known.version == version { return known.digest }
         let digest: Digest = state.digest(of: entry, seed: 0)
         cache[key] = (version, digest)
+        return digest
+    }
+
+    private func digest(of stream: StreamValue, readers: [[UInt8]]) -> Digest {
+        var digest: Digest = stream.positionDigest
+        stream.forEachNode { digest.append($0, elements: Digest($0.elements, seed: 0)) }
+        stream.forEachGroup { (group: StreamGroup) in
+            digest.append(Digest(group.name, seed: 0))
+            digest.append(positionOf: group)
+            group.forEachConsumer { (name: ByteView, consumer: StreamConsumer) in
+                var shown: StreamConsumer = consumer
+                if readers.contains(name.array) && shown.seenTime > state.time.milliseconds - 1_000 { shown.seenTime = .max }
+                digest.append(shown, name: Digest(name, seed: 0))
+            }
+            group.forEachPending { (id: StreamID, pending: StreamPending) in
+                digest.append(id, pending, consumer: group.digest(ofConsumer: pending.consumer, seed: 0))
+                return true
+            }
+        }
+        if let producers = stream.producers { digest.append(producers.summary) }
         return digest
     }
 }

@@ -24,12 +24,16 @@ final class PollAudit: Component {
     private static let groupReads: Set<String> = ["xreadgroup", "xautoclaim"]
     /// A script that needs more instructions misses.
     private static let scriptSlice: Int = 20_000
+    /// How far the log's time lags in a quiet cluster, in microseconds.
+    private static let quietLag: Int64 = 1_000_000
 
     private let state: StateMachine
     private let reply: ByteBuffer = ByteBuffer()
     private let inner: Arguments = Arguments()
     /// Set if the current item was answered as a poll.
     private var answered: (counters: Counters, changes: UInt64, keys: KeyContents.Snapshot?)?
+    /// Set if that item has one of `groupReads`.
+    private var exceptSeenTimes: KeyContents.Snapshot?
     private lazy var contents: KeyContents = KeyContents(state)
 
     init(_ world: World, _ state: StateMachine) {
@@ -38,8 +42,8 @@ final class PollAudit: Component {
     }
 
     /// - Parameter logTime: the time of the state that a node would poll.
-    func willExecute(logTime: WallTime) {
-        answered = nil
+    func willExecute(_ words: [[UInt8]], logTime: WallTime) {
+        (answered, exceptSeenTimes) = (nil, nil)
         let item: StateMachine.Item = state.current
         var command: Command?
         if case .command(let found) = state.resolution { command = found }
@@ -53,12 +57,23 @@ final class PollAudit: Component {
         let time: WallTime = state.time
         reply.truncate(to: 0)
         state.resetStatistics()
-        let isAnswered: Bool = state.withEntrySetAside(logTime: logTime) {
-            if state.shard != nil && state.isLocked(command, state.arguments) { return false }
-            return poll(command, item, context, at: time)
+        // A poll function must go by the leader's time alone. Entries follow each other too closely here to show that.
+        let lags: [Int64] = command?.runsScript == false ? [Self.quietLag, 0] : [0]
+        let isAnswered: Bool = lags.contains { (lag: Int64) in
+            state.withEntrySetAside(logTime: WallTime(microseconds: max(logTime.microseconds - lag, 0))) {
+                if state.shard != nil && state.isLocked(command, state.arguments) { return false }
+                return poll(command, item, context, at: time)
+            }
+        }
+        if isAnswered && names(in: words).contains(where: Self.groupReads.contains) {
+            exceptSeenTimes = contents.exceptSeenTimes(of: words, in: command?.runsScript == true ? nil : item.database)
         }
         if isAnswered { answered = (Counters(state), state.changes, command?.runsScript == true ? contents.ofAllKeys() : nil) }
         state.resetStatistics()
+    }
+
+    private func names(in words: [[UInt8]]) -> [String] {
+        words.filter { $0.count < 12 }.map { String(decoding: $0, as: UTF8.self).lowercased() }
     }
 
     /// As `ReadServer` does.
@@ -104,8 +119,7 @@ final class PollAudit: Component {
         let isStopped: Bool = ["OOM ", "the script was stopped"].contains(where: logged.text.has) && !reply.view.equals(logged)
         if isStopped && world.toleratesRareRefusal(in: state.current.database) { return }
         world.statistics.auditedPolls += 1
-        let names: [String] = words.filter { $0.count < 12 }.map { String(decoding: $0, as: UTF8.self).lowercased() }
-        if !reply.view.equals(logged) && !names.contains(where: Self.unrepeatable.contains) {
+        if !reply.view.equals(logged) && !names(in: words).contains(where: Self.unrepeatable.contains) {
             throw Violation(.poll, "gets \(abbreviated(reply.view.array)) as a poll, but \(abbreviated(logged.array)) in the log")
         }
         if answered.counters != Counters(state) {
@@ -114,7 +128,8 @@ final class PollAudit: Component {
         // A script's place in the script cache may change.
         let change: String? =
             answered.keys.map { contents.difference(from: $0) } ?? (state.changes == answered.changes ? nil : "the state")
-        guard let change, !world.tolerates(.pollSkipsSeenTime, if: names.contains(where: Self.groupReads.contains)) else {
+        guard let change else { return }
+        if world.tolerates(.pollSkipsSeenTime, if: exceptSeenTimes.map { contents.difference(from: $0) == nil } ?? false) {
             return
         }
         throw Violation(.poll, "is answered as a poll, but changes \(change) in the log")
@@ -124,6 +139,6 @@ final class PollAudit: Component {
 extension Tolerance {
     static let pollSkipsSeenTime: Tolerance = Tolerance(
         "pollSkipsSeenTime",
-        when: "XREADGROUP or XAUTOCLAIM has the same reply as a poll and in the log, but only the log changes the stream.",
+        when: "As a poll, XREADGROUP or XAUTOCLAIM doesn't update its consumer's seen time, which is less than a second old.",
         page: "guides/read-consistency.md", says: "there is nothing to deliver, except once a second")
 }

@@ -78,8 +78,8 @@ final class ShadowReplica: GroupComponent {
     private func executeItem() {
         let isClient: Bool = state.current.kind != .internalCommand
         words = isClient ? (0..<state.arguments.count).map { state.arguments[$0].array } : nil
-        if isClient {
-            polls.willExecute(logTime: earlierTime ?? state.time)
+        if let words {
+            polls.willExecute(words, logTime: earlierTime ?? state.time)
             failures.willExecute()
             memory.willExecute()
         }

@@ -12,9 +12,11 @@ final class GeneratedWorkload: Component {
         .flatMap { ["\($0.name)".lowercased(), "\($0.name)".uppercased()] }.map { "ERR unknown command '\($0)'" }
 
     private(set) lazy var rollbacks: RollbackWorkload = RollbackWorkload(world)
+    private(set) lazy var boundaries: BoundaryWorkload = BoundaryWorkload(world)
 
     func sendGenerated(_ client: Client, _ buffer: ByteBuffer) {
         if rollbacks.owns(client) { return rollbacks.sendBatch(client, to: buffer) }
+        if boundaries.owns(client) { return boundaries.sendBatch(client, to: buffer) }
         // Reload from a fresh state file, or (NOSAVE) from the newest state file and the log after it.
         if client.random.chance(1, in: 60) {
             savesAsked += 1

@@ -18,8 +18,6 @@ final class RollbackWorkload: Component {
         if ARGV[1] == 'stop' then return string.rep('x', 2 ^ 30) end
         return {ARGV[1]}
         """
-    private static let keyNames: Set<[UInt8]> = Set(
-        CommandGenerator.keyFamilies.flatMap { (family: String) in (0..<3).map { Array("\(family):\($0)".utf8) } })
     /// Lower limits give small collections their large encodings. Unsharded runs get them from other clients.
     private static let encodingLimits: [String] = [
         "list-max-listpack-size", "hash-max-listpack-entries", "set-max-listpack-entries", "set-max-intset-entries",
@@ -126,7 +124,7 @@ final class RollbackWorkload: Component {
 
     private func tagged(_ command: Words, spansShards: Bool = false) -> Words {
         command.map { (word: [UInt8]) in
-            guard word.count < 16, Self.keyNames.contains(word) else { return word }
+            guard word.count < 16, CommandGenerator.keyNames.contains(word) else { return word }
             return word + tags[spansShards && word.last == UInt8(ascii: "2") ? 1 : 0].utf8
         }
     }
@@ -134,7 +132,7 @@ final class RollbackWorkload: Component {
     private func evaluation(of commands: [Words], _ client: Client) -> Words {
         var keys: Words = []
         for word in commands.joined() where !keys.contains(word) {
-            if Self.keyNames.contains(Array(word.prefix { $0 != UInt8(ascii: "{") }.prefix(16))) { keys.append(word) }
+            if CommandGenerator.keyNames.contains(Array(word.prefix { $0 != UInt8(ascii: "{") }.prefix(16))) { keys.append(word) }
         }
         let ending: String = client.random.choice(of: ["stop", "stop", "return"])
         return words("EVAL", Self.script, "\(keys.count)") + keys + words(ending) + commands.flatMap { words("\($0.count)") + $0 }
