@@ -22,6 +22,7 @@ final class ShadowReplica: GroupComponent {
     }()
     private lazy var polls: PollAudit = PollAudit(world, state)
     private lazy var failures: FailureAudit = FailureAudit(world, state)
+    private lazy var rollbacks: RollbackAudit = RollbackAudit(world, state)
     private lazy var waiters: WaiterAudit = WaiterAudit(world, state)
     private lazy var memory: MemoryAudit = MemoryAudit(world, state)
     private lazy var evictions: EvictionAudit = EvictionAudit(state)
@@ -82,6 +83,7 @@ final class ShadowReplica: GroupComponent {
             polls.willExecute(words, logTime: earlierTime ?? state.time)
             failures.willExecute()
             memory.willExecute()
+            rollbacks.willExecute()
         }
         evictions.willExecute()
         earlierTime = nil
@@ -95,6 +97,7 @@ final class ShadowReplica: GroupComponent {
             try polls.didExecute(words, reply: reply.view)
             try failures.didExecute(reply: reply.view)
             try memory.didExecute(reply: reply.view)
+            try rollbacks.didExecute(reply: reply.view)
         } catch {
             throw Violation(error.kind, "\(words.prefix(24).map(abbreviated).joined(separator: " ")) \(error.message)")
         }

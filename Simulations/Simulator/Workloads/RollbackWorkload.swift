@@ -9,7 +9,7 @@ final class RollbackWorkload: Component {
 
     private static let database: Int = Execution.rareRefusalDatabase
     /// ARGV has the ending, and then each command after its number of words.
-    private static let script: String = """
+    static let script: String = """
         local i = 2
         while i <= #ARGV do
             redis.pcall(unpack(ARGV, i + 1, i + ARGV[i]))
