@@ -14,21 +14,22 @@ struct EndlessWaits {
         return (world.options.seed % 2 == 0 || world.phases.current != .safety) && waits.contains { $0.hasData() }
     }
 
-    /// After the healing: a client gives up if no data is there for it. The liveness check covers the others.
+    /// After the healing: a client gives up if no data is there for it. The liveness check covers the others. They go first, because
+    /// a client that leaves could wake a forgotten wait.
     func release(_ connections: ClientConnections) {
-        for (client, link, hasData) in waits where client.link === link && !client.waiting.isEmpty && !hasData() {
-            connections.disconnect(client)
-        }
+        let open = waits.filter { $0.client.link === $0.link && !$0.client.waiting.isEmpty }
+        if open.contains(where: { $0.hasData() }) { return }
+        for wait in open { connections.disconnect(wait.client) }
     }
 }
 
 extension World {
-    /// A key of database 0, as the leader of its shard has it now.
-    func currentEntry(of name: String) -> StoredKey? {
+    /// A key as the leader of its shard has it now.
+    func currentEntry(of name: String, in database: Int = 0) -> StoredKey? {
         let key: [UInt8] = Array(name.utf8)
         for shard in shards {
             guard let state = leader(of: shard)?.node?.machine, owner(of: key, in: [state]) == shard else { continue }
-            if let entry = key.withView({ state.entry(of: $0, 0) }) { return entry }
+            if let entry = key.withView({ state.entry(of: $0, database) }) { return entry }
         }
         return nil
     }

@@ -3,13 +3,14 @@ import Database
 
 /// Workers that block on the queues of all shards at once, as Celery's and Sidekiq's do (docs/internals/cross-shard-waits.md).
 /// The queues are lists and sorted sets. An acknowledged task is written to a worker's socket or is still stored, and no worker stays
-/// blocked while one of its queues has a task.
+/// blocked while one of its queues has a task. A second, mostly idle tenant uses the same names in another database.
 final class WorkerApplication: Application {
     override class var name: String { "workers" }
 
     private struct PushedTask {
         let token: String
         let queue: String
+        let database: Int
         var isAcknowledged: Bool = false
         var isRefused: Bool = false
         /// A node has written it to a socket.
@@ -20,6 +21,8 @@ final class WorkerApplication: Application {
     private var tasks: [PushedTask] = []
     private var numbers: [String: Int] = [:]
     private var workers: [Client] = []
+    /// The second tenant: its producer, and then its workers.
+    private var neighbours: [Client] = []
     private var workerLinks: Set<Int> = []
     private var endlessWaits: EndlessWaits = EndlessWaits()
     private var unblocker: Client?
@@ -33,6 +36,18 @@ final class WorkerApplication: Application {
         workers = addClients(3)
         addClients(1)
         unblocker = addClient(waitsForever: true)
+        neighbours = (0..<3).map { _ in addClient(waitsForever: true) }
+        for client in workers + neighbours.dropFirst() { chooseNextNode(of: client) }
+    }
+
+    /// The busy tenant's, and then the idle one's.
+    private var databases: [Int] { options.seed / 2 % 2 == 0 ? [0, 12] : [12, 0] }
+
+    private func database(of client: Client) -> Int { databases[neighbours.contains { $0 === client } ? 1 : 0] }
+
+    /// Only the waits of one node share its lines, so the workers prefer the same node.
+    private func chooseNextNode(of client: Client) {
+        if client.random.chance(2, in: 3) { client.nextMachine = Int(options.seed / 4 % UInt64(machines.count)) }
     }
 
     override func pause(of client: Client) -> Nanoseconds { client === unblocker ? .milliseconds(150) : super.pause(of: client) }
@@ -41,12 +56,19 @@ final class WorkerApplication: Application {
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if client === unblocker { return unblockWorker(client, link, to: buffer) }
-        let isWorker: Bool = workers.contains { $0 === client }
+        let isWorker: Bool = (workers + neighbours.dropFirst()).contains { $0 === client }
         if isWorker {
             link.awaitsPushes = true
             workerLinks.insert(link.number)
         }
-        if endlessWaits.holdsBack(client, world) { return client.send("PING", .any, to: buffer) }
+        let database: Int = database(of: client)
+        if link.pipes[0].isUnused {
+            if isWorker { chooseNextNode(of: client) }
+            return client.send("SELECT \(database)", .setup, to: buffer)
+        }
+        if endlessWaits.holdsBack(client, world) || client === neighbours[0] && !client.random.chance(1, in: 12) {
+            return client.send("PING", .any, to: buffer)
+        }
         if isWorker { return work(client, link, to: buffer) }
         let isSorted: Bool = client.random.chance(1, in: 2)
         let queue: String = client.random.choice(of: isSorted ? sortedQueues : queues)
@@ -54,7 +76,7 @@ final class WorkerApplication: Application {
         let added: Range<Int> = tasks.count..<tasks.count + client.random.choice(of: [1, 1, 2, 3])
         var words: [String] = [isSorted ? "ZADD" : "LPUSH", queue]
         for number in added {
-            tasks.append(PushedTask(token: client.nextToken(), queue: queue))
+            tasks.append(PushedTask(token: client.nextToken(), queue: queue, database: database))
             numbers[tasks[number].token] = number
             words += (isSorted ? ["\(number)"] : []) + [tasks[number].token]
         }
@@ -66,6 +88,7 @@ final class WorkerApplication: Application {
 
     private func work(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard case .server(let machine, let generation, _) = link.ends[1] else { return client.send("PING", .any, to: buffer) }
+        let database: Int = database(of: client)
         let timeout: String = client.random.choice(
             of: phase == .safety ? ["0.001", "0.02", "0.2", "1.5", "0"] : ["0.02", "0.2"])
         let isSorted: Bool = client.random.chance(1, in: 2)
@@ -75,15 +98,16 @@ final class WorkerApplication: Application {
         let isMove: Bool = !isSorted && client.random.chance(1, in: 4)
         if isMove || client.random.chance(1, in: 6) { keys = [keys[0]] }
         if timeout == "0" {
-            endlessWaits.add(client, link) { [unowned self, keys] in keys.contains { world.currentEntry(of: $0) != nil } }
+            endlessWaits.add(client, link) { [unowned self, keys] in
+                keys.contains { world.currentEntry(of: $0, in: database) != nil }
+            }
         }
         if isMove {
             let words: [String] = ["BLMOVE", keys[0], client.random.choice(of: archives), "RIGHT", "LEFT", timeout]
             return send(words, from: client, to: buffer) { [unowned self] reply throws(Violation) in
                 guard let reply, try hasTask(reply, on: link, timeout: timeout) else { return }
-                if reply.text.flatMap({ numbers[$0] }).map({ tasks[$0].queue }) != words[1] {
-                    throw unexpected(reply, to: "BLMOVE")
-                }
+                let task: PushedTask? = reply.text.flatMap { numbers[$0] }.map { tasks[$0] }
+                if task?.queue != words[1] || task?.database != database { throw unexpected(reply, to: "BLMOVE") }
             }
         }
         let (pop, count): ([String], Int) = drawPop(from: keys, isSorted: isSorted, timeout: timeout, client)
@@ -92,7 +116,7 @@ final class WorkerApplication: Application {
             guard let reply, try hasTask(reply, on: link, timeout: timeout) else { return }
             let popped: [Int] = taskNumbers(in: reply)
             guard let queue = reply.items.first?.text, keys.contains(queue), (1...count).contains(popped.count),
-                popped.allSatisfy({ tasks[$0].queue == queue })
+                popped.allSatisfy({ tasks[$0].queue == queue && tasks[$0].database == database })
             else { throw unexpected(reply, to: pop[0]) }
             for number in popped {
                 try checkRedelivery(of: "task \(tasks[number].token)", after: tasks[number].deliveries)
@@ -159,14 +183,19 @@ final class WorkerApplication: Application {
         openUnblocks[link.number] = count - 1
     }
 
+    private func storedTokens(in database: Int) -> [String] {
+        let reads: [(key: String, command: String)] =
+            (queues + archives).map { ($0, "LRANGE") } + sortedQueues.map { ($0, "ZRANGE") }
+        return reads.flatMap {
+            world.reader(of: $0.key, in: world.finalStates).ask("\($0.command) \($0.key) 0 -1", in: database).texts ?? []
+        }
+    }
+
     override func checkFinalState() throws(Violation) {
         var stored: Set<String> = []
-        let members: [String] = sortedQueues.flatMap {
-            world.reader(of: $0, in: world.finalStates).ask("ZRANGE \($0) 0 -1", in: 0).texts ?? []
-        }
-        for token in (queues + archives).flatMap(world.finalList) + members {
-            guard let number = numbers[token], stored.insert(token).inserted else {
-                throw Violation(.delivery, "task \(token) is stored twice, or was never pushed")
+        for (token, database) in databases.flatMap({ database in storedTokens(in: database).map { ($0, database) } }) {
+            guard let number = numbers[token], tasks[number].database == database, stored.insert(token).inserted else {
+                throw Violation(.delivery, "task \(token) is stored twice, or was never pushed in database \(database)")
             }
             try checkRedelivery(of: "task \(token)", after: tasks[number].deliveries)
         }

@@ -14,10 +14,11 @@ final class OnceApplication: Application {
 
     private struct Request {
         let id: String
-        /// The hashes in which it increments the field `id`. With two, it is a transaction.
+        /// The hashes in which it increments the field `id`. Only a script may have none.
         let keys: [String]
         /// If set, it is a script that returns the time instead, so that no key shows where its id belongs.
         let isScript: Bool
+        let isTransaction: Bool
         var reply: Reply?
     }
 
@@ -31,6 +32,8 @@ final class OnceApplication: Application {
     private var unrepeated: [Int] = []
     private var repeatedAtEnd: Int = 0
     private lazy var keys: [String] = (tags + otherTags).map { "once" + $0 } + (0..<3).map { "key:once\($0)" }
+
+    private var database: Int { options.seed / 2 % 2 == 0 ? 0 : 13 }
 
     override func addClients() { if options.movesSlots { members = addClients(3) } }
     override func pause(of client: Client) -> Nanoseconds { .milliseconds(phase == .safety ? 150 : 5) }
@@ -50,6 +53,7 @@ final class OnceApplication: Application {
     }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
+        if link.pipes[0].isUnused && database != 0 { return client.send("SELECT \(database)", .setup, to: buffer) }
         var numbers: [Int] = []
         if phase != .safety {
             numbers = Array(requests.indices.dropFirst(repeatedAtEnd).prefix(Self.retriesPerBatchMax))
@@ -69,25 +73,28 @@ final class OnceApplication: Application {
     }
 
     private func addRequest(on key: String, _ client: Client) -> Int {
-        let kind: Int = client.random.index(below: 6)
+        let kind: Int = client.random.index(below: 7)
         // Before cluster version 7, an id doesn't follow a rule unless its key exists.
-        let isScript: Bool = kind == 0 && !(options.mixesReleases && options.earlierRelease.version < .movingRuleChanges)
-        let other: [String] = kind == 1 ? [client.random.choice(of: keys.filter { $0 != key })] : []
-        requests.append(Request(id: "once" + client.nextToken(), keys: [key] + other, isScript: isScript))
+        let isScript: Bool = kind < 2 && !(options.mixesReleases && options.earlierRelease.version < .movingRuleChanges)
+        let other: [String] = kind == 2 ? [client.random.choice(of: keys.filter { $0 != key })] : []
+        requests.append(
+            Request(
+                id: "once" + client.nextToken(), keys: isScript && kind == 1 ? [] : [key] + other, isScript: isScript,
+                isTransaction: !other.isEmpty || client.random.chance(1, in: 4)))
         return requests.count - 1
     }
 
     private func send(_ number: Int, from client: Client, to buffer: ByteBuffer) {
         let request: Request = requests[number]
         let once: [String] = ["KV.ONCE", request.id]
-        let commands: [[String]] = request.keys.map { ["HINCRBY", $0, request.id, "1"] }
+        let commands: [[String]] =
+            request.isScript
+            ? [["EVAL", Self.clock, "\(request.keys.count)"] + request.keys.map { $0 + ":absent" }]
+            : request.keys.map { ["HINCRBY", $0, request.id, "1"] }
         let check: (Reply?) throws(Violation) -> Void = { [unowned self] reply throws(Violation) in
             if let reply { try take(reply, to: number) }
         }
-        if request.isScript {
-            return send(once + ["EVAL", Self.clock, "1", request.keys[0] + ":absent"], from: client, to: buffer, check)
-        }
-        if commands.count == 1 { return send(once + commands[0], from: client, to: buffer, check) }
+        if !request.isTransaction { return send(once + commands[0], from: client, to: buffer, check) }
         sendTransaction(commands, exec: once + ["EXEC"], from: client, to: buffer, check)
     }
 
@@ -95,7 +102,7 @@ final class OnceApplication: Application {
         if world.tolerates(.droppedOnceReply, if: options.isDroppedOnceReply(reply)) { return }
         if reply.isError { throw unexpected(reply, to: "KV.ONCE") }
         let request: Request = requests[number]
-        let ones: Reply = request.keys.count == 1 ? .integer(1) : .array([.integer(1), .integer(1)])
+        let ones: Reply = request.isTransaction ? .array(request.keys.map { _ in .integer(1) }) : .integer(1)
         requests[number].reply = request.reply ?? reply
         if reply == (request.isScript ? request.reply ?? reply : ones) || mayHaveForgottenOnceID() { return }
         throw Violation(.exactlyOnce, "KV.ONCE \(request.id) on \(request.keys) has been executed again, with the reply \(reply)")
@@ -104,7 +111,7 @@ final class OnceApplication: Application {
     override func checkFinalState() throws(Violation) {
         for request in requests where !request.isScript {
             let counts: [Int64] = request.keys.map {
-                world.reader(of: $0, in: world.finalStates).ask("HGET \($0) \(request.id)", in: 0).wholeNumber ?? 0
+                world.reader(of: $0, in: world.finalStates).ask("HGET \($0) \(request.id)", in: database).wholeNumber ?? 0
             }
             if counts.allSatisfy({ $0 == 1 }) || request.reply == nil && counts.allSatisfy({ $0 == 0 }) { continue }
             if counts.allSatisfy({ $0 > 1 }) && mayHaveForgottenOnceID() { continue }
