@@ -92,6 +92,7 @@ final class Handshake {
 
     private func take(_ hello: PeerHello, on link: PeerLink) {
         forgottenShards.note(hello)
+        defer { rejoin.noteHello(from: hello.sender) }
         if hello.clusterID == context.options.clusterID, hello.receiver == context.id, !hasOtherIdentity(hello),
             membership.wasRemoved(hello.sender)
         {

@@ -127,7 +127,7 @@ import Testing
                 5,
                 "error: node 1 reports that this node lost data: its directory was empty, and this node has been a member before. …"
             ),
-            (11, "error: incarnation 10 is lower than the earlier 11: the clock was set back; exiting, start the node again"),
+            (11, "error: incarnation 10 is not above the earlier 11: the clock was set back; exiting, start the node again"),
         ] {
             let bench = try Bench()
             var hello = PeerHello(

@@ -18,7 +18,9 @@ final class RejoinGuard {
     private let committedAtStart: LogIndex
     /// The evidence that this node lost data, for the operator; empty if it has not.
     private(set) var lossReason: String = ""
-    /// An earlier incarnation had a higher number than this one, so the node must restart.
+    /// The members from which this process has had a hello. Only they can know its incarnation.
+    private var metPeers: [NodeID] = []
+    /// An earlier incarnation had this one's number or a higher one, so the node must restart.
     private(set) var needsNewIncarnation: Bool = false
 
     init(_ context: NodeContext, _ disk: Disk, _ transport: PeerTransport, _ replica: Replica, recovered state: RecoveredState) {
@@ -110,7 +112,9 @@ final class RejoinGuard {
             && knownState.votedIn == recovered.hardState.term && recovered.hardState.vote != hello.sender
         if isVoteLost { loss = loss ?? "it had voted for node \(hello.sender) in term \(knownState.votedIn)" }
         guard let loss else { return true }
-        if knownState.incarnation > context.incarnation, !needsNewIncarnation { restart(above: knownState.incarnation) }
+        if knownState.incarnation > context.incarnation || isNumberReused(hello), !needsNewIncarnation {
+            restart(above: knownState.incarnation)
+        }
         let vote: (candidate: NodeID, term: Term)? = knownState.votedIn > .zero ? (hello.sender, knownState.votedIn) : nil
         if replica.raft.isResyncing {
             replica.noteDataLoss(vote: vote)
@@ -128,7 +132,11 @@ final class RejoinGuard {
     /// Describes the state that the sender knows of and this node's disk lacks; nil if nothing is missing.
     private func loss(shownBy hello: PeerHello) -> String? {
         let (knownState, term) = (hello.knownState, recovered.hardState.term)
-        if knownState.incarnation == context.incarnation || isSuperseded(knownState) { return nil }
+        if isSuperseded(knownState) { return nil }
+        if isNumberReused(hello) {
+            return "its directory has no record of an earlier start with incarnation \(context.incarnation)"
+        }
+        if knownState.incarnation == context.incarnation { return nil }
         let known: Incarnation = disk.log.knownState(of: hello.sender).knownIn
         if knownState.incarnation > known {
             return replica.isBlank
@@ -148,6 +156,14 @@ final class RejoinGuard {
         }
         return nil
     }
+
+    /// While the clock is behind, numbers are counted up from the disk's. An older copy of the disk then repeats one.
+    private func isNumberReused(_ hello: PeerHello) -> Bool {
+        hello.knownState.incarnation == context.incarnation && !metPeers.contains(hello.sender)
+    }
+
+    /// Call after each hello, also a rejected one: earlier releases take a rejection as proof that theirs was accepted.
+    func noteHello(from node: NodeID) { if transport[node] != nil && !metPeers.contains(node) { metPeers.append(node) } }
 
     /// Whether this incarnation has seen a commit in a term newer than `knownState`. Promises lost from older terms can then no
     /// longer mislead any node, and without this node's vote the others might be stuck forever. The recovered commit index proves
@@ -181,10 +197,10 @@ final class RejoinGuard {
         disk.noteAppend()
     }
 
-    /// Call when the clock was set back and the disk has lost a higher incarnation number. This incarnation's commands would be
+    /// Call when the clock was set back and the disk has lost this or a higher incarnation number. This incarnation's commands would be
     /// skipped as old, so the node sends nothing more and exits. The next start gets a higher number.
     private func restart(above known: Incarnation) {
-        let reason: String = "incarnation \(context.incarnation) is lower than the earlier \(known): the clock was set back"
+        let reason: String = "incarnation \(context.incarnation) is not above the earlier \(known): the clock was set back"
         context.log(.error, "\(reason); exiting, start the node again")
         disk.log.append(incarnation: Incarnation(known.rawValue + 1))
         needsNewIncarnation = true

@@ -246,7 +246,7 @@ import Testing
     }
 
     /// The clock was set back between two starts. An incarnation number must still never be reused.
-    @Test func aNodeWithAStaleIncarnationExitsAndRestartsWithANewOne() throws {
+    @Test(arguments: [false, true]) func aNodeWithAStaleIncarnationExitsAndRestartsWithANewOne(isSameNumber: Bool) throws {
         let cluster = try MiniCluster(3)
         let leader = cluster.elect()
         try #require(leader >= 0)
@@ -256,7 +256,7 @@ import Testing
         cluster.crash((leader + 1) % 3)
         machine.disk.files = [:]
         let wall = cluster.now.wall
-        cluster.now.wall = WallTime(microseconds: 1_000_000_000)
+        cluster.now.wall = WallTime(microseconds: isSameNumber ? Int64(before.rawValue) * 1_000 : 1_000_000_000)
         try cluster.start(machine)
         cluster.run(milliseconds: 100)
         expectEqual(machine.exit, 1)
