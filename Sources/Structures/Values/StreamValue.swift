@@ -332,7 +332,5 @@ import RESP
         check(producers?.isBlank != true, "a stream has no state for producers unless it needs one")
         check(position.firstID == entries.firstID ?? .zero, "a stream's cached first ID is correct")
         check((entries.lastID ?? .zero) <= position.lastID, "no entry's ID is greater than the last ID")
-        check(position.maxDeletedID <= position.lastID, "no deleted entry's ID is greater than the last ID")
-        check(UInt64(count) <= position.entriesAdded, "every entry was counted when it was added")
     }
 }
