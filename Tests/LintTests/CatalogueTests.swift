@@ -13,8 +13,9 @@ import Testing
     }
 
     @Test func everyRareBranchIsListed() throws {
-        let used = Set(names(try Tree.files(["Sources"]), after: "takesRareBranch"))
-        let listed = names(try Tree.files(["Simulations/Simulator/RareBranches"]), after: ".init")
+        let (sources, lists) = (try Tree.files(["Sources"]), try Tree.files(["Simulations/Simulator/RareBranches"]))
+        let used = Set(["takesRareBranch", "takesRareRefusal"].flatMap { names(sources, after: $0) })
+        let listed = [".init", "replicated"].flatMap { names(lists, after: $0) }
         expectEqual(used.symmetricDifference(listed), [])
         expectEqual(listed.count, used.count)
     }
