@@ -81,6 +81,8 @@ import Testing
             (hello.knownState.term, hello.knownState.votedIn, hello.knownState.incarnation) = (
                 Term(term), Term(vote), Incarnation(incarnation)
             )
+            // The peer can know this incarnation only from an earlier link.
+            if incarnation == 10 { bench.components.replication.rejoin.noteHello(from: hello.sender) }
             expectEqual([0, 1].map { _ in bench.components.replication.rejoin.checkForDataLoss(hello) }, [passes, true])
             expectEqual(bench.context.lifecycle.awaitedRecords, passes ? 0 : incarnation == 11 ? 2 : 1)
         }
