@@ -45,7 +45,7 @@ extension Tolerance {
         page: "internals/standing.md", says: "doesn't count it towards commits, read rounds or CheckQuorum")
     static let slowCopy: Tolerance = Tolerance(
         "slowCopy", when: "The verdict is healthy while a client waits, and a large value is travelling between shards.",
-        page: "guides/monitoring.md", says: "A command whose large value is still travelling between shards doesn't count.")
+        page: "guides/monitoring.md", says: "ignores a command whose large value is still travelling between shards")
     static let lostNode: Tolerance = Tolerance(
         "lostNode", when: "Findings remain after the healing, and a node that has refused its damaged disk stays down.",
         page: "guides/monitoring.md", says: "Read its log and restart it, or replace it.")
