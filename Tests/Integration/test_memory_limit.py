@@ -70,7 +70,9 @@ def test_nodes_refuse_writes_beyond_their_memory_and_can_restart(start_limited):
     assert client.ask("LLEN", "jobs") == 0
 
     def fill():
-        client.refusal("EVAL", f"for i = 1, 50 do {push} end", 1, "jobs")
+        # A script that doesn't fit is rolled back, so only a small one can fill the last megabytes.
+        if client.refusal("EVAL", f"for i = 1, 50 do {push} end", 1, "jobs"):
+            client.refusal("EVAL", push, 1, "jobs")
         return client.refusal("SET", "more", 1).startswith("OOM node ")
 
     until("memory is full", fill, every=0.005, ignoring=())
