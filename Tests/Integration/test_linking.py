@@ -9,7 +9,7 @@ from harness import BIN, ROOT, installed, require, run
 
 # Swift's own, the compiler's helpers, memory, and operations that IEEE 754 defines exactly.
 ALLOWED = re.compile(
-    r"\$s(?!5Glibc).*|_?swift(?!.*strto).*|__stack_chk_\w+|__u?(div|mod)ti3|__aarch64_\w+|_GLOBAL_OFFSET_TABLE_"
+    r"\$s(?!5Glibc).*|_?swift(?!.*strto).*|__stack_chk_\w+|__tls_get_addr|__u?(div|mod)ti3|__aarch64_\w+|_GLOBAL_OFFSET_TABLE_"
     r"|malloc|malloc_usable_size|calloc|free|bcmp|mem(chr|cmp|cpy|move|set)|sqrt|fma|trunc|floor|ceil|round|rint"
 )
 SCRIPT = """
