@@ -201,6 +201,8 @@ final class ContinuationRunner: Component {
         next.scriptQuota = options.scriptQuota
         next.rareBranches = options.rareBranches
         if !next.rareBranches.isEmpty { next.latencyBound = nil }
+        // The state may hold a message of `LargeMessageApplication`, which a link with tiny limits can't carry.
+        if options.availabilityCheck != nil { next.node.limits = options.node.limits }
         next.clientCount = 3
         next.generatorCount = 1
         // No memory limits: workers need their keys, and the other checkers expect no OOM errors.

@@ -84,7 +84,8 @@ final class MoveChecker: Component {
         if now.slots == before.slots { return }
         if now.slots.epoch < before.slots.epoch { throw Violation(.placement, "the slots' epoch has gone back") }
         let own: SlotSet = now.slots.slots(of: shard)
-        for other in options.shards where other != shard {
+        // A shard that the operator has given up can't hand its slots over.
+        for other in options.shards where other != shard && !world.group(other).allSatisfy(\.isGone) {
             guard let theirs = newest[other]?.slots.slots(of: other),
                 SlotSet(own.ranges + theirs.ranges).count < own.count + theirs.count
             else { continue }
