@@ -37,7 +37,8 @@ struct Batch {
             if words[0].hasPrefix("WAIT") { return Int(words[words.count - 1]) }
             return Wait(words[0] == "KV.ONCE" ? Array(words.dropFirst(2)) : words)?.timeout
         }
-        return timeouts.contains(0) ? nil : .milliseconds(UInt64(timeouts.reduce(0, +)))
+        // A negative timeout is refused at once.
+        return timeouts.contains(0) ? nil : .milliseconds(UInt64(timeouts.filter { $0 > 0 }.reduce(0, +)))
     }
 
     mutating func add(_ step: [Words]) {
