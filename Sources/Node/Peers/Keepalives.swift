@@ -25,6 +25,8 @@ final class Keepalives: NodeComponent {
     private let recorder: CommandRecorder
     private let view: NodeView
     private(set) var activeDeadline: Instant = .never
+    /// Whether the node has had a peer since it last checked its cluster version as the only member.
+    private var hadPeers: Bool = false
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ files: FileComponents,
@@ -49,6 +51,7 @@ final class Keepalives: NodeComponent {
     func beforeProposing() {
         guard transport.links.values.contains(where: \.isOpen) else {
             activeDeadline = .never
+            raiseVersionIfLeftAlone()
             return time.compareIfQuorumChanged()
         }
         let now: Instant = context.now.instant
@@ -57,6 +60,7 @@ final class Keepalives: NodeComponent {
         // If this node was paused, the silence on its links is not the peers' fault.
         let wasPaused: Bool = now - activeDeadline > Keepalives.interval
         activeDeadline = now + Keepalives.interval
+        hadPeers = true
         // The peers' last known votes and acknowledgements must survive a power loss of all nodes.
         for peer in transport.peers { rejoin.persistKnownState(of: peer) }
         time.compareClocks()
@@ -79,6 +83,16 @@ final class Keepalives: NodeComponent {
         digestRounds.requestIfDue()
         absentNodes.renewLiveness()
         installer.considerRareResync()
+    }
+
+    /// The last peer may have kept the cluster version back, and no round of keepalives follows its removal.
+    private func raiseVersionIfLeftAlone() {
+        if !transport.peers.isEmpty {
+            hadPeers = true
+        } else if hadPeers && !replica.machine.isSuspended {
+            hadPeers = false
+            upgrader.raiseVersionIfSupported()
+        }
     }
 
     /// A leader closes a silent link sooner if the peer has blocked clients, because other clients are queued after them.

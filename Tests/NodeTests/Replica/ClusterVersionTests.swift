@@ -103,6 +103,18 @@ import Testing
         expectEqual(versions(cluster).prefix(2), [ClusterVersionTests.version, ClusterVersionTests.version])
     }
 
+    @Test func theLastMemberActivatesItsNewestVersion() throws {
+        let cluster = try MiniCluster(2) { $0.release = $0.id == NodeID(1) ? ClusterVersionTests.next : .current }
+        while cluster.elect() != 0 {
+            _ = cluster.ask("KV.TRANSFER-LEADER 1", cluster.machines[cluster.elect()], milliseconds: 500)
+        }
+        cluster.run(milliseconds: 1_000)
+        expectEqual(versions(cluster), [.newest, .newest])
+        expectEqual(cluster.ask("KV.MEMBER REMOVE 2", cluster.machines[0], milliseconds: 500), "+OK\r\n")
+        cluster.run(milliseconds: 1_000)
+        expectEqual(versions(cluster).first, ClusterVersionTests.version)
+    }
+
     @Test func aSingleNodeActivatesItsNewestVersion() throws {
         let cluster = try MiniCluster(1) { $0.release = ClusterVersionTests.next }
         expectEqual(cluster.elect(), 0)
