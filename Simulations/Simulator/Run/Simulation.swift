@@ -98,6 +98,9 @@ package final class Simulation {
         if !options.isScripted { clientDriver.buildClients() }
     }
 
+    /// A client's open requests refer to a checker, and through it to the world. A long search would keep every run in memory.
+    deinit { for client in world.clients { client.openRequests = nil } }
+
     /// Runs the simulation to its end or to the first failed check.
     package func run() -> RunReport {
         var violation: Violation?
