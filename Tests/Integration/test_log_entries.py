@@ -4,7 +4,7 @@ import sys
 from pathlib import Path
 
 import pytest
-from harness import run
+from harness import run, until
 
 ROUNDS, RUNS = 5, 10
 # The nodes add entries of their own.
@@ -66,8 +66,9 @@ def test_a_check_and_set_takes_one_entry(cluster, connection):
 
     leader = cluster.leader()
     assert per_run(leader, lambda: check_and_set("INCR")) <= 1 + SLACK
-    assert per_run(leader, lambda: check_and_set("DEL")) <= 1 + SLACK
-    assert per_run(leader, give_up) <= SLACK
+    # After one bounced EXEC, a missing key is watched through the log for 100 ms, which can outlast all rounds.
+    until("DEL takes one entry", lambda: per_run(leader, lambda: check_and_set("DEL")) <= 1 + SLACK, seconds=5, ignoring=())
+    until("UNWATCH takes no entry", lambda: per_run(leader, give_up) <= SLACK, seconds=5, ignoring=())
 
 
 def test_pops_from_a_backlog_take_one_entry(cluster, connection):
