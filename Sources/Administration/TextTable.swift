@@ -11,6 +11,16 @@ struct TextTable {
         widths = header.indices.map { column in lines.map { $0[column].count }.max() ?? 0 }
     }
 
+    /// - Parameter headings: the columns to show, in this order; by default those of the first row.
+    init(_ rows: [Fields], headings: [String]? = nil) {
+        let columns: [[Column]] = rows.map(\.columns)
+        let header: [String] = headings ?? columns.first?.map(\.heading) ?? []
+        self.init(header, columns.map { row in header.map { heading in row.first { $0.heading == heading }?.text ?? "" } })
+    }
+
+    var headings: [String] { lines[0] }
+    var rowCount: Int { lines.count - 1 }
+
     /// The length of the longest line.
     var width: Int { widths.reduce(0, +) + 2 * (widths.count - 1) }
 

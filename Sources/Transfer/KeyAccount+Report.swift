@@ -9,6 +9,12 @@ extension KeyAccount {
             + (reasons.isEmpty ? "none left out" : "left out: " + reasons.joined(separator: ", "))
     }
 
+    /// The account's part of a JSON report.
+    package var fields: Fields {
+        let reasons: Fields = Fields(leftOut.map { ($0.reason.rawValue, $0.count) })
+        return ["keyAccount": ["read": read, "written": written, "leftOut": reasons] as Fields]
+    }
+
     /// The field of a JSON report.
     package var field: (String, String) {
         let reasons: String = JSON.object(leftOut.map { ($0.reason.rawValue, "\($0.count)") })

@@ -156,26 +156,22 @@ package struct ClusterFile: Equatable, Sendable {
 
     /// The file's content.
     package var json: JSONValue {
-        let list = nodes.map { node in
-            JSONValue.object(
-                [
-                    .init("client", .string("\(node.client)")), .init("directory", .string(node.directory)),
-                    .init("id", .integer(node.id)), .init("peer", .string("\(node.peer)")),
-                ] + (node.storedPortOffset.map { [.init("portOffset", .integer($0))] } ?? []))
+        let list: [Fields] = nodes.map { node in
+            var fields: Fields = ["client": node.client, "directory": node.directory, "id": node.id, "peer": node.peer]
+            if let offset = node.storedPortOffset { fields += ["portOffset": offset] }
+            return fields
         }
-        var members: [JSONValue.Member] = [
-            .init("clusterID", .string(clusterID)), .init("format", .integer(format)), .init("hasData", .bool(hasData)),
-            .init("logLevel", .string(logLevel)), .init("nodes", .array(list)),
-            .init("options", .array(options.map { .string($0) })),
+        var fields: Fields = [
+            "clusterID": clusterID, "format": format, "hasData": hasData, "logLevel": logLevel, "nodes": list, "options": options,
         ]
-        if let httpPort { members.append(.init("httpPort", .integer(httpPort))) }
-        if let clusterPort { members.append(.init("clusterPort", .integer(clusterPort))) }
-        if let sentinelPort { members.append(.init("sentinelPort", .integer(sentinelPort))) }
-        if let holdVersion { members.append(.init("holdVersion", .integer(holdVersion))) }
-        if let shardCount { members.append(.init("shards", .integer(shardCount))) }
-        if let firstAddedShard { members.append(.init("firstAddedShard", .integer(firstAddedShard))) }
-        if isLastShardPending { members.append(.init("lastShardPending", .bool(true))) }
-        return .object(members)
+        if let httpPort { fields += ["httpPort": httpPort] }
+        if let clusterPort { fields += ["clusterPort": clusterPort] }
+        if let sentinelPort { fields += ["sentinelPort": sentinelPort] }
+        if let holdVersion { fields += ["holdVersion": holdVersion] }
+        if let shardCount { fields += ["shards": shardCount] }
+        if let firstAddedShard { fields += ["firstAddedShard": firstAddedShard] }
+        if isLastShardPending { fields += ["lastShardPending": true] }
+        return fields.json
     }
 
     /// Parses the file's content, ignoring unknown keys.
@@ -263,7 +259,7 @@ struct ClusterDirectory {
     /// Writes `cluster.json` atomically, creating the directory if needed.
     func write(_ file: ClusterFile) throws(Failure) {
         try makeDirectory(path)
-        try writeFile(filePath, Array(file.json.text.utf8))
+        try writeFile(filePath, Array((file.json.prettyText() + "\n").utf8))
         // The file must be durable before any node stores data, because kvctl can't start the nodes without it.
         try syncDirectory(path)
     }

@@ -11,14 +11,18 @@ enum CommandText {
         return "entry \(index)  \(text(time))  \(place)node \(command.node)  db \(command.database)  \(notes)\(command.text)\n"
     }
 
-    static func json(_ command: LoggedCommand, index: LogIndex, time: WallTime, shard: ShardID? = nil) -> String {
-        let fields: [(String, String)] = [
-            ("index", "\(index)"), ("time", "\(time.milliseconds)"), ("node", "\(command.node)"),
-            ("connection", "\(command.connection)"), ("database", "\(command.database)"),
-            ("kind", JSON.string(command.kind.rawValue)), ("arguments", JSON.list(command.arguments.map { JSON.string($0) })),
-            ("truncated", "\(command.isTruncated)"), ("repeat", "\(command.isRepeat)"),
+    static func fields(_ command: LoggedCommand, index: LogIndex, time: WallTime, shard: ShardID? = nil) -> Fields {
+        var fields: Fields = [
+            "index": index, "time": time, "node": command.node, "connection": command.connection, "database": command.database,
+            "kind": command.kind.rawValue, "arguments": command.arguments, "truncated": command.isTruncated,
+            "repeat": command.isRepeat,
         ]
-        return JSON.object(fields + (shard.map { [("shard", "\($0)")] } ?? []))
+        if let shard { fields += ["shard": shard] }
+        return fields
+    }
+
+    static func json(_ command: LoggedCommand, index: LogIndex, time: WallTime, shard: ShardID? = nil) -> String {
+        fields(command, index: index, time: time, shard: shard).json.text
     }
 
     static func text(_ time: WallTime) -> String { Timestamp(milliseconds: time.milliseconds).argumentText }

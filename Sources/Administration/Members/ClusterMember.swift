@@ -52,36 +52,17 @@ package struct ClusterMember: Equatable, Sendable {
         self.lag = lag < 0 ? nil : lag
     }
 
-    // MARK: text
-
-    /// A table with one row per member.
-    package static func table(_ members: [ClusterMember]) -> String {
-        let header = ["NODE", "STATE", "PEER ADDRESS", "CLIENT ADDRESS", "RELEASE", "CONNECTED", "LAG"]
-        let rows: [[String]] = members.map { member in
-            let release = member.release.map { "\($0), cluster version up to \(member.clusterVersionMax ?? 1)" }
-            return [
-                "\(member.id)", member.state.rawValue + (member.isLeader ? ", leader" : ""),
-                member.peer.isEmpty ? "-" : member.peer,
-                member.client.map { "\($0)" } ?? "-", release ?? "-", member.isLinked ? "yes" : "no",
-                member.lag.map { "\($0)" } ?? "-",
-            ]
-        }
-        return TextTable(header, rows).text
-    }
-
-    /// The members as one line of JSON: `{"members":[…]}`.
-    package static func json(_ members: [ClusterMember]) -> String {
-        let list: [String] = members.map { member in
-            var fields: [(String, String)] = [("id", "\(member.id)"), ("state", JSON.string(member.state.rawValue))]
-            fields.append(("leads", "\(member.isLeader)"))
-            fields.append(("peer", JSON.string(member.peer)))
-            fields.append(("client", member.client.map { JSON.string("\($0)") } ?? "null"))
-            fields.append(("release", member.release.map { JSON.string($0) } ?? "null"))
-            fields.append(("knows", member.clusterVersionMax.map { "\($0)" } ?? "null"))
-            fields.append(("linked", "\(member.isLinked)"))
-            fields.append(("lacks", member.lag.map { "\($0)" } ?? "null"))
-            return JSON.object(fields)
-        }
-        return JSON.object([("members", "[" + list.joined(separator: ",") + "]")]) + "\n"
+    var row: Fields {
+        [
+            "id": Column("NODE", id),
+            "state": Column("STATE", state.rawValue, text: isLeader ? "\(state.rawValue), leader" : nil),
+            "leads": isLeader,
+            "peer": Column("PEER ADDRESS", peer, text: peer.isEmpty ? "-" : nil),
+            "client": Column("CLIENT ADDRESS", client),
+            "release": Column("RELEASE", release, text: release.map { "\($0), cluster version up to \(clusterVersionMax ?? 1)" }),
+            "knows": clusterVersionMax,
+            "linked": Column("CONNECTED", isLinked),
+            "lacks": Column("LAG", lag),
+        ]
     }
 }

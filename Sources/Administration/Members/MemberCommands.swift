@@ -18,7 +18,10 @@ enum MemberCommands {
                 problems.append("the members of shard \(number) are not listed: \(error.message)")
             }
         }
-        Console.output(values[Tool.json] ? ClusterMember.json(members) : ClusterMember.table(members))
+        let rows: [Fields] = members.map(\.row)
+        // The table has its header even if no shard responds.
+        let headings: [String] = ["NODE", "STATE", "PEER ADDRESS", "CLIENT ADDRESS", "RELEASE", "CONNECTED", "LAG"]
+        Report(["members": rows], text: TextTable(rows, headings: headings).text).print(values)
         if !problems.isEmpty { throw Failure(problems.joined(separator: "; ")) }
         return 0
     }
@@ -31,9 +34,7 @@ enum MemberCommands {
         let id = try service.add(address)
         let start = try startLine(id, address, &service)
         let votes = try wait(for: id, start, values, &service)
-        if values[Tool.json] {
-            Console.output(JSON.object([("id", "\(id)"), ("votes", "\(votes)"), ("start", JSON.string(start))]) + "\n")
-        }
+        Report(["id": id, "votes": votes, "start": start], text: "").print(values)
         return 0
     }
 
@@ -42,11 +43,8 @@ enum MemberCommands {
         var service = try MemberService(values, ShardChoice(number: nil, node: values[Tool.node]))
         let id = values[Tool.node]
         try remove(id, values, &service)
-        if values[Tool.json] {
-            Console.output(JSON.object([("id", "\(id)")]) + "\n")
-        } else {
-            Console.output("node \(id) was removed. If it is running, it will exit. You can delete its data directory\n")
-        }
+        let text: String = "node \(id) was removed. If it is running, it will exit. You can delete its data directory\n"
+        Report(["id": id], text: text).print(values)
         return 0
     }
 
@@ -68,11 +66,7 @@ enum MemberCommands {
             )
         }
         try remove(old, values, &service)
-        if values[Tool.json] {
-            Console.output(JSON.object([("id", "\(id)"), ("replaced", "\(old)"), ("start", JSON.string(start))]) + "\n")
-        } else {
-            Console.output("node \(id) has replaced node \(old)\n")
-        }
+        Report(["id": id, "replaced": old, "start": start], text: "node \(id) has replaced node \(old)\n").print(values)
         return 0
     }
 

@@ -155,7 +155,7 @@ struct MoveRunner {
             let progress: ShardProgress = try service.progress(of: shard)
             if progress.isIdle { return progress }
             let move: ShardProgress.Move = progress.move
-            bar.show(status: "\(move.title): \(move.state), \(byteSize(Int64(move.bytes))) sent")
+            bar.show(status: move.status)
             if monotonicNow() >= nextLookAtPeer && move.phase != "cleaning" {
                 _ = try service.progress(of: ShardID(move.source == shard.rawValue ? move.target : move.source))
                 nextLookAtPeer = monotonicNow() + .milliseconds(1000)

@@ -16,7 +16,17 @@ struct ShardProgress {
         let failure: String
 
         var title: String { "\(counted(slots.count, "slot")) from shard \(source) to \(target)" }
-        var state: String { ["copying", "cleaning"].contains(phase) ? "\(phase), \(permille / 10) %" : phase }
+        var status: String {
+            let state: String = ["copying", "cleaning"].contains(phase) ? "\(phase), \(permille / 10) %" : phase
+            return "\(title): \(state), \(byteSize(Int64(bytes))) sent"
+        }
+
+        var fields: Fields {
+            [
+                "id": id, "source": source, "target": target, "slots": slots, "phase": phase, "permille": permille, "bytes": bytes,
+                "failure": failure.nilIfEmpty,
+            ]
+        }
     }
 
     let shard: ShardID

@@ -1,64 +1,13 @@
 import Base
 import Client
 
-/// A JSON value (RFC 8259), used for `cluster.json`.
-package enum JSONValue: Equatable, Sendable {
-    case null
-    case bool(Bool)
-    case integer(Int)
-    /// A number with a fraction or an exponent, or one too large for `Int`.
-    case number(Double)
-    case string(String)
-    case array([JSONValue])
-    /// Members keep their order in the text.
-    case object([Member])
-
-    /// A name and its value.
-    package struct Member: Equatable, Sendable {
-        package var name: String
-        package var value: JSONValue
-        package init(_ name: String, _ value: JSONValue) {
-            self.name = name
-            self.value = value
-        }
-    }
-
-    /// An object's value for a name. If the name is duplicated, the last value wins.
-    package subscript(name: String) -> JSONValue? {
-        guard case .object(let members) = self else { return nil }
-        return members.last { $0.name == name }?.value
-    }
-
-    package var string: String? { if case .string(let value) = self { value } else { nil } }
-    package var integer: Int? { if case .integer(let value) = self { value } else { nil } }
-    package var array: [JSONValue]? { if case .array(let values) = self { values } else { nil } }
-
+extension JSONValue {
     /// Parses a JSON document.
     ///
     /// - Throws: a failure with the position and the expected token.
     package init(_ bytes: [UInt8]) throws(Failure) {
         var reader = JSONReader(bytes)
         self = try reader.document()
-    }
-
-    /// The value, pretty-printed.
-    package var text: String { text(indent: "") + "\n" }
-
-    private func text(indent: String) -> String {
-        func list(_ open: String, _ lines: [String], _ close: String) -> String {
-            if lines.isEmpty { return open + close }
-            return "\(open)\n" + lines.map { "\(indent)  \($0)" }.joined(separator: ",\n") + "\n\(indent)\(close)"
-        }
-        switch self {
-        case .null: return "null"
-        case .bool(let value): return value ? "true" : "false"
-        case .integer(let value): return "\(value)"
-        case .number(let value): return JSON.number(value)
-        case .string(let value): return JSON.string(value)
-        case .array(let values): return list("[", values.map { $0.text(indent: indent + "  ") }, "]")
-        case .object(let members):
-            return list("{", members.map { "\(JSON.string($0.name)): \($0.value.text(indent: indent + "  "))" }, "}")
-        }
     }
 }
 
@@ -149,8 +98,7 @@ private struct JSONReader {
             !(digits.hasPrefix("0") && digits.dropFirst().first?.isNumber == true),
             parts.allSatisfy({ $0.first?.isNumber == true })
         else { return nil }
-        if let value = Int(text) { return .integer(value) }
-        return Double(text).flatMap { $0.isFinite ? .number($0) : nil }
+        return Double(text)?.isFinite == true ? .number(text) : nil
     }
 
     private func isLetterOrDigit(_ byte: UInt8) -> Bool {

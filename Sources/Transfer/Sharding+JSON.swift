@@ -1,0 +1,5 @@
+import Client
+import Database
+
+extension ShardID: JSONInteger {}
+extension SlotSet: JSONString {}
