@@ -15,6 +15,8 @@ struct BenchCommand {
             (name.isEmpty ? "" : name + " ") + (addresses.first.map { "\($0)" } ?? "")
                 + (addresses.count > 1 ? " and \(addresses.count - 1) more" : "")
         }
+        var median: RoundStatistics { RoundStatistics.median(rounds) }
+        var fields: Fields { ["servers": addresses, "rounds": rounds.map(\.row), "median": median.row] }
     }
 
     private let load: Load
@@ -68,11 +70,11 @@ struct BenchCommand {
     private mutating func run() throws(Failure) -> Int32 {
         if !isJSON { Console.output(headline + "\n\n") }
         if fills { for target in targets { try fill(target) } }
-        if !isJSON { Console.output(Colour.faint.paint(BenchText.row("", BenchText.columns))) }
+        if !isJSON { Console.output(Colour.faint.paint(BenchText.row("", RoundStatistics.headings))) }
         for round in 1...rounds {
             for index in targets.indices { try measure(index, round) }
         }
-        isJSON ? printJSON() : printSummary()
+        report.print(asJSON: isJSON)
         if overdue > 0 {
             Console.error(
                 "\(overdue) requests were not sent because every connection was busy; raise --clients or lower --rate\n")
@@ -162,48 +164,24 @@ struct BenchCommand {
         if Console.isTerminal && !isJSON { Console.output("\r\u{1B}[K") }
     }
 
-    private func printSummary() {
-        if rounds > 1 {
-            Console.output("\n")
-            for target in targets {
-                Console.output(
-                    Colour.bold.paint(BenchText.row("median   \(target.title)", RoundStatistics.median(target.rounds).cells)))
-            }
-        }
-        if targets.count == 2, let ratio = ThroughputRatio(targets[0].rounds, over: targets[1].rounds) {
-            let a = RoundStatistics.median(targets[0].rounds)
-            let b = RoundStatistics.median(targets[1].rounds)
-            Console.output(
-                Colour.bold.paint("A / B    throughput \(fixed(ratio.median, 3))")
-                    + " (range \(fixed(ratio.min, 3)) to \(fixed(ratio.max, 3)))"
-                    + (b.p99 > 0 ? ", p99 \(fixed(a.p99 / b.p99, 2))" : "") + "\n")
-        }
-    }
-
-    private func printJSON() {
-        var fields: [(String, String)] = [
-            ("workload", JSON.string(load.workload.rawValue)), ("clients", "\(load.clients)"), ("pipeline", "\(load.pipeline)"),
-            ("valueBytes", "\(load.valueBytes)"), ("keys", "\(load.keys)"),
+    /// The text has only the summary, because the rounds are printed as they end.
+    private var report: Report {
+        var fields: Fields = [
+            "workload": load.workload.rawValue, "clients": load.clients, "pipeline": load.pipeline, "valueBytes": load.valueBytes,
+            "keys": load.keys,
         ]
-        if let rate = load.rate { fields += [("rate", JSON.number(rate)), ("overdue", "\(overdue)")] }
-        if load.workload == .mixed { fields.append(("readRatio", JSON.number(load.readRatio))) }
-        let described = targets.map { target in
-            JSON.object([
-                ("servers", "[" + target.addresses.map { JSON.string("\($0)") }.joined(separator: ",") + "]"),
-                ("rounds", "[" + target.rounds.map { $0.json }.joined(separator: ",") + "]"),
-                ("median", RoundStatistics.median(target.rounds).json),
-            ])
-        }
-        fields.append(("targets", "[" + described.joined(separator: ",") + "]"))
+        if let rate = load.rate { fields += ["rate": rate, "overdue": overdue] }
+        if load.workload == .mixed { fields += ["readRatio": load.readRatio] }
+        fields += ["targets": targets.map(\.fields)]
+        let medians: [String] = targets.map { Colour.bold.paint(BenchText.row("median   \($0.title)", $0.median.cells)) }
+        var text: String = rounds > 1 ? "\n" + medians.joined() : ""
         if targets.count == 2, let ratio = ThroughputRatio(targets[0].rounds, over: targets[1].rounds) {
-            fields.append(
-                (
-                    "ratio",
-                    JSON.object([("median", fixed(ratio.median, 4)), ("min", fixed(ratio.min, 4)), ("max", fixed(ratio.max, 4))])
-                ))
+            let range: Fields = ["median": decimal(ratio.median, 4), "min": decimal(ratio.min, 4), "max": decimal(ratio.max, 4)]
+            fields += ["ratio": range]
+            let (a, b): (Double, Double) = (targets[0].median.p99, targets[1].median.p99)
+            text += Colour.bold.paint("A / B    throughput \(fixed(ratio.median, 3))")
+            text += " (range \(fixed(ratio.min, 3)) to \(fixed(ratio.max, 3)))\(b > 0 ? ", p99 \(fixed(a / b, 2))" : "")\n"
         }
-        fields.append(("errors", "\(errors)"))
-        fields.append(("firstError", firstError.isEmpty ? "null" : JSON.string(firstError)))
-        Console.output(JSON.object(fields) + "\n")
+        return Report(fields + ["errors": errors, "firstError": firstError.nilIfEmpty], text: text)
     }
 }

@@ -39,20 +39,23 @@ package struct RoundStatistics: Equatable, Sendable {
             serverTime: serverTimes.isEmpty ? nil : Administration.median(serverTimes))
     }
 
-    var json: String {
-        JSON.object([
-            ("requestsPerSecond", fixed(requestsPerSecond, 0)), ("p50Microseconds", fixed(p50, 1)),
-            ("p99Microseconds", fixed(p99, 1)),
-            ("p999Microseconds", fixed(p999, 1)), ("maxMicroseconds", fixed(max, 1)),
-            ("serverMicrosecondsPerRequest", serverTime.map { fixed($0, 2) } ?? "null"),
-        ])
+    /// The table shows latencies in milliseconds.
+    var row: Fields {
+        func latency(_ heading: String, _ value: Double) -> Column {
+            Column(heading, decimal(value, 1), text: fixed(value / 1000, value < 10_000 ? 3 : 1))
+        }
+        return [
+            "requestsPerSecond": Column("requests/s", decimal(requestsPerSecond, 0), text: grouped(requestsPerSecond)),
+            "p50Microseconds": latency("p50 ms", p50),
+            "p99Microseconds": latency("p99 ms", p99),
+            "p999Microseconds": latency("p99.9 ms", p999),
+            "maxMicroseconds": latency("max ms", max),
+            "serverMicrosecondsPerRequest": Column("server us", decimal(serverTime, 2)),
+        ]
     }
 
-    /// The cells of a table: throughput and latencies in milliseconds.
-    var cells: [String] {
-        [grouped(requestsPerSecond)] + [p50, p99, p999, max].map { fixed($0 / 1000, $0 < 10_000 ? 3 : 1) }
-            + [serverTime.map { fixed($0, 2) } ?? "-"]
-    }
+    static var headings: [String] { median([]).row.columns.map(\.heading) }
+    var cells: [String] { row.columns.map(\.text) }
 }
 
 /// The median, or 0 for an empty list.
@@ -83,8 +86,6 @@ package struct ThroughputRatio: Equatable, Sendable {
 
 /// Formats benchmark results.
 package enum BenchText {
-    static let columns = ["requests/s", "p50 ms", "p99 ms", "p99.9 ms", "max ms", "server us"]
-
     /// A table row with a fixed-width title and fixed-width cells.
     package static func row(_ title: String, _ cells: [String]) -> String {
         var text = title + String(repeating: " ", count: Swift.max(1, 34 - title.count))

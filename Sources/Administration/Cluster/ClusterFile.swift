@@ -279,6 +279,13 @@ struct ClusterDirectory {
     /// The node's pid file.
     func processPath(of node: ClusterFile.Node) -> String { directory(of: node) + ".pid" }
 
+    /// A name for a new data directory of a node whose earlier ones may still exist.
+    func unusedName(ofNode id: Int) -> String {
+        var (name, number): (String, Int) = ("node-\(id)", 1)
+        while !isAbsent("\(path)/\(name)") { (name, number) = ("node-\(id)-\(number + 1)", number + 1) }
+        return name
+    }
+
     /// Takes the lock that prevents two `kvctl` processes from starting nodes at once. Closing the descriptor releases it.
     ///
     /// - Parameter deadline: how long to wait for another process; by default not at all.

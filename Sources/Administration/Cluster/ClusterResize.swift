@@ -30,17 +30,11 @@ enum ClusterResize {
         if isShown { Console.output("node \(id) started (pid \(process.id)) and is catching up as a learner…\n") }
         service = MemberService(of: cluster)
         let votes = try service.waitUntilVoter(of: id, seconds: values[Tool.wait], isShown: isShown)
-        if values[Tool.json] {
-            Console.output(
-                JSON.object([
-                    ("id", "\(id)"), ("client", JSON.string("\(client)")), ("peer", JSON.string("\(peer)")),
-                    ("votes", "\(votes)"),
-                ]) + "\n")
-        } else if votes {
-            Console.output("node \(id) is now a voter; its client address is \(client)\n")
-        } else {
-            Console.output("node \(id) is still a learner; '\(directory.tool) member list' shows its progress\n")
-        }
+        let text: String =
+            votes
+            ? "node \(id) is now a voter; its client address is \(client)\n"
+            : "node \(id) is still a learner; '\(directory.tool) member list' shows its progress\n"
+        Report(["id": id, "client": client, "peer": peer, "votes": votes], text: text).print(values)
         return 0
     }
 
@@ -51,10 +45,8 @@ enum ClusterResize {
         let lock = try directory.lock()
         defer { close(lock) }
         let cluster = try directory.file()
-        let id = values[Tool.node]
-        guard let node = cluster.nodes.first(where: { $0.id == id }) else {
-            throw .usage("there is no node \(id): this cluster has \(cluster.nodeNames)")
-        }
+        let node = try ClusterCommands.node(values, cluster)
+        let id = node.id
         if cluster.nodes.count == 1 {
             throw .usage("node \(id) is the only node and can't be removed; to stop it, run 'kvctl cluster down'")
         }
@@ -62,11 +54,8 @@ enum ClusterResize {
         // An earlier attempt may have removed the member already.
         if try service.members().contains(where: { $0.id == id }) { try service.remove(id) }
         try forget(node, in: directory)
-        if values[Tool.json] {
-            Console.output(JSON.object([("id", "\(id)"), ("directory", JSON.string(directory.directory(of: node)))]) + "\n")
-        } else {
-            Console.output("node \(id) was removed; you can delete '\(directory.directory(of: node))'\n")
-        }
+        let path: String = directory.directory(of: node)
+        Report(["id": id, "directory": path], text: "node \(id) was removed; you can delete '\(path)'\n").print(values)
         return 0
     }
 

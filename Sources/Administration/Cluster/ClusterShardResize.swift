@@ -23,11 +23,10 @@ enum ClusterShardResize {
         let resize: ShardResize = ShardResize(service: service, values: values)
         let (isNew, nodes): (Bool, [ClusterFile.Node]) = (try resize.check(shard), grown.nodes(in: shard))
         if isNew { try resize.checkSize(adding: nodes.count) }
-        let list: [String] = nodes.map { JSON.object([("id", "\($0.id)"), ("client", JSON.string("\($0.client)"))]) }
-        let fields: [(String, String)] = [("shard", "\(shard)"), ("nodes", JSON.list(list))]
+        let fields: Fields = ["shard": shard, "nodes": nodes.map { ["id": $0.id, "client": $0.client] as Fields }]
         let place: String = "shard \(shard) on \(nodes.map { "\($0.client)" }.joined(separator: ", "))"
         if values[ShardOptions.dryAdd] {
-            ShardCommands.report(fields + [("dryRun", "true")], "would add \(place); nothing was changed\n", values)
+            Report(fields + ["dryRun": true], text: "would add \(place); nothing was changed\n").print(values)
             return 0
         }
         try update(directory) { cluster throws(Failure) in
@@ -55,7 +54,7 @@ enum ClusterShardResize {
                 "\(error.message)\nRun the command again, or give up with '\(directory.tool) cluster remove-shard'\(log)")
         }
         try update(directory) { $0.isLastShardPending = false }
-        ShardCommands.report(fields, "added \(place); give it slots with '\(directory.tool) shard rebalance'\n", values)
+        Report(fields, text: "added \(place); give it slots with '\(directory.tool) shard rebalance'\n").print(values)
         return 0
     }
 
@@ -65,7 +64,7 @@ enum ClusterShardResize {
         guard let count = try directory.file().shardCount else { throw .usage("shard 0 is the only shard and can't be removed") }
         let (shard, isDryRun): (ShardID, Bool) = (ShardID(count - 1), values[ShardOptions.dryRun])
         let resize: ShardResize = ShardResize(service: try ShardService(values), values: values)
-        let fields: [(String, String)] = try resize.remove(shard) { () throws(Failure) in
+        let fields: Fields = try resize.remove(shard) { () throws(Failure) in
             try update(directory) { $0.isLastShardPending = true }
         }
         var paths: [String] = []
@@ -78,7 +77,7 @@ enum ClusterShardResize {
             }
         }
         let text: String = "removed shard \(shard); you can delete \(paths.map { "'\($0)'" }.joined(separator: ", "))\n"
-        ShardCommands.report(fields + [("directories", JSON.list(paths.map(JSON.string)))], isDryRun ? "" : text, values)
+        Report(fields + ["directories": paths], text: isDryRun ? "" : text).print(values)
         return 0
     }
 
@@ -91,11 +90,7 @@ enum ClusterShardResize {
         for _ in 0..<(values[ifGiven: ShardOptions.nodes] ?? cluster.nodes(in: .first).count) {
             let (client, peer): (Address, Address) = try ClusterResize.freeAddresses(grown)
             // A removed shard had the same IDs, and its directories may still exist.
-            grown.appendNode(client: client, peer: peer) { id in
-                var (name, number): (String, Int) = ("node-\(id)", 1)
-                while access("\(directory.path)/\(name)", F_OK) == 0 { (name, number) = ("node-\(id)-\(number + 1)", number + 1) }
-                return name
-            }
+            grown.appendNode(client: client, peer: peer, directory: directory.unusedName)
         }
         try grown.requireDistinctListeners()
         for node in grown.nodes.dropFirst(cluster.nodes.count) { try grown.requireFreeListeners(of: node) }

@@ -123,7 +123,7 @@ struct ClusterUp {
                 .outOfMemory, .replicasDisagree, .memoryLow, .diskLow, .storageProblem, .upgradeHeld, .openAccess,
             ]
             let warnings: String = FindingText.text(status.assessment.findings.filter { kinds.contains($0.kind) }, status)
-            Console.output(isQuiet ? StatusText.json(status) : StatusText.table(status) + warnings + hints(status, values))
+            Report(StatusText.fields(status), text: StatusText.table(status) + warnings + hints(status, values)).print(values)
             if let hold = try UpgradeCommand.requestedHold(values), !isNew,
                 !status.assessment.findings.contains(where: { $0.kind == .upgradeHeld })
             {
@@ -228,11 +228,10 @@ struct ClusterUp {
             if takesStopSignal(within: .milliseconds(30)) { return nil }
             for node in cluster.nodes {
                 guard let process = processes[node.id] else { continue }
-                var code: Int32 = 0
-                if waitpid(process.id, &code, WNOHANG) == process.id {
+                if let ending = ProcessExit.reap(process.id) {
                     processes[node.id] = nil
                     let message = directory.logTail(of: node, lines: exited.isEmpty ? 5 : 1)
-                    exited.append((node.id, "node \(node.id) \(ProcessExit(status: code).text); \(message)"))
+                    exited.append((node.id, "node \(node.id) \(ending.text); \(message)"))
                 }
             }
             if !exited.isEmpty && (isNew || !cluster.settledShards.allSatisfy { isMajority(runningCount(in: $0), of: $0) }) {
@@ -314,13 +313,7 @@ struct ClusterUp {
                 stopAll()
                 return 0
             }
-            var status: Int32 = 0
-            var endings: [pid_t: ProcessExit] = [:]
-            while true {
-                let id = waitpid(-1, &status, WNOHANG)
-                if id <= 0 { break }
-                endings[id] = ProcessExit(status: status)
-            }
+            let endings: [pid_t: ProcessExit] = ProcessExit.reapAll()
             for node in cluster.nodes { report(node, endings) }
             if processes.isEmpty {
                 Console.output("all nodes have exited; restart them with '\(directory.tool) cluster up'\n")

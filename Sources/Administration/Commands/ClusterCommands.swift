@@ -13,7 +13,7 @@ enum ClusterCommands {
     static let teardownTimeout: Nanoseconds = .milliseconds(60_000)
 
     /// The node selected by the `<node>` argument.
-    private static func node(_ values: Values, _ cluster: ClusterFile) throws(Failure) -> ClusterFile.Node {
+    static func node(_ values: Values, _ cluster: ClusterFile) throws(Failure) -> ClusterFile.Node {
         let id = values[Tool.node]
         guard let node = cluster.nodes.first(where: { $0.id == id }) else {
             throw .usage("there is no node \(id): this cluster has \(cluster.nodeNames)")
@@ -55,20 +55,13 @@ enum ClusterCommands {
         var deadline: Instant = .never
         var allGood = true
         while !left.isEmpty {
-            // Reap exited children, which otherwise stay zombies.
-            var status: Int32 = 0
-            var codes: [pid_t: Int32] = [:]
-            while true {
-                let id = waitpid(-1, &status, WNOHANG)
-                if id <= 0 { break }
-                codes[id] = status
-            }
+            let endings: [pid_t: ProcessExit] = ProcessExit.reapAll()
             if deadline == .never, running.isExhausted(progress: { left.flatMap { $0.process.ioCounters } }) {
                 deadline = monotonicNow()
             }
             left = left.filter { node, process in
                 if process.state == .stopped {
-                    let ending = codes[process.id].map { ProcessExit(status: $0) }
+                    let ending = endings[process.id]
                     if let ending, !ending.isGood { allGood = false }
                     let how: String = ending.map { $0.isGood ? "stopped" : $0.text } ?? "stopped"
                     if isShown { Console.output("node \(node.id) (pid \(process.id)) \(how)\n") }
@@ -154,9 +147,8 @@ enum ClusterCommands {
             var status = NodeStatus(id: node.id, client: node.client, peer: node.peer, process: process.id, state: .running)
             status.ask(timeout: .milliseconds(500))
             if status.state == .running { break }
-            var code: Int32 = 0
-            if waitpid(process.id, &code, WNOHANG) == process.id {
-                throw Failure("node \(node.id) \(ProcessExit(status: code).text); \(directory.logTail(of: node))")
+            if let ending = ProcessExit.reap(process.id) {
+                throw Failure("node \(node.id) \(ending.text); \(directory.logTail(of: node))")
             }
             if let progress = status.loadingProgress { bar.show(status: progress) }
             if patience.isExhausted(progress: { [status].compactMap(\.loadingProgress) }) {
@@ -185,5 +177,19 @@ struct ProcessExit: Equatable {
         } else {
             text = "exited with code \(code)"
         }
+    }
+
+    /// Nil if the child has not exited.
+    static func reap(_ child: pid_t) -> ProcessExit? {
+        var status: Int32 = 0
+        return waitpid(child, &status, WNOHANG) == child ? ProcessExit(status: status) : nil
+    }
+
+    /// The children that have exited, which otherwise stay zombies.
+    static func reapAll() -> [pid_t: ProcessExit] {
+        var status: Int32 = 0
+        var endings: [pid_t: ProcessExit] = [:]
+        while case let id = waitpid(-1, &status, WNOHANG), id > 0 { endings[id] = ProcessExit(status: status) }
+        return endings
     }
 }

@@ -93,7 +93,7 @@ enum RedisCommand {
         let text =
             switch style {
             case .formatted: Array(ReplyText.formatted(reply).utf8)
-            case .json where !reply.isError: Array((JSON.document(reply) + "\n").utf8)
+            case .json where !reply.isError: Array((reply.json.text + "\n").utf8)
             case .bare, .json: reply.isError ? Array((reply.text ?? "").utf8) + [0x0A] : ReplyText.raw(reply)
             }
         if reply.isError { Console.error(String(decoding: text, as: UTF8.self)) } else { Console.output(text) }

@@ -10,14 +10,9 @@ enum StatusCommand {
     /// Prints the table and the findings, or JSON; fails when no node is running.
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let status = try ClusterStatus.chosen(values)
-        if values[Tool.json] {
-            Console.output(StatusText.json(status))
-        } else {
-            let assessment: HealthAssessment = status.assessment
-            Console.output(
-                StatusText.table(status) + "\n" + FindingText.headline(assessment) + FindingText.text(assessment.findings, status)
-            )
-        }
+        let assessment: HealthAssessment = status.assessment
+        let findings: String = FindingText.headline(assessment) + FindingText.text(assessment.findings, status)
+        Report(StatusText.fields(status), text: StatusText.table(status) + "\n" + findings).print(values)
         return status.nodes.contains { $0.state == .running } ? 0 : 1
     }
 }

@@ -59,7 +59,7 @@ enum UpgradeCommand {
             return true
         }
         if service.isLocal { try forgetHold(below: version, in: ClusterDirectory(values[Tool.data])) }
-        ShardCommands.report([("clusterVersion", "\(version)")], "the cluster has version \(version)\n", values)
+        Report(["clusterVersion": version], text: "the cluster has version \(version)\n").print(values)
         return 0
     }
 

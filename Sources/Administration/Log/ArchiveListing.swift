@@ -70,7 +70,7 @@ struct ArchiveListing {
                 for command in commands {
                     let text: String =
                         isJSON
-                        ? CommandText.json(command, index: entry.index, time: time, shard: shard) + "\n"
+                        ? CommandText.fields(command, index: entry.index, time: time, shard: shard).line
                         : CommandText.line(command, index: entry.index, time: time, shard: shard)
                     lines.append((time, text))
                     // A whole argument may have hundreds of megabytes.

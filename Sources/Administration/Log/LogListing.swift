@@ -49,20 +49,20 @@ struct LogListing {
             return text
         }
         if isJSON {
-            let objects = commands.map { CommandText.json($0, index: index, time: time) }
-            if showsOnlyCommands { return text + objects.map { $0 + "\n" }.joined() }
-            return text + LogText.json(record, adding: [("time", "\(time.milliseconds)"), ("commands", JSON.list(objects))])
+            let list: [Fields] = commands.map { CommandText.fields($0, index: index, time: time) }
+            if showsOnlyCommands { return text + list.map(\.line).joined() }
+            return text + (LogText.fields(record) + ["time": time, "commands": list]).line
         }
         if !showsOnlyCommands { text += line(record) }
         let indent = showsOnlyCommands ? "" : String(repeating: " ", count: 14)
         return text + commands.map { indent + CommandText.line($0, index: index, time: time) }.joined()
     }
 
-    private func line(_ record: InspectedRecord) -> String { isJSON ? LogText.json(record) : LogText.line(record) }
+    private func line(_ record: InspectedRecord) -> String { isJSON ? LogText.fields(record).line : LogText.line(record) }
 
     private func overwriteNote(from index: LogIndex) -> String {
         if !isJSON { return "entries \(index) to \(lastIndex) above were never committed: a new leader overwrote them\n" }
-        let fields = [("kind", JSON.string("overwritten")), ("index", "\(index)"), ("lastIndex", "\(lastIndex)")]
-        return showsOnlyCommands ? JSON.object(fields) + "\n" : ""
+        let fields: Fields = ["kind": "overwritten", "index": index, "lastIndex": lastIndex]
+        return showsOnlyCommands ? fields.line : ""
     }
 }

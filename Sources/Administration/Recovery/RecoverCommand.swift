@@ -66,9 +66,9 @@ enum RecoverCommand {
         }
         guard let cluster else { unreachable("a cluster has at least one shard") }
         try target.finish(cluster)
-        let report: RecoveryReportText = RecoveryReportText(
+        let result: RecoveryReportText = RecoveryReportText(
             shards: shards, oldCluster: nodes[0].identity.clusterID, cluster: cluster, path: target.path, account: target.account)
-        Console.output(isJSON ? report.json : report.text)
+        result.report.print(values)
         return 0
     }
 

@@ -53,16 +53,15 @@ struct RecoveryReportText {
             return text + "list them:  kvctl log inspect --commands --full --from-index \(index.next) \(shellWord(logPath))\n"
         }
 
-        fileprivate var fields: [(String, String)] {
-            let commands: [String] = excluded.commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
-            let leftOut: [(String, String)] = [
-                ("entries", "\(excludedEntryCount)"), ("lastIndex", "\(excluded.lastIndex)"),
-                ("commands", "\(excluded.commandCount)"), ("unlistedEntries", "\(excluded.unlistedEntries)"),
-                ("first", JSON.list(commands)), ("log", JSON.string(logPath)),
+        fileprivate var fields: Fields {
+            let leftOut: Fields = [
+                "entries": excludedEntryCount, "lastIndex": excluded.lastIndex, "commands": excluded.commandCount,
+                "unlistedEntries": excluded.unlistedEntries,
+                "first": excluded.commands.map { CommandText.fields($0.command, index: $0.index, time: $0.time) }, "log": logPath,
             ]
             return [
-                ("source", "\(source)"), ("index", "\(index)"), ("time", "\(time.milliseconds)"), ("keys", "\(keys)"),
-                ("quorum", "\(hasQuorum)"), ("bytes", "\(bytes)"), ("leftOut", JSON.object(leftOut)),
+                "source": source, "index": index, "time": time, "keys": keys, "quorum": hasQuorum, "bytes": bytes,
+                "leftOut": leftOut,
             ]
         }
     }
@@ -73,14 +72,20 @@ struct RecoveryReportText {
     let path: String
     let account: KeyAccount
 
-    private var keys: Int { shards.reduce(0) { $0 + $1.keys } }
-    private var bytes: Int { shards.reduce(0) { $0 + $1.bytes } }
-
-    var text: String {
+    var report: Report {
+        let keys: Int = shards.reduce(0) { $0 + $1.keys }
+        let bytes: Int = shards.reduce(0) { $0 + $1.bytes }
+        var fields: Fields = [
+            "directory": path, "cluster": cluster.clusterID, "nodes": cluster.nodes.count, "oldCluster": oldCluster,
+        ]
+        fields += account.fields
         var text: String = "recovered cluster \(oldCluster)"
         if shards.count == 1 {
+            fields += shards[0].fields
             text += " " + shards[0].text
         } else {
+            let list: [Fields] = shards.enumerated().map { ["shard": $0] + $1.fields }
+            fields += ["shards": list, "keys": keys, "quorum": shards.allSatisfy(\.hasQuorum), "bytes": bytes]
             text += ": \(counted(shards.count, "shard")), \(counted(keys, "key"))\n"
             for (number, shard) in shards.enumerated() {
                 text += "shard \(number): " + shard.text.split(separator: "\n").joined(separator: "\n  ") + "\n"
@@ -89,20 +94,6 @@ struct RecoveryReportText {
         text += account.text + "\n"
         text +=
             "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
-        return text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
-    }
-
-    var json: String {
-        let common: [(String, String)] = [
-            ("directory", JSON.string(path)), ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
-            ("oldCluster", JSON.string("\(oldCluster)")), account.field,
-        ]
-        if shards.count == 1 { return JSON.object(common + shards[0].fields) + "\n" }
-        let list: [String] = shards.enumerated().map { JSON.object([("shard", "\($0)")] + $1.fields) }
-        let totals: [(String, String)] = [
-            ("shards", JSON.list(list)), ("keys", "\(keys)"), ("quorum", "\(shards.allSatisfy(\.hasQuorum))"),
-            ("bytes", "\(bytes)"),
-        ]
-        return JSON.object(common + totals) + "\n"
+        return Report(fields, text: text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n")
     }
 }

@@ -45,16 +45,18 @@ struct MoveRunner {
     }
 
     /// Prints the plan and, unless this is a dry run, executes it. Returns the JSON fields of the result.
-    func run(_ moves: [PlannedMove], sizes: SlotSizes) throws(Failure) -> [(String, String)] {
-        if isShown && !moves.isEmpty {
-            let rows: [[String]] = moves.map { move in
-                [
-                    "\(move.source)", "\(move.target)", "\(move.slots.count)", "\(sizes.keys(in: move.slots))",
-                    byteSize(Int64(sizes.bytes(in: move.slots))), move.slots.summary,
-                ]
-            }
-            Console.output(TextTable(["FROM", "TO", "SLOTS", "KEYS", "DATA", "RANGES"], rows).text)
+    func run(_ moves: [PlannedMove], sizes: SlotSizes) throws(Failure) -> Fields {
+        let rows: [Fields] = moves.map { move in
+            [
+                "source": Column("FROM", move.source),
+                "target": Column("TO", move.target),
+                "slots": Column("SLOTS", move.slots, text: "\(move.slots.count)"),
+                "keys": Column("KEYS", sizes.keys(in: move.slots)),
+                "bytes": Column("DATA", bytes: sizes.bytes(in: move.slots)),
+                nil: Column("RANGES", move.slots.summary),
+            ]
         }
+        if isShown && !moves.isEmpty { Console.output(TextTable(rows).text) }
         if let slots = moves.map({ $0.slots.intersection(sizes.pinned) }).first(where: { !$0.isEmpty }) {
             throw Failure("nothing was moved, because the slots \(slots.summary) have a large key: \(sizes.pinReason)")
         }
@@ -70,13 +72,7 @@ struct MoveRunner {
             if isShown { Console.output("moved \(title) in \(seconds) s (\(number) of \(moves.count))\n") }
         }
         if isShown && isDryRun { Console.output("this was a dry run; nothing was changed\n") }
-        let list: [String] = moves.map { move in
-            JSON.object([
-                ("source", "\(move.source)"), ("target", "\(move.target)"), ("slots", JSON.string("\(move.slots)")),
-                ("keys", "\(sizes.keys(in: move.slots))"), ("bytes", "\(sizes.bytes(in: move.slots))"),
-            ])
-        }
-        return [("dryRun", "\(isDryRun)"), ("moves", JSON.list(list))]
+        return ["dryRun": isDryRun, "moves": rows]
     }
 
     private func requireMemory(for moves: [PlannedMove], sizes: SlotSizes) throws(Failure) {

@@ -17,8 +17,8 @@ enum ShardCommands {
             check.assess(under: try change.apply(applied.map(RuleEdit.set)))
             if !values[Tool.json] { Console.output("applied \(counted(applied.count, "rule"))\n") }
         }
-        let fields: [(String, String)] = check.fields + [("applied", RuleCommands.json(applied))]
-        report(fields + (try warnOfSharedHosts(service)), applied.isEmpty ? check.text : check.findingsText, values)
+        let fields: Fields = check.fields + ["applied": applied.map(\.fields)] + (try warnOfSharedHosts(service))
+        Report(fields, text: applied.isEmpty ? check.text : check.findingsText).print(values)
         return check.findings.contains(where: \.fails) ? 1 : 0
     }
 
@@ -29,21 +29,21 @@ enum ShardCommands {
         if isNew { try resize.checkSize(adding: try resize.reach(shard, asking: values[ifGiven: ShardOptions.newNode])) }
         if values[ShardOptions.dryAdd] {
             let text: String = "shard \(shard) \(isNew ? "can be added" : "is in the cluster"); nothing was changed\n"
-            report([("shard", "\(shard)"), ("dryRun", "true")], text, values)
+            Report(["shard": shard, "dryRun": true], text: text).print(values)
             return 0
         }
         try resize.add(shard)
         let text: String = "shard \(shard) is in the cluster; give it slots with 'kvctl shard rebalance'\n"
-        report([("shard", "\(shard)")] + (try warnOfSharedHosts(service)), text, values)
+        Report(["shard": shard] + (try warnOfSharedHosts(service)), text: text).print(values)
         return 0
     }
 
     static func remove(_ values: Values) throws(Failure) -> Int32 {
         let (service, shard): (ShardService, ShardID) = (try ShardService(values), ShardID(values[ShardOptions.number]))
         if service.isLocal && service.cluster.shards.last == shard { return try ClusterShardResize.remove(values) }
-        let fields: [(String, String)] = try ShardResize(service: service, values: values).remove(shard)
+        let fields: Fields = try ShardResize(service: service, values: values).remove(shard)
         let text: String = "shard \(shard) is no longer in the cluster; stop its nodes and delete their data directories\n"
-        report(fields, values[ShardOptions.dryRun] ? "" : text, values)
+        Report(fields, text: values[ShardOptions.dryRun] ? "" : text).print(values)
         return 0
     }
 
@@ -58,10 +58,9 @@ enum ShardCommands {
             PlannedMove(source: $0.shard, target: target, slots: $0.slots.intersection(slots))
         }
         let sizes: SlotSizes = try SlotSizes(of: sources, runner.service, isShown: runner.isShown)
-        let warnings: [(String, String)] = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
-        report(
-            try runner.run(moves, sizes: sizes) + warnings, moves.isEmpty ? "shard \(target) has these slots already\n" : "",
-            values)
+        let warnings: Fields = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
+        let fields: Fields = try runner.run(moves, sizes: sizes) + warnings
+        Report(fields, text: moves.isEmpty ? "shard \(target) has these slots already\n" : "").print(values)
         return 0
     }
 
@@ -82,11 +81,10 @@ enum ShardCommands {
         if !sizes.pinned.isEmpty {
             Console.error("warning: the slots \(sizes.pinned.summary) stay, because of a large key: \(sizes.pinReason)\n")
         }
-        let warnings: [(String, String)] = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
-        let fields: [(String, String)] = try runner.run(moves, sizes: sizes) + warnings
+        let warnings: Fields = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
+        let fields: Fields = try runner.run(moves, sizes: sizes) + warnings
         let leaders: [Int] = try spreadLeaders(runner.service, values)
-        report(
-            fields + [("newLeaders", JSON.list(leaders.map { "\($0)" }))], moves.isEmpty ? "no slots need to move\n" : "", values)
+        Report(fields + ["newLeaders": leaders], text: moves.isEmpty ? "no slots need to move\n" : "").print(values)
         return 0
     }
 
@@ -110,23 +108,22 @@ enum ShardCommands {
         if chosen ?? 0 == 0, try service.rules()?.isIdle == false {
             abortsRules = try service.send(.first, ["KV.SHARD", "ABORT"])?.isError == false
         }
-        let list: [String] = aborted.map { JSON.object([("source", "\($0.source)"), ("target", "\($0.target)")]) }
+        let list: [Fields] = aborted.map { ["source": $0.source, "target": $0.target] }
         let text: String =
             abortsRules
             ? "aborted the change of the rules\n" : aborted.isEmpty ? "there is no move that can still be aborted\n" : ""
-        report([("aborted", JSON.list(list)), ("abortedRuleChange", "\(abortsRules)")], text, values)
+        Report(["aborted": list, "abortedRuleChange": abortsRules], text: text).print(values)
         return 0
     }
 
-    static func report(_ fields: [(String, String)], _ text: String, _ values: Values) {
-        Console.output(values[Tool.json] ? JSON.object(fields) + "\n" : text)
+    /// Prints the warnings, and returns their JSON field.
+    @discardableResult static func warn(_ warnings: [String], shownAs shown: (String) -> String = { $0 }) -> Fields {
+        for warning in warnings { Console.error(Colour.yellow.paint("warning: \(shown(warning))") + "\n") }
+        return ["warnings": warnings]
     }
 
-    /// Returns the JSON field with the warnings.
-    private static func warnOfSharedHosts(_ service: ShardService) throws(Failure) -> [(String, String)] {
-        let warnings: [String] = service.isLocal ? [] : ShardPlacement(try service.listings()).warnings
-        for warning in warnings { Console.error(Colour.yellow.paint("warning: \(printable(warning))") + "\n") }
-        return [("warnings", JSON.list(warnings.map(JSON.string)))]
+    private static func warnOfSharedHosts(_ service: ShardService) throws(Failure) -> Fields {
+        warn(service.isLocal ? [] : ShardPlacement(try service.listings()).warnings, shownAs: printable)
     }
 
     /// Returns the new leaders. A refusal is no failure, because the slots are in place.

@@ -23,7 +23,8 @@ struct ShardProgress {
 
         var fields: Fields {
             [
-                "id": id, "source": source, "target": target, "slots": slots, "phase": phase, "permille": permille, "bytes": bytes,
+                "id": id, "source": source, "target": target, "slots": slots, "phase": phase, "permille": permille,
+                "bytes": bytes,
                 "failure": failure.nilIfEmpty,
             ]
         }

@@ -119,18 +119,18 @@ struct ShardResize {
     /// Empties and removes the last shard. Returns the JSON fields of the result.
     ///
     /// - Parameter willLeave: called when the shard is empty.
-    func remove(_ shard: ShardID, willLeave: () throws(Failure) -> Void = {}) throws(Failure) -> [(String, String)] {
+    func remove(_ shard: ShardID, willLeave: () throws(Failure) -> Void = {}) throws(Failure) -> Fields {
         let count: Int = try service.progress(of: .first).shardCount
         if shard.rawValue > count { throw .usage("there is no shard \(shard): the last one is \(count - 1)") }
         if shard.rawValue < count - 1 { throw .usage("only the last shard can be removed, which is shard \(count - 1)") }
         let lost: LostShard = LostShard(shard, count: count, service)
         if shard.rawValue < count, try lost.isRemovable() {
             let isDryRun: Bool = values[ShardOptions.dryRun]
-            let fields: [(String, String)] = try lost.drop(isDryRun: isDryRun, isShown: !values[Tool.json], willLeave: willLeave)
+            let fields: Fields = try lost.drop(isDryRun: isDryRun, isShown: !values[Tool.json], willLeave: willLeave)
             if !isDryRun {
                 try waitForRemoval(of: shard, orFail: "not all other shards have applied the removal; run the command again")
             }
-            return [("shard", "\(shard)")] + fields
+            return ["shard": shard] + fields
         }
         let runner: MoveRunner = MoveRunner(service, values)
         // A shard that is leaving may stop responding at any moment.
@@ -140,7 +140,7 @@ struct ShardResize {
         let sizes: SlotSizes = try SlotSizes(of: needsMoves ? all : [], service, isShown: runner.isShown)
         let moves: [PlannedMove] =
             needsMoves ? RebalancePlanner(slots: all.map(\.slots), bytes: sizes.bytes).emptyLastShard() : []
-        let fields: [(String, String)] = [("shard", "\(shard)")] + (try runner.run(moves, sizes: sizes))
+        let fields: Fields = ["shard": shard] + (try runner.run(moves, sizes: sizes))
         if values[ShardOptions.dryRun] { return fields }
         try willLeave()
         if isMember { try service.ask(shard, ["KV.SHARD", "REMOVE"]) }

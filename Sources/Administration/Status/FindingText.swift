@@ -109,16 +109,14 @@ enum FindingText {
         return lines
     }
 
-    static func fields(_ assessment: HealthAssessment, _ status: ClusterStatus) -> [(String, String)] {
-        let findings: [String] = assessment.findings.map { finding in
+    static func fields(_ assessment: HealthAssessment, _ status: ClusterStatus) -> Fields {
+        let findings: [Fields] = assessment.findings.map { finding in
             let (detail, advice): (String, String) = wording(of: finding, status)
-            return JSON.object([
-                ("name", JSON.string(finding.kind.name)), ("severity", JSON.string(finding.kind.severity.name)),
-                ("shard", finding.shard.map { "\($0)" } ?? "null"), ("nodes", JSON.list(finding.nodes.map { "\($0)" })),
-                ("detail", JSON.string(detail)), ("impact", JSON.string(finding.kind.impact)),
-                ("advice", JSON.string(advice)),
-            ])
+            return [
+                "name": finding.kind.name, "severity": finding.kind.severity.name, "shard": finding.shard, "nodes": finding.nodes,
+                "detail": detail, "impact": finding.kind.impact, "advice": advice,
+            ]
         }
-        return [("verdict", JSON.string(assessment.verdict)), ("findings", JSON.list(findings))]
+        return ["verdict": assessment.verdict, "findings": findings]
     }
 }

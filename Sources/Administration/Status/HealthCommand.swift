@@ -32,7 +32,7 @@ struct HealthCommand {
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let health: HealthCommand = try HealthCommand(try ClusterStatus.chosen(values))
-        Console.output(values[Tool.json] ? health.json : health.text)
+        health.report.print(values)
         if health.availableCount == 0 || values[all] && !health.isComplete { return 1 }
         return values[strict] && health.assessment.severity > .notice ? 1 : 0
     }
@@ -76,18 +76,16 @@ struct HealthCommand {
         return text
     }
 
-    private var text: String { FindingText.headline(assessment) + FindingText.text(assessment.findings, status) }
-
     /// `available` and `problems` describe only the probes, like the exit code. `health` keeps its three values.
-    private var json: String {
+    private var report: Report {
         let isHealthy: Bool = isComplete && assessment.severity != .critical
         let health: String = availableCount == 0 ? "unavailable" : isHealthy ? "healthy" : "degraded"
-        let list: [String] = problems.map { JSON.object([("node", "\($0.node)"), ("reason", JSON.string($0.reason))]) }
-        let fields: [(String, String)] = [
-            ("health", JSON.string(health)), ("leader", status.knownLeader.map { "\($0)" } ?? "null"),
-            ("members", "\(assessment.nodes.count)"), ("available", "\(availableCount)"), ("problems", JSON.list(list)),
-            ("serving", "\(assessment.nodes.count { $0.state == .serving })"),
+        let list: [Fields] = problems.map { ["node": $0.node, "reason": $0.reason] }
+        var fields: Fields = [
+            "health": health, "leader": status.knownLeader, "members": assessment.nodes.count, "available": availableCount,
+            "problems": list, "serving": assessment.nodes.count { $0.state == .serving },
         ]
-        return JSON.object(fields + StatusText.shardFields(status) + FindingText.fields(assessment, status)) + "\n"
+        fields += StatusText.shardFields(status) + FindingText.fields(assessment, status)
+        return Report(fields, text: FindingText.headline(assessment) + FindingText.text(assessment.findings, status))
     }
 }

@@ -46,9 +46,11 @@ package struct NodeStatus: Equatable, Sendable {
             && a.fields.map { $0.name } == b.fields.map { $0.name } && a.fields.map { $0.value } == b.fields.map { $0.value }
     }
 
+    func value(_ name: String) -> Reply? { fields.first { $0.name == name }?.value }
+
     /// A field as text; nil if the node does not report it.
     package func text(_ name: String) -> String? {
-        guard let value = fields.first(where: { $0.name == name })?.value else { return nil }
+        guard let value = value(name) else { return nil }
         if case .integer(let number) = value { return "\(number)" }
         return value.text
     }

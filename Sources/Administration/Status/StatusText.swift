@@ -7,16 +7,11 @@ import RESP
 package enum StatusText {
     /// A table with one row per node, followed by one with a row per shard if there are shards.
     package static func table(_ status: ClusterStatus) -> String {
-        var lines: [[String]] = [
-            ["NODE", "CLIENT ADDRESS", "PID", "STATE", "ROLE", "TERM", "COMMIT", "LAG", "LOG", "CLIENTS", "KEYS"]
-        ]
-        lines += status.nodes.map { row($0, lag: status.lag(of: $0)) }
-        var table: TextTable = TextTable(lines[0], Array(lines.dropFirst()))
+        let rows: [Fields] = status.nodes.map { row($0, status) }
+        var table: TextTable = TextTable(rows)
         // Long addresses and numbers displace the least useful columns.
-        for name in ["PID", "LOG", "CLIENTS", "TERM", "COMMIT"] where table.width > FindingText.columnsMax {
-            guard let column = lines[0].firstIndex(of: name) else { continue }
-            for index in lines.indices { lines[index].remove(at: column) }
-            table = TextTable(lines[0], Array(lines.dropFirst()))
+        for heading in ["PID", "LOG", "CLIENTS", "TERM", "COMMIT"] where table.width > FindingText.columnsMax {
+            table = TextTable(rows, headings: table.headings.filter { $0 != heading })
         }
         var text = table.line(0) { Colour.faint.paint($0) }
         for (number, node) in status.nodes.enumerated() {
@@ -37,82 +32,66 @@ package enum StatusText {
         return text + (status.shardCount == nil ? "" : "\n" + shardTable(status))
     }
 
-    private static func shardTable(_ status: ClusterStatus) -> String {
-        let groups: [ClusterStatus] = status.shards.map(status.group)
-        func running(_ part: ClusterStatus) -> String { "\(part.nodes.count { $0.state == .running }) of \(part.nodes.count)" }
-        var rows: [[String]] = zip(status.shards, groups).map { shard, group in
-            [
-                "\(shard)", status.slots[shard]?.summary ?? "?", group.leader.map { "\($0.id)" } ?? "none",
-                running(group), group.keys.map { "\($0)" } ?? "-",
-            ]
-        }
-        let counts: [Int64] = groups.compactMap(\.keys)
-        rows.append(["all", "", "", running(status), counts.count == groups.count ? "\(counts.reduce(0, +))" : "-"])
-        let table: TextTable = TextTable(["SHARD", "SLOTS", "LEADER", "RUNNING", "KEYS"], rows)
-        return table.line(0) { Colour.faint.paint($0) }
-            + (1...rows.count).map { table.line($0) { $0.hasPrefix("none") ? Colour.red.paint($0) : $0 } }.joined()
+    /// KV.STATUS fields keep their names, in camelCase.
+    package static func fields(_ status: ClusterStatus) -> Fields {
+        ["nodes": status.nodes.map { row($0, status) }] + shardFields(status) + FindingText.fields(status.assessment, status)
     }
+
+    private static func row(_ node: NodeStatus, _ status: ClusterStatus) -> Fields {
+        var row: Fields = [
+            "id": Column("NODE", node.id),
+            "client": Column("CLIENT ADDRESS", node.clientText),
+            "peer": node.peer,
+            "pid": Column("PID", node.process),
+            "state": Column("STATE", node.state.rawValue, text: node.stateText),
+            "role": Column("ROLE", node.value("role")),
+            "term": Column("TERM", node.value("term")),
+            "leader": node.value("leader"),
+            "commitIndex": Column("COMMIT", node.value("commit-index")),
+            "appliedIndex": node.value("applied-index"),
+            "lastIndex": node.value("last-index"),
+            "lag": Column("LAG", status.lag(of: node)),
+            "logBytes": Column("LOG", node.value("log-bytes"), text: node.number("log-bytes").map(byteSize)),
+            "connectedClients": Column("CLIENTS", node.value("connected-clients")),
+            "keys": Column("KEYS", node.value("keys")),
+        ]
+        if status.shardCount != nil && node.text("shard") == nil { row += ["shard": status.shard(of: node)] }
+        let omitted: [String] = row.names + ["report"]
+        row += Fields(node.fields.map { (Fields.camelCase($0.name), $0.value) }.filter { !omitted.contains($0.0) })
+        if !node.reason.isEmpty { row += ["reason": node.reason] }
+        return row
+    }
+
+    // MARK: shards
 
     /// The JSON field that lists the shards; none for an unsharded cluster.
-    static func shardFields(_ status: ClusterStatus) -> [(String, String)] {
-        if status.shardCount == nil { return [] }
-        let list: [String] = status.shards.map { shard in
-            let (group, slots): (ClusterStatus, SlotSet?) = (status.group(shard), status.slots[shard])
-            let range: Range<Int>? = slots?.ranges.first
-            return JSON.object([
-                ("shard", "\(shard)"), ("firstSlot", range.map { "\($0.lowerBound)" } ?? "null"),
-                ("lastSlot", range.map { "\($0.upperBound - 1)" } ?? "null"),
-                ("slots", slots.map { JSON.string("\($0)") } ?? "null"),
-                ("leader", group.leader.map { "\($0.id)" } ?? "null"), ("keys", group.keys.map { "\($0)" } ?? "null"),
-            ])
-        }
-        return [("shards", JSON.list(list))]
+    static func shardFields(_ status: ClusterStatus) -> Fields {
+        status.shardCount == nil ? [:] : ["shards": status.shards.map { row($0, status) }]
     }
 
-    private static func row(_ node: NodeStatus, lag: Int64?) -> [String] {
-        var cells = ["\(node.id)", node.clientText ?? "-"]
-        cells.append(node.process.map { "\($0)" } ?? "-")
-        cells.append(node.stateText)
-        cells.append(node.text("role") ?? "-")
-        cells.append(node.text("term") ?? "-")
-        cells.append(node.text("commit-index") ?? "-")
-        cells.append(lag.map { "\($0)" } ?? "-")
-        cells.append(node.number("log-bytes").map { byteSize($0) } ?? "-")
-        cells.append(node.text("connected-clients") ?? "-")
-        cells.append(node.text("keys") ?? "-")
-        return cells
+    private static func shardTable(_ status: ClusterStatus) -> String {
+        let counts: [Int64] = status.shards.compactMap { status.group($0).keys }
+        let keys: Int64? = counts.count == status.shards.count ? counts.reduce(0, +) : nil
+        let total: Fields = [nil: Column("SHARD", "all"), nil: running(status), nil: Column("KEYS", keys)]
+        let table: TextTable = TextTable(status.shards.map { row($0, status) } + [total])
+        return table.line(0) { Colour.faint.paint($0) }
+            + (1...table.rowCount).map { table.line($0) { $0.hasPrefix("none") ? Colour.red.paint($0) : $0 } }.joined()
     }
 
-    /// `{"nodes":[…],…}` on one line. KV.STATUS fields keep their names, in camelCase.
-    package static func json(_ status: ClusterStatus) -> String {
-        let nodes = status.nodes.map { node in
-            var fields: [(String, String)] = [
-                ("id", "\(node.id)"), ("client", node.clientText.map(JSON.string) ?? "null"),
-                ("peer", node.peer.map { JSON.string("\($0)") } ?? "null"), ("pid", node.process.map { "\($0)" } ?? "null"),
-                ("state", JSON.string(node.state.rawValue)),
-            ]
-            let named = [
-                "role", "term", "leader", "commit-index", "applied-index", "last-index", "lag", "log-bytes", "connected-clients",
-                "keys",
-            ]
-            for name in named {
-                if name == "lag" {
-                    fields.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
-                } else {
-                    let value = node.fields.first { $0.name == name }?.value ?? .null
-                    fields.append((JSON.camelCase(name), JSON.value(value)))
-                }
-            }
-            if status.shardCount != nil && node.text("shard") == nil { fields.append(("shard", "\(status.shard(of: node))")) }
-            for (name, value) in node.fields where name != "id" && name != "report" && !named.contains(name) {
-                fields.append((JSON.camelCase(name), JSON.value(value)))
-            }
-            if !node.reason.isEmpty { fields.append(("reason", JSON.string(node.reason))) }
-            return JSON.object(fields)
-        }
-        return JSON.object(
-            [("nodes", "[" + nodes.joined(separator: ",") + "]")] + shardFields(status)
-                + FindingText.fields(status.assessment, status))
-            + "\n"
+    private static func row(_ shard: ShardID, _ status: ClusterStatus) -> Fields {
+        let (group, slots): (ClusterStatus, SlotSet?) = (status.group(shard), status.slots[shard])
+        return [
+            "shard": Column("SHARD", shard),
+            "firstSlot": slots?.ranges.first?.first,
+            "lastSlot": slots?.ranges.first?.last,
+            "slots": Column("SLOTS", slots, text: slots?.summary, absent: "?"),
+            "leader": Column("LEADER", group.leader?.id, absent: "none"),
+            nil: running(group),
+            "keys": Column("KEYS", group.keys),
+        ]
+    }
+
+    private static func running(_ status: ClusterStatus) -> Column {
+        Column("RUNNING", "\(status.nodes.count { $0.state == .running }) of \(status.nodes.count)")
     }
 }

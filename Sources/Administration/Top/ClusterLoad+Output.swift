@@ -12,37 +12,28 @@ extension ClusterLoad {
         return "a request takes \(ClusterLoad.time(means.reduce(0, +))): " + parts.joined(separator: ", ")
     }
 
-    /// The header and rows of each table. The most specific come first, because a small terminal cuts off the rest.
-    var tables: [(header: [String], rows: [[String]])] {
-        let slow: [[String]] = slowCommands.map { _, command in
-            [
-                ClusterLoad.line(command), ClusterLoad.time(command.microseconds), ClusterLoad.age(of: command),
-                "\(command.shard)",
-                ClusterLoad.sender(command.address, command.name),
-            ]
-        }
-        let hot: [[String]] = keys.map {
-            [
-                ClusterLoad.cut($0.name), grouped($0.commandsPerSecond), fixed($0.share * 100, 0) + "%", "\($0.shard)",
-                "\($0.database)",
-            ]
-        }
-        let busy: [[String]] = clients.map { node, client in
-            [
-                ClusterLoad.sender(client.address, client.name), grouped(client.commandsPerSecond),
-                byteSize(Int64(min(client.bytesInPerSecond, 1e18))), byteSize(Int64(min(client.bytesOutPerSecond, 1e18))),
-                "\(node)",
-                "\(client.id)", client.user,
-            ]
-        }
-        return [
-            (
+    /// The most specific tables come first, because a small terminal cuts off the rest.
+    var tables: [TextTable] {
+        [
+            TextTable(
                 ["NODE", "QUEUE", "DISK", "REPLICATION", "EXECUTION", "OTHER SHARDS", "LOG WRITE", "SLOWEST LINK"],
-                sources.map(timeRow)
-            ),
-            (["SLOW COMMAND", "TIME", "WHEN", "SHARD", "CLIENT"], slow), (["KEY", "CMD/S", "SHARE", "SHARD", "DB"], hot),
-            (["CLIENT", "CMD/S", "IN/S", "OUT/S", "NODE", "ID", "USER"], busy),
-        ].filter { !$0.rows.isEmpty }
+                sources.map(timeRow)),
+            TextTable(slowRows),
+            TextTable(keyRows, headings: ["KEY", "CMD/S", "SHARE", "SHARD", "DB"]),
+            TextTable(clientRows, headings: ["CLIENT", "CMD/S", "IN/S", "OUT/S", "NODE", "ID", "USER"]),
+        ].filter { $0.rowCount > 0 }
+    }
+
+    var fields: Fields {
+        let links: [Fields] = links.map { ["nodes": $0.nodes, "roundTripMicroseconds": decimal($0.microseconds, 0)] }
+        return [
+            "stageMicroseconds": ClusterLoad.fields(stages: stageMicroseconds), "links": links, "slowCommands": slowRows,
+            "hotKeys": keyRows, "busyClients": clientRows,
+        ]
+    }
+
+    static func fields(stages means: [Double]) -> Fields? {
+        means.isEmpty ? nil : Fields(zip(NodeLoad.stages, means).map { (Fields.camelCase($0), decimal($1, 2)) })
     }
 
     private func timeRow(_ source: Source) -> [String] {
@@ -54,41 +45,57 @@ extension ClusterLoad {
         return ["\(source.node)"] + stages + [ClusterLoad.time(source.load.logWriteMicroseconds), link ?? "-"]
     }
 
-    // MARK: JSON
-
-    static func json(stages means: [Double]) -> String {
-        means.isEmpty ? "null" : JSON.object(zip(NodeLoad.stages, means).map { (JSON.camelCase($0), fixed($1, 2)) })
+    private var slowRows: [Fields] {
+        slowCommands.map { node, command in
+            [
+                "command": Column("SLOW COMMAND", command.words, text: ClusterLoad.line(command)),
+                "microseconds": Column("TIME", decimal(command.microseconds, 0), text: ClusterLoad.time(command.microseconds)),
+                "ageSeconds": Column("WHEN", decimal(command.ageSeconds, 2), text: ClusterLoad.age(of: command)),
+                "running": command.isRunning,
+                "shard": Column("SHARD", command.shard),
+                "node": node,
+                "address": Column("CLIENT", command.address, text: ClusterLoad.sender(command.address, command.name)),
+                "name": command.name,
+            ]
+        }
     }
 
-    var jsonFields: [(String, String)] {
-        let links: [String] = links.map {
-            JSON.object([("nodes", JSON.list($0.nodes.map { "\($0)" })), ("roundTripMicroseconds", fixed($0.microseconds, 0))])
+    private var keyRows: [Fields] {
+        keys.map { key in
+            [
+                "key": Column("KEY", key.name, text: ClusterLoad.cut(key.name)),
+                "database": Column("DB", key.database),
+                "shard": Column("SHARD", key.shard),
+                "commandsPerSecond": Column("CMD/S", rate: key.commandsPerSecond),
+                "share": Column("SHARE", share: key.share),
+            ]
         }
-        let slow: [String] = slowCommands.map { node, command in
-            JSON.object([
-                ("command", JSON.list(command.words.map(JSON.string))), ("microseconds", fixed(command.microseconds, 0)),
-                ("ageSeconds", fixed(command.ageSeconds, 2)), ("running", "\(command.isRunning)"), ("shard", "\(command.shard)"),
-                ("node", "\(node)"), ("address", JSON.string(command.address)), ("name", JSON.string(command.name)),
-            ])
+    }
+
+    private var clientRows: [Fields] {
+        func traffic(_ heading: String, _ bytes: Double) -> Column {
+            Column(heading, decimal(bytes, 0), text: byteSize(Int64(min(bytes, 1e18))))
         }
-        let keys: [String] = keys.map {
-            JSON.object([
-                ("key", JSON.string($0.name)), ("database", "\($0.database)"), ("shard", "\($0.shard)"),
-                ("commandsPerSecond", fixed($0.commandsPerSecond, 2)), ("share", fixed($0.share, 2)),
-            ])
+        return clients.map { node, client in
+            [
+                "node": Column("NODE", node),
+                "id": Column("ID", client.id),
+                "address": Column("CLIENT", client.address, text: ClusterLoad.sender(client.address, client.name)),
+                "name": client.name,
+                "user": Column("USER", client.user),
+                "commandsPerSecond": Column("CMD/S", rate: client.commandsPerSecond),
+                "bytesInPerSecond": traffic("IN/S", client.bytesInPerSecond),
+                "bytesOutPerSecond": traffic("OUT/S", client.bytesOutPerSecond),
+            ]
         }
-        let clients: [String] = clients.map { node, client in
-            JSON.object([
-                ("node", "\(node)"), ("id", "\(client.id)"), ("address", JSON.string(client.address)),
-                ("name", JSON.string(client.name)), ("user", JSON.string(client.user)),
-                ("commandsPerSecond", fixed(client.commandsPerSecond, 2)),
-                ("bytesInPerSecond", fixed(client.bytesInPerSecond, 0)),
-                ("bytesOutPerSecond", fixed(client.bytesOutPerSecond, 0)),
-            ])
-        }
-        return [
-            ("stageMicroseconds", ClusterLoad.json(stages: stageMicroseconds)), ("links", JSON.list(links)),
-            ("slowCommands", JSON.list(slow)), ("hotKeys", JSON.list(keys)), ("busyClients", JSON.list(clients)),
-        ]
+    }
+}
+
+extension Column {
+    init(_ heading: String, rate: Double?) { self.init(heading, decimal(rate, 2), text: rate.map(grouped)) }
+
+    /// A fraction, which the table shows in percent.
+    init(_ heading: String, share: Double?) {
+        self.init(heading, decimal(share, 2), text: share.map { fixed($0 * 100, 0) + "%" })
     }
 }

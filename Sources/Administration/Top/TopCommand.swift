@@ -51,7 +51,7 @@ struct TopCommand {
             refreshStatus()
             view = measure()
             if screen != nil { continue }
-            Console.output((values[Tool.json] ? view.json : view.lines.map { $0.text + "\n" }.joined()) + "\n")
+            Report(view.fields, text: view.lines.map { $0.text + "\n" }.joined() + "\n").print(values)
         }
     }
 

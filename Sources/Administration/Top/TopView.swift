@@ -48,89 +48,72 @@ package struct TopView {
             Line(text: "\($0.kind.split(separator: "-").joined(separator: " ")): \($0.detail)", colour: .yellow)
         }
         if let loadRefusal { lines.append(Line(text: printable(loadRefusal), colour: .faint)) }
-        lines.append(Line(text: ""))
-        func add(_ table: TextTable, _ colours: [Colour?]) {
-            lines += zip(0..., [.faint] + colours).map { Line(text: String(table.line($0).dropLast()), colour: $1) }
+        func add(_ table: TextTable, _ colour: (_ row: Int) -> Colour? = { _ in nil }) {
+            lines.append(Line(text: ""))
+            lines += (0...table.rowCount).map {
+                Line(text: String(table.line($0).dropLast()), colour: $0 == 0 ? .faint : colour($0 - 1))
+            }
         }
-        let header = ["NODE", "ROLE", "CMD/S", "MEAN", "ERR/S", "CPU", "LAG", "CLIENTS", "KEYS", "DATA"]
-        add(
-            TextTable(header, status.nodes.map(row)),
-            status.nodes.map { $0.state != .running ? .red : $0.isLeader ? .green : nil })
+        add(TextTable(status.nodes.map(row))) {
+            status.nodes[$0].state != .running ? .red : status.nodes[$0].isLeader ? .green : nil
+        }
         for node in status.nodes where !node.reason.isEmpty {
             lines.append(Line(text: "node \(node.id): \(printable(node.reason))", colour: .faint))
         }
-        if assessment.shards.count > 1 {
-            lines.append(Line(text: ""))
-            let rows: [[String]] = assessment.shards.map { shard in
-                [
-                    "\(shard.id)", shard.state.rawValue,
-                    shard.best?.isPartial == false ? grouped(Double(shard.commandsPerSecond)) : "-",
-                ]
-            }
-            add(
-                TextTable(["SHARD", "STATE", "EXECUTED/S"], rows), assessment.shards.map { $0.state == .unavailable ? .red : nil }
-            )
-        }
-        for (header, rows) in load.tables {
-            lines.append(Line(text: ""))
-            add(TextTable(header, rows), rows.map { _ in nil })
-        }
-        if commands.isEmpty { return lines }
-        lines.append(Line(text: ""))
-        add(
-            TextTable(["COMMAND", "CMD/S", "MEAN", "ERR/S"], commands.map { [$0.key] + cells($0.value) }),
-            commands.map { _ in nil })
+        if assessment.shards.count > 1 { add(TextTable(shardRows)) { assessment.shards[$0].state == .unavailable ? .red : nil } }
+        for table in load.tables { add(table) }
+        if !commands.isEmpty { add(TextTable(commandRows)) }
         return lines
     }
 
-    private func row(_ node: NodeStatus) -> [String] {
-        var row = ["\(node.id)", node.text("role") ?? node.stateText]
-        row += rates[node.id].map { cells($0.total) + [fixed($0.processor * 100, 0) + "%"] } ?? ["-", "-", "-", "-"]
-        for number in [status.lag(of: node), node.number("connected-clients"), node.number("keys")] {
-            row.append(number.map { "\($0)" } ?? "-")
-        }
-        return row + [node.number("used-memory").map(byteSize) ?? "-"]
+    /// The view as JSON. Unknown values are null.
+    package var fields: Fields {
+        let list: [Fields] = suspects.map { ["kind": $0.kind, "detail": $0.detail] }
+        let own: Fields = ["nodes": status.nodes.map(row), "commands": commandRows, "shards": shardRows, "suspects": list]
+        return own + load.fields + FindingText.fields(assessment, status)
     }
 
-    private func cells(_ calls: NodeCounters.Calls) -> [String] {
-        [grouped(calls.count), ClusterLoad.time(calls.meanMicroseconds), grouped(calls.errors)]
+    private func row(_ node: NodeStatus) -> Fields {
+        var row: Fields = [
+            "id": Column("NODE", node.id), "state": node.state.rawValue, nil: Column("ROLE", node.text("role") ?? node.stateText),
+        ]
+        row += columns(rates[node.id]?.total)
+        row += [
+            "cores": Column("CPU", share: rates[node.id]?.processor),
+            "lag": Column("LAG", status.lag(of: node)),
+            "role": node.value("role"),
+            "connectedClients": Column("CLIENTS", node.value("connected-clients")),
+            "keys": Column("KEYS", node.value("keys")),
+            "usedMemory": Column("DATA", node.value("used-memory"), text: node.number("used-memory").map(byteSize)),
+            "warning": node.value("warning"),
+            "memoryWarning": node.value("memory-warning"),
+            "accessWarning": node.value("access-warning"),
+            "stageMicroseconds": ClusterLoad.fields(stages: load[node.id]?.stageMicroseconds ?? []),
+            "logWriteMicroseconds": decimal(load[node.id]?.logWriteMicroseconds, 2),
+        ]
+        if !node.reason.isEmpty { row += ["reason": node.reason] }
+        return row
     }
 
-    /// The view as one line of JSON. Unknown values are null.
-    package var json: String {
-        func number(_ value: Double?) -> String { value.map { fixed($0, 2) } ?? "null" }
-        func fields(_ calls: NodeCounters.Calls?) -> [(String, String)] {
-            [
-                ("commandsPerSecond", number(calls?.count)), ("meanMicroseconds", number(calls?.meanMicroseconds)),
-                ("errorsPerSecond", number(calls?.errors)),
+    private var shardRows: [Fields] {
+        assessment.shards.map { shard in
+            let rate: Int? = shard.best?.isPartial == false ? shard.commandsPerSecond : nil
+            return [
+                "shard": Column("SHARD", shard.id),
+                "state": Column("STATE", shard.state.rawValue),
+                "executedPerSecond": Column("EXECUTED/S", rate, text: rate.map { grouped(Double($0)) }),
             ]
         }
-        let nodes = status.nodes.map { node in
-            var all = [("id", "\(node.id)"), ("state", JSON.string(node.state.rawValue))] + fields(rates[node.id]?.total)
-            all.append(("cores", number(rates[node.id]?.processor)))
-            all.append(("lag", status.lag(of: node).map { "\($0)" } ?? "null"))
-            for name in ["role", "connected-clients", "keys", "used-memory", "warning", "memory-warning", "access-warning"] {
-                all.append((JSON.camelCase(name), JSON.value(node.fields.first { $0.name == name }?.value ?? .null)))
-            }
-            all.append(("stageMicroseconds", ClusterLoad.json(stages: load[node.id]?.stageMicroseconds ?? [])))
-            all.append(("logWriteMicroseconds", number(load[node.id]?.logWriteMicroseconds)))
-            if !node.reason.isEmpty { all.append(("reason", JSON.string(node.reason))) }
-            return JSON.object(all)
-        }
-        let busiest = commands.map { JSON.object([("name", JSON.string($0.key))] + fields($0.value)) }
-        let shards: [String] = assessment.shards.map { shard in
-            JSON.object([
-                ("shard", "\(shard.id)"), ("state", JSON.string(shard.state.rawValue)),
-                ("executedPerSecond", shard.best?.isPartial == false ? "\(shard.commandsPerSecond)" : "null"),
-            ])
-        }
-        let lists: [(String, String)] = [
-            ("nodes", JSON.list(nodes)), ("commands", JSON.list(busiest)), ("shards", JSON.list(shards)),
-            (
-                "suspects",
-                JSON.list(suspects.map { JSON.object([("kind", JSON.string($0.kind)), ("detail", JSON.string($0.detail))]) })
-            ),
+    }
+
+    private var commandRows: [Fields] { commands.map { ["name": Column("COMMAND", $0.key)] + columns($0.value) } }
+
+    private func columns(_ calls: NodeCounters.Calls?) -> Fields {
+        [
+            "commandsPerSecond": Column("CMD/S", rate: calls?.count),
+            "meanMicroseconds": Column(
+                "MEAN", decimal(calls?.meanMicroseconds, 2), text: ClusterLoad.time(calls?.meanMicroseconds)),
+            "errorsPerSecond": Column("ERR/S", rate: calls?.errors),
         ]
-        return JSON.object(lists + load.jsonFields + FindingText.fields(assessment, status))
     }
 }

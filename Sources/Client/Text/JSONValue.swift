@@ -37,7 +37,8 @@ package enum JSONValue: Equatable, Sendable {
         case .number(let text): text
         case .string(let value): JSONValue.quoted(value)
         case .array(let values): "[" + values.map(\.text).joined(separator: ",") + "]"
-        case .object(let members): "{" + members.map { "\(JSONValue.quoted($0.name)):\($0.value.text)" }.joined(separator: ",") + "}"
+        case .object(let members):
+            "{" + members.map { "\(JSONValue.quoted($0.name)):\($0.value.text)" }.joined(separator: ",") + "}"
         }
     }
 

@@ -42,6 +42,7 @@ package struct Fields: ExpressibleByDictionaryLiteral, JSONConvertible {
     /// The object as one line of output.
     package var line: String { json.text + "\n" }
 
+    package var names: [String] { entries.compactMap(\.name) }
     package var columns: [Column] { entries.compactMap { $0.value as? Column } }
 
     /// Converts a name of the protocol, such as "commit-index", to that of a field: "commitIndex".

@@ -83,7 +83,7 @@ import Client
         let file = try ClusterFile(JSONValue(Array(old.utf8)))
         expectEqual(file.nodes.map { "\($0.id) \($0.client) \($0.peer) \($0.directory)" }, ["1 127.0.0.1:7001 [::1]:7101 node-1"])
         #expect(file.options == ["--direct-io", "a \"b\" / ä😀"] && file.logLevel == "info")
-        try expectEqual(ClusterFile(JSONValue(Array(file.json.text.utf8))), file)
+        try expectEqual(ClusterFile(JSONValue(Array(file.json.prettyText().utf8))), file)
     }
 
     @Test(arguments: [
@@ -106,7 +106,7 @@ import Client
             .init(.bulk(Array("a".utf8)), .array([.integer(1), .double(1.5), .null, .boolean(true)])),
             .init(.integer(7), .set([.simple(Array("x\"y".utf8))])),
         ])
-        expectEqual(JSON.document(reply), #"{"a":[1,1.5,null,true],"7":["x\"y"]}"#)
+        expectEqual(reply.json.text, #"{"a":[1,1.5,null,true],"7":["x\"y"]}"#)
     }
 }
 
@@ -161,7 +161,7 @@ import Client
     }
 
     @Test func jsonHasTheDocumentedNames() throws {
-        let text = StatusText.json(ClusterStatus([try status().nodes[0], try status().nodes[2]]))
+        let text = StatusText.fields(ClusterStatus([try status().nodes[0], try status().nodes[2]])).line
         let parts: [Substring] = text.split(separator: #","verdict":"degraded","findings":[{"name":"node-down","#)
         expectEqual(parts.count, 2)
         expectEqual(

@@ -17,7 +17,7 @@ import Client
         for (shards, format) in [(1, 1), (3, 2)] {
             let file: ClusterFile = try cluster(shards: shards)
             expectEqual(file.format, format)
-            try expectEqual(ClusterFile(JSONValue(Array(file.json.text.utf8))), file)
+            try expectEqual(ClusterFile(JSONValue(Array(file.json.prettyText().utf8))), file)
         }
         try expectEqual(cluster(shards: 2).nodes.map(\.id), [1, 2, 3, 10001, 10002, 10003])
     }

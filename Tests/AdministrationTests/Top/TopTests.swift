@@ -19,12 +19,14 @@ import Client
     @Test func ratesCoverTheLastInterval() {
         let view = view("run_id:a\nused_cpu_user:2\ncmdstat_set:calls=300,usec=100900,failed_calls=4\ncmdstat_info:calls=9")
         expectEqual(view.lines.last?.text, "set      100    0.50 ms  2")
-        #expect(view.json.contains(#""commandsPerSecond":100.00,"meanMicroseconds":500.00,"errorsPerSecond":2.00,"cores":0.50"#))
+        #expect(
+            view.fields.line.contains(
+                #""commandsPerSecond":100.00,"meanMicroseconds":500.00,"errorsPerSecond":2.00,"cores":0.50"#))
     }
 
     @Test(arguments: ["run_id:b\ncmdstat_set:calls=300", "run_id:a\ncmdstat_set:calls=3", "run_id:a\ncmdstat_set:calls=inf", ":"])
     func resetCountersGiveNoRate(_ info: String) {
-        #expect(view(info).json.contains(#""commandsPerSecond":null"#))
+        #expect(view(info).fields.line.contains(#""commandsPerSecond":null"#))
     }
 
     private func row(_ numbers: [String: Int64], _ others: [String: Reply] = [:]) -> Reply {
@@ -64,7 +66,7 @@ import Client
         expectEqual(suspects(report(scale: 1)), [summary])
         #expect(!suspects(report(scale: 100, busy: 1_500_000)).contains { $0.hasPrefix("slow link") })
         #expect(lines(report(scale: 100)).joined().utf8.allSatisfy { (0x20..<0x7F).contains($0) })
-        #expect(view("run_id:a", top: report(scale: 100)).json.contains(#""hotKeys":[{"key":"\\x1b[\\xffa","database":0"#))
+        #expect(view("run_id:a", top: report(scale: 100)).fields.line.contains(#""hotKeys":[{"key":"\\x1b[\\xffa","database":0"#))
     }
 
     @Test func aNodeWithoutTheCommandIsStillShown() {

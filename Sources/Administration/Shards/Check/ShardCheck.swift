@@ -213,24 +213,27 @@ struct ShardCheck {
             + "\(share(calls.transactions, of: report.transactions, "transaction")) have keys in several slots"
     }
 
-    var text: String {
-        var text: String = ""
-        if !prefixes.isEmpty {
-            let total: Int = max(1, prefixes.reduce(0) { $0 + $1.bytes })
-            let rows: [[String]] = prefixes.prefix(ShardCheck.shownPrefixesMax).map { size in
-                [
-                    size.pattern == KeyPrefix.any ? "(others)" : PlacementRule.shellWord(size.pattern),
-                    grouped(Double(size.keys)),
-                    byteSize(Int64(size.bytes)), "\(100 * size.bytes / total) %", byteSize(Int64(size.largestBytes)),
-                    ShardCheck.tag(of: size.pattern, rules).map(PlacementRule.shellWord)
-                        ?? (isPartlyPinned(size.pattern) ? "(in part)" : "-"),
-                ]
-            }
-            text += TextTable(["PREFIX", "KEYS", "DATA", "SHARE", "LARGEST", "PINNED TO"], rows).text
-            if prefixes.count > rows.count { text += "… and \(prefixes.count - rows.count) more (--json)\n" }
-            text += "\n"
+    private var prefixRows: [Fields] {
+        let total: Int = max(1, prefixes.reduce(0) { $0 + $1.bytes })
+        return prefixes.map { size in
+            let name: String = size.pattern == KeyPrefix.any ? "(others)" : PlacementRule.shellWord(size.pattern)
+            let tag: String? = ShardCheck.tag(of: size.pattern, rules).map(PlacementRule.shellWord)
+            return [
+                "pattern": Column("PREFIX", String(decoding: size.pattern, as: UTF8.self), text: name),
+                "keys": Column("KEYS", size.keys, text: grouped(Double(size.keys))),
+                "bytes": Column("DATA", bytes: size.bytes),
+                nil: Column("SHARE", "\(100 * size.bytes / total) %"),
+                "largestBytes": Column("LARGEST", bytes: size.largestBytes),
+                nil: Column("PINNED TO", tag, absent: isPartlyPinned(size.pattern) ? "(in part)" : "-"),
+            ]
         }
-        return text + findingsText
+    }
+
+    var text: String {
+        if prefixes.isEmpty { return findingsText }
+        let table: TextTable = TextTable(Array(prefixRows.prefix(ShardCheck.shownPrefixesMax)))
+        let rest: Int = prefixes.count - table.rowCount
+        return table.text + (rest > 0 ? "… and \(rest) more (--json)\n" : "") + "\n" + findingsText
     }
 
     var findingsText: String {
@@ -251,22 +254,13 @@ struct ShardCheck {
         return text + "\(counted(all.count, "finding")); \(scripts)\n"
     }
 
-    var fields: [(String, String)] {
-        let list: [String] = findings.map {
-            JSON.object([("kind", JSON.string($0.kind)), ("text", JSON.string($0.text)), ("fails", "\($0.fails)")])
-        }
-        let sizes: [String] = prefixes.map { size in
-            JSON.object([
-                ("pattern", JSON.string(String(decoding: size.pattern, as: UTF8.self))), ("keys", "\(size.keys)"),
-                ("bytes", "\(size.bytes)"), ("largestBytes", "\(size.largestBytes)"),
-            ])
-        }
+    var fields: Fields {
+        let list: [Fields] = findings.map { ["kind": $0.kind, "text": $0.text, "fails": $0.fails] }
         let calls: (commands: Int, transactions: Int) = spanning(under: rules)
         return [
-            ("findings", JSON.list(list)), ("scripts", "\(report.scripts)"), ("notes", JSON.list(notes.map(JSON.string))),
-            ("prefixes", JSON.list(sizes)), ("commands", "\(report.commands)"), ("spanningCommands", "\(calls.commands)"),
-            ("transactions", "\(report.transactions)"), ("spanningTransactions", "\(calls.transactions)"),
-            ("watchedSeconds", "\(report.seconds.values.min() ?? 0)"), ("proposedRules", RuleCommands.json(advice.proposal)),
+            "findings": list, "scripts": report.scripts, "notes": notes, "prefixes": prefixRows, "commands": report.commands,
+            "spanningCommands": calls.commands, "transactions": report.transactions, "spanningTransactions": calls.transactions,
+            "watchedSeconds": report.seconds.values.min() ?? 0, "proposedRules": advice.proposal.map(\.fields),
         ]
     }
 
@@ -282,7 +276,7 @@ struct ShardCheck {
     }
 
     /// Prints what moving slots may break. Returns the JSON field with the warnings.
-    static func warn(before moves: [PlannedMove], _ service: ShardService, isShown: Bool) -> [(String, String)] {
+    static func warn(before moves: [PlannedMove], _ service: ShardService, isShown: Bool) -> Fields {
         var warnings: [String] = []
         do throws(Failure) {
             if !moves.isEmpty, case let advice = try ShardCheck(workloadOf: service, isShown: isShown).advice {
@@ -296,7 +290,6 @@ struct ShardCheck {
                 }
             }
         } catch { warnings = ["commands and scripts were not checked: \(error.message)"] }
-        for warning in warnings { Console.error(Colour.yellow.paint("warning: \(warning)") + "\n") }
-        return [("warnings", JSON.list(warnings.map(JSON.string)))]
+        return ShardCommands.warn(warnings)
     }
 }

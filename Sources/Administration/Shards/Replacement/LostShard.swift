@@ -59,7 +59,7 @@ struct LostShard {
     }
 
     /// Removes the shard, which must be the last one. Returns the JSON fields of the result.
-    func drop(isDryRun: Bool, isShown: Bool, willLeave: () throws(Failure) -> Void) throws(Failure) -> [(String, String)] {
+    func drop(isDryRun: Bool, isShown: Bool, willLeave: () throws(Failure) -> Void) throws(Failure) -> Fields {
         let all: [ShardDescription] = try descriptions()
         let slots: SlotMap = all.reduce(all[0].record.slots) { $0.merging($1.record.slots) }
         if slots.shardCount != shard.rawValue + 1 { throw Failure("the shards have changed meanwhile; run the command again") }
@@ -68,16 +68,16 @@ struct LostShard {
                 "shard \(shard) is down and owns \(counted(owned.count, "slot")). Start its nodes, or run 'kvctl shard replace "
                     + "\(shard)' first")
         }
-        let unfinished: [UnfinishedTransaction] = all.flatMap(\.unfinished)
+        let unfinished: Report = ReplacementReport.report(all.flatMap(\.unfinished))
         if isShown {
             let verb: String = isDryRun ? "would be" : "is"
             Console.output("shard \(shard) is down and owns no slots, so it \(verb) removed without its help\n")
-            Console.output(ReplacementReport.text(unfinished))
+            Console.output(unfinished.text)
         }
         if !isDryRun {
             try willLeave()
             try ask(.first, "DROP", slots.encoded)
         }
-        return [("dryRun", "\(isDryRun)"), ("moves", JSON.list([])), ("transactions", ReplacementReport.json(unfinished))]
+        return ["dryRun": isDryRun, "moves": [Fields]()] + unfinished.fields
     }
 }

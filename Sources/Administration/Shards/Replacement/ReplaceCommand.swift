@@ -92,22 +92,21 @@ struct ReplaceCommand {
         try requireDown()
         if values[Self.dryRun] {
             let report: ReplacementReport = try build().report
-            return ShardCommands.report(
-                report.fields + [("dryRun", "true")], report.text + "this was a dry run; nothing was changed\n", values)
+            let text: String = report.text + "this was a dry run; nothing was changed\n"
+            return Report(report.fields + ["dryRun": true], text: text).print(values)
         }
         try makeDirectory(directory.path)
         let (report, places): (ReplacementReport, [String]) = try replace()
-        let fields: [(String, String)] =
-            report.fields + [("dryRun", "false"), ("directories", JSON.list(places.map(JSON.string)))]
+        let fields: Fields = report.fields + ["dryRun": false, "directories": places]
         if service.isLocal {
             try waitUntilServing()
-            return ShardCommands.report(fields, "shard \(shard) serves again; take a new snapshot\n", values)
+            return Report(fields, text: "shard \(shard) serves again; take a new snapshot\n").print(values)
         }
         let text: String =
             "the other shards now accept only these data directories:\n" + places.map { "    \($0)\n" }.joined()
             + "Stop the old nodes of shard \(shard). Copy each directory to its node's machine, and start kvd on it with the usual\n"
             + "options; --peers must list exactly these nodes for shard \(shard). The shard then joins by itself.\n"
-        ShardCommands.report(fields, text, values)
+        Report(fields, text: text).print(values)
     }
 
     private func requireDown() throws(Failure) {
@@ -145,7 +144,7 @@ struct ReplaceCommand {
         if !isQuiet { Console.output(report.text) }
         for (other, order) in report.plan.orders(for: members) {
             do throws(Failure) { try lost.ask(other, "REPLACE", order.encoded) } catch {
-                let open: String = isQuiet ? ReplacementReport.text(report.plan.unfinished) : ""
+                let open: String = isQuiet ? report.unfinished.text : ""
                 throw Failure("\(error.message)\n\(open)The replacement is unfinished; run the command again")
             }
         }
@@ -211,8 +210,7 @@ struct ReplaceCommand {
         var cluster: ClusterFile = try directory.file().withHoldOfEnvironment()
         for index in cluster.nodes.indices where cluster.shard(ofNode: cluster.nodes[index].id) == shard {
             let id: Int = cluster.nodes[index].id
-            var (name, number): (String, Int) = ("node-\(id)", 1)
-            while !isAbsent("\(directory.path)/\(name)") { (name, number) = ("node-\(id)-\(number + 1)", number + 1) }
+            let name: String = directory.unusedName(ofNode: id)
             try ReplacementFiles.move(files.directory(of: NodeID(UInt32(id))), to: "\(directory.path)/\(name)")
             cluster.nodes[index].directory = name
         }

@@ -13,6 +13,7 @@ struct ReplacementReport {
     let account: KeyAccount
 
     private var keys: Int { account.written }
+    var unfinished: Report { ReplacementReport.report(plan.unfinished) }
 
     /// The shard's slots that start empty.
     var emptySlots: SlotSet { plan.slots.slots(of: plan.shard).subtracting(plan.restoredSlots) }
@@ -25,37 +26,29 @@ struct ReplacementReport {
             text += "may be lost: its writes after \(CommandText.text(source.time)), and its part of transactions since then\n"
         }
         if !emptySlots.isEmpty { text += "lost: all keys of \(counted(emptySlots.count, "slot")) (\(emptySlots.summary))\n" }
-        return text + ReplacementReport.text(plan.unfinished)
+        return text + unfinished.text
     }
 
-    var fields: [(String, String)] {
-        [
-            ("shard", "\(plan.shard)"), ("source", source.map { JSON.string($0.origin) } ?? "null"),
-            ("index", source.map { "\($0.index)" } ?? "null"), ("time", source.map { "\($0.time.milliseconds)" } ?? "null"),
-            ("keys", "\(keys)"), account.field, ("emptySlots", JSON.string("\(emptySlots)")),
-            ("transactions", ReplacementReport.json(plan.unfinished)),
+    var fields: Fields {
+        let origin: Fields = [
+            "shard": plan.shard, "source": source?.origin, "index": source?.index, "time": source?.time, "keys": keys,
         ]
+        return origin + account.fields + ["emptySlots": emptySlots] + unfinished.fields
     }
 
-    static func text(_ transactions: [UnfinishedTransaction]) -> String {
-        if transactions.isEmpty { return "" }
-        let rows: [[String]] = transactions.prefix(shownTransactionsMax).map {
-            ["\($0.home)", "\($0.id)", "\($0.shard)", $0.keys.map { ReplyText.quoted($0) }.joined(separator: " ")]
+    static func report(_ transactions: [UnfinishedTransaction]) -> Report {
+        let rows: [Fields] = transactions.map { transaction in
+            let quoted: String = transaction.keys.map { ReplyText.quoted($0) }.joined(separator: " ")
+            return [
+                "home": Column("HOME", transaction.home),
+                "id": Column("ID", transaction.id),
+                "shard": Column("MISSING IN SHARD", transaction.shard),
+                "keys": Column("KEYS THERE", transaction.keys.map { String(decoding: $0, as: UTF8.self) }, text: quoted),
+            ]
         }
-        let rest: Int = transactions.count - rows.count
-        return "these transactions were still open, and may be partial:\n"
-            + TextTable(["HOME", "ID", "MISSING IN SHARD", "KEYS THERE"], rows).text
-            + (rest > 0 ? "and \(rest) more, which --json lists\n" : "")
-    }
-
-    static func json(_ transactions: [UnfinishedTransaction]) -> String {
-        JSON.list(
-            transactions.map { transaction in
-                let keys: [String] = transaction.keys.map { JSON.string(String(decoding: $0, as: UTF8.self)) }
-                return JSON.object([
-                    ("home", "\(transaction.home)"), ("id", "\(transaction.id)"), ("shard", "\(transaction.shard)"),
-                    ("keys", JSON.list(keys)),
-                ])
-            })
+        let table: TextTable = TextTable(Array(rows.prefix(shownTransactionsMax)))
+        var text: String = rows.isEmpty ? "" : "these transactions were still open, and may be partial:\n" + table.text
+        if rows.count > table.rowCount { text += "and \(rows.count - table.rowCount) more, which --json lists\n" }
+        return Report(["transactions": rows], text: text)
     }
 }

@@ -34,8 +34,6 @@ enum RuleCommands {
         return 0
     }
 
-    static func json(_ rules: [PlacementRule]) -> String { JSON.list(rules.map { JSON.object(fields(of: $0)) }) }
-
     /// The command lines that set the rules.
     static func commands(for rules: [PlacementRule]) -> [String] {
         var tags: [[UInt8]] = []
@@ -66,9 +64,7 @@ enum RuleCommands {
             }
         }
         let update: RuleUpdate = RuleUpdate(service: service, stop: StopSignals(), isShown: !values[Tool.json])
-        for warning in impact.warnings(for: try update.apply(edits + followers.map(RuleEdit.set))) {
-            Console.error(Colour.yellow.paint("warning: \(warning)") + "\n")
-        }
+        ShardCommands.warn(impact.warnings(for: try update.apply(edits + followers.map(RuleEdit.set))))
         try list(service, values)
         return 0
     }
@@ -101,40 +97,36 @@ enum RuleCommands {
         }
     }
 
-    private static func fields(of rule: PlacementRule) -> [(String, String)] {
-        func text(_ bytes: [UInt8]) -> String { JSON.string(String(decoding: bytes, as: UTF8.self)) }
-        return [("pattern", text(rule.pattern)), ("tag", rule.tag.map(text) ?? "null")]
-    }
-
     private static func list(_ service: ShardService, _ values: Values) throws(Failure) {
         let (state, shards): (RuleState?, [ShardListing]) = (try service.rules(), try service.listings())
-        var (rows, objects): ([[String]], [String]) = ([], [])
-        for rule in state?.rules.all ?? [] {
+        let rows: [Fields] = (state?.rules.all ?? []).map { rule in
             let slot: Int? = rule.tag?.withView { KeySlot.of(tag: $0) }
             let owner: ShardListing? = slot.flatMap { slot in shards.first { $0.slots.contains(slot) } }
-            let place: [String?] = [slot.map { "\($0)" }, owner.map { "\($0.shard)" }]
-            rows.append(
-                [PlacementRule.shellWord(rule.pattern), rule.tag.map(PlacementRule.shellWord) ?? "(spread)"]
-                    + place.map { $0 ?? "-" })
-            objects.append(JSON.object(fields(of: rule) + [("slot", place[0] ?? "null"), ("shard", place[1] ?? "null")]))
+            return rule.fields + ["slot": Column("SLOT", slot), "shard": Column("SHARD", owner?.shard)]
         }
         var text: String =
             rows.isEmpty
-            ? "there are no placement rules, so all keys are spread by their names and hash tags\n"
-            : TextTable(["PATTERN", "TAG", "SLOT", "SHARD"], rows).text
+            ? "there are no placement rules, so all keys are spread by their names and hash tags\n" : TextTable(rows).text
         if let old = state?.rules.all.filter(\.matchesWholeKey).map({ PlacementRule.shellWord($0.pattern) }), !old.isEmpty {
             text += "from cluster version 6, and matching whole keys until they are set again: \(old.joined(separator: " "))\n"
         }
-        var change: String = "null"
+        var change: Fields?
         if let state, state.changeID != 0 {
             if state.phase == "cleaning" { text += "the shards are removing the keys that the last change has left behind\n" }
             if !state.isDecided { text += "a change is under way (\(state.phase)); 'kvctl shard abort' stops it\n" }
             if !state.failure.isEmpty { text += "the last change failed: \(state.failure)\n" }
-            change = JSON.object([
-                ("id", "\(state.changeID)"), ("phase", JSON.string(state.phase)),
-                ("failure", state.failure.isEmpty ? "null" : JSON.string(state.failure)),
-            ])
+            change = ["id": state.changeID, "phase": state.phase, "failure": state.failure.nilIfEmpty]
         }
-        ShardCommands.report([("rules", JSON.list(objects)), ("change", change)], text, values)
+        Report(["rules": rows, "change": change], text: text).print(values)
+    }
+}
+
+extension PlacementRule {
+    var fields: Fields {
+        func column(_ heading: String, _ bytes: [UInt8]?) -> Column {
+            Column(
+                heading, bytes.map { String(decoding: $0, as: UTF8.self) }, text: bytes.map(Self.shellWord), absent: "(spread)")
+        }
+        return ["pattern": column("PATTERN", pattern), "tag": column("TAG", tag)]
     }
 }
