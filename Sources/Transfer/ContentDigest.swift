@@ -1,6 +1,5 @@
 import Base
 import Database
-import JSON
 import Structures
 
 /// The definition of equal values: a digest of the content that doesn't depend on the encoding, so it is equal for Redis and Coracle.
@@ -29,9 +28,9 @@ struct ContentDigest {
 
     private init() {}
 
-    /// Nil if the DUMP payload can't be decoded.
+    /// Nil if the DUMP payload can't be decoded, and for a JSON document, which `JSONComparison` compares.
     init?(payload: ByteView, _ copy: Copy) {
-        guard let (body, version) = DumpPayload.open(payload) else { return nil }
+        guard !JSONComparison.isDocument(payload), let (body, version) = DumpPayload.open(payload) else { return nil }
         let reader: RDBReader = RDBReader(body, expandedBytesMax: .max)
         // The reader owns the bytes of a decompressed string.
         defer { withExtendedLifetime(reader) {} }
@@ -95,37 +94,8 @@ struct ContentDigest {
         case .stream(let stream):
             if case .restored = copy { addCounters(of: stream) }
             add(stream: stream)
-        case .json(let value):
-            let document: JSONDocument = value.document
-            withExtendedLifetime(document) { add(json: document.root) }
+        case .json: unreachable("a document has no content digest")
         }
-    }
-
-    /// Servers differ in the order of members, and in whether a whole number is a float.
-    private mutating func add(json node: JSONNode) {
-        if let number = node.number {
-            let whole: Int128? =
-                switch number {
-                case .integer(let value): Int128(value)
-                case .unsigned(let value): Int128(value)
-                case .float(let value): Int128(exactly: value)
-                }
-            add(ByteView("number"))
-            add(number.double == 0 ? 0 : number.double.bitPattern)
-            return add(UInt64(truncatingIfNeeded: whole ?? 0))
-        }
-        Array(node.type.rawValue.utf8).withView { add($0) }
-        add(UInt64(node.boolean == true ? 1 : node.count))
-        if node.type == .string { node.withBytes { add($0) } }
-        var members: ContentDigest = ContentDigest()
-        for child in node.children where node.type == .array { add(json: child.value) }
-        for child in node.children where node.type == .object {
-            members.addUnordered { part in
-                part.add(json: child.name)
-                part.add(json: child.value)
-            }
-        }
-        ordered.append(members.value)
     }
 
     private mutating func add(hash: HashValue, _ copy: Copy) {

@@ -14,18 +14,20 @@ package enum ImportCommand {
     static let databases = 16
 
     /// Imports a file, prints a report and returns the exit code.
-    package static func run(_ request: TransferRequest, skipsUnsupported: Bool) throws(Failure) -> Int32 {
+    package static func run(_ request: TransferRequest, skipsUnsupported: Bool, allowsShortenedNumbers: Bool) throws(Failure)
+        -> Int32
+    {
         let file: MappedFile =
             request.path == "-" ? try SpoolFile.standardInput(showsProgress: !request.isJSON) : try MappedFile(request.path)
         let started = monotonicNow()
         var report: ImportReport
-        do throws(Failure) { report = try scan(file, request.database) } catch {
-            throw Failure("\(error.message)\nNothing was imported.")
-        }
+        let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
+        do throws(Failure) { report = try scan(file, request.database, numbers) } catch { throw error.beforeImport }
         let connection: Connection = try request.connect()
         if report.hasJSON, !takesJSON(status: try connection.ask(["KV.STATUS"])) {
-            report = try scan(file, request.database, takesJSON: false)
+            report = try scan(file, request.database, ChangedNumbers(), takesJSON: false)
         }
+        do throws(Failure) { try report.numbers.requireConsent() } catch { throw error.beforeImport }
         var run = ImportRun(
             file: file, connection: connection, replaces: request.replaces, chosen: request.database, report: report,
             bar: ProgressBar("importing", isWanted: !request.isJSON))
@@ -34,7 +36,7 @@ package enum ImportCommand {
         run.bar.clear()
         report = run.report
         report.seconds = Double((monotonicNow() - started).rawValue) / 1e9
-        Console.output(request.isJSON ? report.json : report.text)
+        Report(report.fields, text: report.text).print(asJSON: request.isJSON)
         try report.account.requireBalance("Check that the file did not change, and import it again with --replace")
         return report.exitCode(skipsUnsupported: skipsUnsupported)
     }
@@ -47,7 +49,10 @@ package enum ImportCommand {
     /// The first pass: validates the file and counts its keys and unsupported items.
     ///
     /// - Parameter keepAlive: is called every few MiB.
-    static func scan(_ file: MappedFile, _ chosen: Int?, takesJSON: Bool = true, keepAlive: () throws(Failure) -> Void = {})
+    static func scan(
+        _ file: MappedFile, _ chosen: Int?, _ numbers: ChangedNumbers, takesJSON: Bool = true,
+        keepAlive: () throws(Failure) -> Void = {}
+    )
         throws(Failure)
         -> ImportReport
     {
@@ -57,7 +62,7 @@ package enum ImportCommand {
                 throw Failure("can't import '\(file.path)': \(advice ?? error.text)")
             }
         }
-        var report: ImportReport = ImportReport(path: file.path)
+        var report: ImportReport = ImportReport(path: file.path, numbers: numbers)
         var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view) }
         report.version = reader.version
         report.takesJSON = takesJSON
@@ -90,7 +95,8 @@ package enum ImportCommand {
                     label: "function libraries in the Redis 7.0 release candidate format")
             // Libraries belong to no database, so `--database` excludes them.
             case .function: if chosen == nil { report.libraries.count += 1 }
-            case .moduleData(let name): report.skip("data of module \(name)")
+            // Redis Stack's search module writes its records even if it has no index.
+            case .moduleData(let name, let isEmpty): if !isEmpty { report.skip("data of module \(name)") }
             case .slotImport: report.skip("the rest of slots that were being moved", label: "unfinished slot migrations")
             case .key(let key):
                 report.selection.read += 1
@@ -107,6 +113,8 @@ package enum ImportCommand {
                         report.unskippableKeys = name
                     }
                     report.selection.leaveOut(as: .unsupported)
+                } else if key.type == .module2 {
+                    report.numbers.note(JSONComparison(storingModuleValue: key.value), key: key.name, database: key.database)
                 }
                 if key.attributes.hadMemberExpiries { report.skip("deadlines of members of sets", label: "TTLs of set members") }
                 if key.attributes.hasModuleData {
@@ -163,4 +171,8 @@ package enum ImportCommand {
         default: return "values of module \(RDBFileReader.moduleName(of: key.value) ?? "?")"
         }
     }
+}
+
+extension Failure {
+    fileprivate var beforeImport: Failure { Failure("\(message)\nNothing was imported.") }
 }

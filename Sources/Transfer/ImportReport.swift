@@ -31,12 +31,11 @@ struct ImportedLibraries {
         }
     }
 
-    var json: String {
-        JSON.object([
-            ("count", "\(count)"), ("imported", "\(imported)"), ("kept", "\(kept)"), ("refused", "\(refused)"),
-            ("identical", "\(identical)"),
-            ("firstRefusal", firstRefusal.map(JSON.string) ?? "null"),
-        ])
+    var fields: Fields {
+        [
+            "count": count, "imported": imported, "kept": kept, "refused": refused, "identical": identical,
+            "firstRefusal": firstRefusal,
+        ]
     }
 
     /// Empty if the file has no libraries.
@@ -58,6 +57,7 @@ struct ImportedLibraries {
 /// The import results for a file.
 struct ImportReport {
     var path: String
+    let numbers: ChangedNumbers
     var version = 0
     /// The file's auxiliary fields, such as "redis-ver".
     var facts: [(name: String, value: String)] = []
@@ -124,21 +124,15 @@ struct ImportReport {
         refused == 0 && kept == 0 && libraries.kept + libraries.refused == 0 && (unsupported.isEmpty || skipsUnsupported) ? 0 : 1
     }
 
-    var json: String {
-        JSON.object([
-            ("file", JSON.string(path)), ("version", "\(version)"),
-            ("facts", JSON.object(facts.map { ($0.name, JSON.string($0.value)) })), ("keys", "\(keys)"),
-            ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("imported", "\(imported)"),
-            ("kept", "\(kept)"), ("expired", "\(expired)"), ("empty", "\(empty)"), ("refused", "\(refused)"),
-            (
-                "firstRefusal",
-                firstRefusal.map {
-                    JSON.object([("key", JSON.string(String(decoding: $0.key, as: UTF8.self))), ("error", JSON.string($0.error))])
-                } ?? "null"
-            ),
-            ("libraries", libraries.json), ("unsupported", JSON.object(unsupported.map { ($0.name, "\($0.count)") })),
-            ("seconds", fixed(seconds, 3)), account.field,
-        ]) + "\n"
+    var fields: Fields {
+        let refusal: Fields? = firstRefusal.map { ["key": String(decoding: $0.key, as: UTF8.self), "error": $0.error] }
+        let fields: Fields = [
+            "file": path, "version": version, "facts": Fields(facts), "keys": keys, "databases": databases, "imported": imported,
+            "kept": kept, "expired": expired, "empty": empty, "refused": refused, "firstRefusal": refusal,
+            "libraries": libraries.fields, "unsupported": Fields(unsupported.map { ($0.name, $0.count) }),
+            "seconds": decimal(seconds, 3),
+        ]
+        return fields + account.fields + numbers.fields
     }
 
     var text: String {
@@ -161,6 +155,7 @@ struct ImportReport {
         }
         lines += libraries.lines
         for part in unsupported { lines.append("  skipped \(part.count) as unsupported: \(part.label)") }
+        lines += numbers.lines.map { "  " + $0 }
         lines.append(account.text)
         return lines.joined(separator: "\n") + "\n"
     }

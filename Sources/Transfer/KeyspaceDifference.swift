@@ -175,27 +175,19 @@ extension KeyspaceDifference {
         return text
     }
 
-    /// The difference as JSON: `{"added":{"count":…,"keys":[…]},…}`.
-    package var json: String {
-        func group(_ group: Group) -> String {
-            let keys = group.first.map { key in
-                JSON.object([
-                    ("database", "\(key.database)"), ("name", JSON.string(String(decoding: key.name, as: UTF8.self))),
-                    ("before", key.before.map(KeyspaceDifference.json) ?? "null"),
-                    ("after", key.after.map(KeyspaceDifference.json) ?? "null"),
-                ])
-            }
-            return JSON.object([("count", "\(group.count)"), ("keys", "[" + keys.joined(separator: ",") + "]")])
+    package var fields: Fields {
+        func value(_ value: Value) -> Fields {
+            ["type": value.type, "size": value.size, "version": value.version, "deadline": value.deadline]
         }
-        return JSON.object([
-            ("added", group(added)), ("removed", group(removed)), ("changed", group(changed)), ("equal", "\(equal)"),
-        ])
-    }
-
-    private static func json(_ value: Value) -> String {
-        JSON.object([
-            ("type", JSON.string(value.type)), ("size", "\(value.size)"), ("version", "\(value.version)"),
-            ("deadline", value.deadline.map { "\($0)" } ?? "null"),
-        ])
+        func group(_ group: Group) -> Fields {
+            let keys: [Fields] = group.first.map { key in
+                [
+                    "database": key.database, "name": String(decoding: key.name, as: UTF8.self), "before": key.before.map(value),
+                    "after": key.after.map(value),
+                ]
+            }
+            return ["count": group.count, "keys": keys]
+        }
+        return ["added": group(added), "removed": group(removed), "changed": group(changed), "equal": equal]
     }
 }

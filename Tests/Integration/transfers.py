@@ -10,6 +10,7 @@ READS = {
     "hash": ["HGETALL", "KEY"],
     "zset": ["ZRANGE", "KEY", 0, -1, "WITHSCORES"],
     "stream": ["XINFO", "STREAM", "KEY", "FULL", "COUNT", 0],
+    "ReJSON-RL": ["JSON.GET", "KEY"],
 }
 
 

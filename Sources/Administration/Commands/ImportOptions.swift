@@ -22,6 +22,8 @@ enum ImportOptions {
         "skip-comparison", help: "With --cut-over: compare only the number of keys, for example after --compare.")
     private static let allowUnfencedReplicas: Flag = Flag(
         "allow-unfenced-replicas", help: "With --cut-over: continue even if kvctl can't make a replica of Redis refuse writes.")
+    static let allowShortenedNumbers: Flag = Flag(
+        "allow-shortened-numbers", help: "Import JSON numbers that fit neither 64 bits nor a double, as the nearest double.")
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "import", on: .server, abstract: "Imports a Redis RDB file or a running Redis, to migrate from Redis or Valkey.",
@@ -47,7 +49,7 @@ enum ImportOptions {
             """,
         declares: [
             file, Tool.replace, Tool.skipUnsupported, Tool.database, follow, compare, cutOver, skipComparison,
-            allowUnfencedReplicas, ScanImportOptions.scan, ScanImportOptions.ignoreChangeCount,
+            allowUnfencedReplicas, allowShortenedNumbers, ScanImportOptions.scan, ScanImportOptions.ignoreChangeCount,
             ScanImportOptions.allowUnreachableNodes, ScanImportOptions.exclude,
         ]
             + Access.redisOptions, action: .importFile)
@@ -72,7 +74,8 @@ enum ImportOptions {
         let request: TransferRequest = TransferRequest(
             path: path, database: values[ifGiven: Tool.database], replaces: values[Tool.replace], isJSON: values[Tool.json]
         ) { () throws(Failure) in try Servers.connect(values).withLinearizableReads().coveringAllShards() }
-        return try ImportCommand.run(request, skipsUnsupported: values[Tool.skipUnsupported])
+        return try ImportCommand.run(
+            request, skipsUnsupported: values[Tool.skipUnsupported], allowsShortenedNumbers: values[allowShortenedNumbers])
     }
 
     private static func scan(_ values: Values) throws(Failure) -> Int32 {
@@ -100,7 +103,7 @@ enum ImportOptions {
         let request: LiveImportRequest = LiveImportRequest(
             sources: sources.addresses, sourceAccess: access, connection: connection,
             servers: given + discovered.filter { !given.contains($0) }, skipsUnsupported: values[Tool.skipUnsupported],
-            table: CommandTable.standard)
+            allowsShortenedNumbers: values[allowShortenedNumbers], table: CommandTable.standard)
         return try request.run(
             compares: values[compare] || values[cutOver] && !values[skipComparison], cutsOver: values[cutOver],
             allowsUnfencedReplicas: values[allowUnfencedReplicas], isJSON: values[Tool.json])

@@ -21,6 +21,7 @@ enum ScanImportOptions {
         options.replaces = values[Tool.replace]
         options.finishes = cutsOver
         options.checksCounter = !values[ignoreChangeCount]
+        options.allowsShortenedNumbers = values[ImportOptions.allowShortenedNumbers]
         options.isJSON = values[Tool.json]
         return try ExportOptions.mirror(.import, options, redis: sources, values)
     }

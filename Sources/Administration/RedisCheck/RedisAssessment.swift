@@ -15,19 +15,6 @@ package struct RedisAssessment {
         package let text: String
     }
 
-    /// The best way to move the data. Raw values are in the JSON output.
-    package enum ImportMethod: String {
-        case psync, scan, file
-
-        var command: String {
-            switch self {
-            case .psync: "kvctl import --follow"
-            case .scan: "kvctl import --follow --scan"
-            case .file: "kvctl import FILE"
-            }
-        }
-    }
-
     /// Commands that Redis servers and Sentinels send to each other.
     private static let replicationCommands: Set<String> = [
         "psync", "sync", "replconf", "replicaof", "slaveof", "failover", "restore-asking", "config|rewrite",
@@ -36,12 +23,11 @@ package struct RedisAssessment {
     private static let comparedServers: [(field: String, name: String, version: [Int])] = [
         ("valkey_version", "Valkey 9.1", [9, 1]), ("redis_version", "Redis 8.8", [8, 8]),
     ]
-    private static let knownTypes: Set<String> = ["none", "string", "list", "set", "zset", "hash", "stream", "ReJSON-RL"]
 
     package private(set) var findings: [Finding] = []
     /// The number of different commands that Redis has run and Coracle has.
     package private(set) var supportedCommands: Int = 0
-    package private(set) var importMethod: ImportMethod?
+    package let plan: ImportPlan
     let server: String
     let keys: Int
     let uptimeSeconds: Int
@@ -56,14 +42,16 @@ package struct RedisAssessment {
         let info: ServerInfo = survey.info
         server = info["valkey_version"].map { "Valkey \($0)" } ?? "Redis \(info["redis_version"] ?? "?")"
         (keys, uptimeSeconds, usedBytes) = (info.keyCount, info.number("uptime_in_seconds"), info.number("used_memory"))
+        plan = ImportPlan(survey.methods, survey.sample)
         checkCommands(survey)
         checkVersion(survey)
+        for problem in plan.problems { add(isProblem: true, problem.topic, problem.name, problem.text) }
         checkData(survey)
         checkSettings(survey)
-        if let methods = survey.methods {
-            chooseImport(methods, writesValkeyJSON: RedisAssessment.writesValkeyJSON(survey))
-            checkWayBack(methods)
+        if plan.method == .scan, let tracking = survey.methods.trackingRefusal {
+            add("import", "CLIENT TRACKING", "is refused (\(tracking)), so --scan compares all keys again and again")
         }
+        checkWayBack(survey.methods)
         for refusal in survey.refusals { add("not checked", refusal.command, "Redis refused it: \(refusal.error)") }
         if !info.fields.keys.contains(where: { $0.hasPrefix("cmdstat_") }) {
             add("not checked", "commands", "INFO has no command statistics")
@@ -121,11 +109,6 @@ package struct RedisAssessment {
     }
 
     private mutating func checkData(_ survey: RedisSurvey) {
-        let sampled: String = counted(survey.types.values.reduce(0, +), "sampled key")
-        for (type, count) in survey.types.sorted(by: { $0.key < $1.key }) where !RedisAssessment.knownTypes.contains(type) {
-            let share: String = "\(grouped(Double(count))) of \(sampled)"
-            add(isProblem: true, "type", type, "can't be imported (\(share)); --skip-unsupported leaves such keys out")
-        }
         for (number, keys) in survey.info.databases where number >= Execution.databases {
             add(isProblem: true, "database", "\(number)", "has \(counted(keys, "key")), but Coracle has only databases 0 to 15")
         }
@@ -141,33 +124,6 @@ package struct RedisAssessment {
             add("server", "cluster", "one shard of a Redis Cluster: check every master, and add up their sizes")
         }
         if survey.info["role"] == "slave" { add("server", "replica", "check the master too, which runs other commands") }
-    }
-
-    /// The statistics may have been reset, so a sampled document counts too.
-    private static func writesValkeyJSON(_ survey: RedisSurvey) -> Bool {
-        survey.info["valkey_version"] != nil
-            && (survey.types["ReJSON-RL"] != nil
-                || survey.info.fields.keys.contains { $0.lowercased().hasPrefix("cmdstat_json.") })
-    }
-
-    private mutating func chooseImport(_ methods: ImportMethods, writesValkeyJSON: Bool) {
-        let jsonRefusal: String? = writesValkeyJSON ? "Valkey's JSON writes can't be replayed" : nil
-        guard let reason = methods.psyncRefusal ?? methods.fenceRefusal ?? jsonRefusal else {
-            importMethod = .psync
-            return
-        }
-        if let other = methods.scanRefusal {
-            importMethod = .file
-            return add(
-                isProblem: true, "import", "live import",
-                "\(reason), and \(other); use another user, or import an RDB file from a backup")
-        }
-        importMethod = .scan
-        let what: String = methods.psyncRefusal != nil ? "PSYNC" : methods.fenceRefusal != nil ? "CONFIG" : "JSON"
-        add(isProblem: true, "import", what, "\(reason), so a plain import --follow can't complete; add --scan")
-        if let tracking = methods.trackingRefusal {
-            add("import", "CLIENT TRACKING", "is refused (\(tracking)), so --scan compares all keys again and again")
-        }
     }
 
     private mutating func checkWayBack(_ methods: ImportMethods) {

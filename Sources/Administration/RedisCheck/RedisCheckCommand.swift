@@ -36,12 +36,9 @@ enum RedisCheckCommand {
             survey.methods = try ImportMethods(survey.info) { () throws(Failure) in try Connection(to: server, access: access) }
             assessment = RedisAssessment(survey)
         }
-        if values[Tool.json] {
-            Console.output(
-                JSON.object([("server", assessment.map(json) ?? "null"), ("config", converted.map(json) ?? "null")]) + "\n")
-        } else {
-            Console.output([assessment.map(text), converted.map(text)].compactMap { $0 }.joined(separator: "\n"))
-        }
+        let (first, second): (Report?, Report?) = (assessment.map(report), converted.map(report))
+        let text: String = [first?.text, second?.text].compactMap { $0 }.joined(separator: "\n")
+        Report(["server": first?.fields, "config": second?.fields], text: text).print(values)
         return assessment?.problemCount ?? 0 == 0 ? 0 : 1
     }
 
@@ -53,7 +50,7 @@ enum RedisCheckCommand {
         return withExtendedLifetime(file) { RedisConfiguration(file.view.array) }
     }
 
-    private static func text(_ assessment: RedisAssessment) -> String {
+    private static func report(_ assessment: RedisAssessment) -> Report {
         func size(_ bytes: Int) -> String { byteSize(Int64(bytes)) }
         var text: String =
             "\(printable(assessment.server)): \(counted(assessment.keys, "key")), \(size(assessment.usedBytes)) used\n"
@@ -61,44 +58,32 @@ enum RedisCheckCommand {
         let hours: String = fixed(Double(assessment.uptimeSeconds) / 3600, 1)
         text += "checked the commands that Redis has run since its start (\(hours) h ago) or CONFIG RESETSTAT: "
         text += "\(assessment.supportedCommands) supported\n"
-        text += (assessment.importMethod.map { "to move the data, use: \($0.command)\n" } ?? "") + "\n"
-        let rows: [[String]] = assessment.findings.map { [$0.isProblem ? "problem" : "note", $0.topic, $0.name, $0.text] }
-        if !rows.isEmpty { text += TextTable(["LEVEL", "TOPIC", "NAME", "FINDING"], rows).text + "\n" }
-        return text + "\(counted(assessment.problemCount, "problem")) found\n"
-    }
-
-    private static func json(_ assessment: RedisAssessment) -> String {
-        let findings: [String] = assessment.findings.map {
-            JSON.object([
-                ("level", JSON.string($0.isProblem ? "problem" : "note")), ("topic", JSON.string($0.topic)),
-                ("name", JSON.string($0.name)), ("text", JSON.string($0.text)),
-            ])
+        text += "to move the data, use: \(assessment.plan.command)\n\n"
+        let rows: [Fields] = assessment.findings.map {
+            [
+                "level": Column("LEVEL", $0.isProblem ? "problem" : "note"), "topic": Column("TOPIC", $0.topic),
+                "name": Column("NAME", $0.name), "text": Column("FINDING", $0.text),
+            ]
         }
-        return JSON.object([
-            ("version", JSON.string(assessment.server)), ("keys", "\(assessment.keys)"), ("usedBytes", "\(assessment.usedBytes)"),
-            ("nodeMemoryBytes", "\(assessment.memoryBytes)"), ("nodeDiskBytes", "\(assessment.diskBytes)"),
-            ("uptimeSeconds", "\(assessment.uptimeSeconds)"), ("supportedCommands", "\(assessment.supportedCommands)"),
-            ("problems", "\(assessment.problemCount)"), ("findings", JSON.list(findings)),
-            ("importMethod", assessment.importMethod.map { JSON.string($0.rawValue) } ?? "null"),
-        ])
+        if !rows.isEmpty { text += TextTable(rows).text + "\n" }
+        let fields: Fields = [
+            "version": assessment.server, "keys": assessment.keys, "usedBytes": assessment.usedBytes,
+            "nodeMemoryBytes": assessment.memoryBytes, "nodeDiskBytes": assessment.diskBytes,
+            "uptimeSeconds": assessment.uptimeSeconds, "supportedCommands": assessment.supportedCommands,
+            "problems": assessment.problemCount, "findings": rows, "importMethod": assessment.plan.method.rawValue,
+            "importFlags": assessment.plan.flags,
+        ]
+        return Report(fields, text: text + "\(counted(assessment.problemCount, "problem")) found\n")
     }
 
-    private static func text(_ converted: RedisConfiguration) -> String {
-        let omitted: [String] = converted.omitted.map { "# line \($0.line), \($0.name): \($0.reason)" }
-        return [
+    private static func report(_ converted: RedisConfiguration) -> Report {
+        let comments: [String] = converted.omitted.map { "# line \($0.line), \($0.name): \($0.reason)" }
+        let text: String = [
             ["# For each node's kvd.conf, which also needs id, cluster-id, data, peer-listen and peers:"] + converted.options,
             ["# To run once on the cluster, in this order, as input for redis-cli:"] + converted.commands,
-            ["# Left out:"] + omitted,
+            ["# Left out:"] + comments,
         ].filter { $0.count > 1 }.map { $0.joined(separator: "\n") + "\n" }.joined(separator: "\n")
-    }
-
-    private static func json(_ converted: RedisConfiguration) -> String {
-        let omitted: [String] = converted.omitted.map {
-            JSON.object([("line", "\($0.line)"), ("name", JSON.string($0.name)), ("reason", JSON.string($0.reason))])
-        }
-        return JSON.object([
-            ("options", JSON.list(converted.options.map(JSON.string))),
-            ("commands", JSON.list(converted.commands.map(JSON.string))), ("omitted", JSON.list(omitted)),
-        ])
+        let omitted: [Fields] = converted.omitted.map { ["line": $0.line, "name": $0.name, "reason": $0.reason] }
+        return Report(["options": converted.options, "commands": converted.commands, "omitted": omitted], text: text)
     }
 }

@@ -1,12 +1,16 @@
 import Base
 import Client
 import RESP
+import Structures
 import Transfer
 
 /// What `kvctl check-redis` reads from a Redis server. It changes nothing.
 package struct RedisSurvey {
     /// The number of keys per database whose type is read.
     static let sampleKeys: Int = 10_000
+    /// It stops reading the sampled JSON documents after this many bytes.
+    private static let documentBytesMax: Int = 16 << 20
+    private static let documentsPerRequest: Int = 20
     private static let timeout: Nanoseconds = .milliseconds(10_000)
 
     package var info: ServerInfo
@@ -14,14 +18,13 @@ package struct RedisSurvey {
     package var modules: [String] = []
     /// The lines of ACL LIST.
     package var users: [[UInt8]] = []
-    /// How many of the sampled keys have each type.
-    package var types: [String: Int] = [:]
+    package var sample: ImportPlan.Sample = ImportPlan.Sample()
     /// The keywords of each command's options, from COMMAND DOCS. The names are in lower case.
     package var options: [String: Set<String>] = [:]
     /// The commands that the server refused, with its errors.
     package var refusals: [(command: String, error: String)] = []
-    /// Nil if they were not probed.
-    package var methods: ImportMethods?
+    package var methods: ImportMethods = ImportMethods()
+    private var documentBytes: Int = 0
 
     package init(info: String) { self.info = ServerInfo(info) }
 
@@ -37,7 +40,22 @@ package struct RedisSurvey {
         modules = try ask(connection, "MODULE", "LIST")?.compactMap { $0.elements?.dropFirst().first?.text }.sorted() ?? []
         for case .bulk(let line) in try ask(connection, "ACL", "LIST") ?? [] { users.append(line) }
         if !isBeforeRedis7 { addOptions(of: try ask(connection, "COMMAND", "DOCS") ?? []) }
-        for database in info.databases { try sample(database.number, connection) }
+        try readModules(connection)
+        for database in info.databases { try takeSample(database.number, connection) }
+    }
+
+    private mutating func readModules(_ connection: Connection) throws(Failure) {
+        // INFO ALL leaves out the sections of modules. FT._LIST would show up as an unsupported command in the next check.
+        let reply: Reply = try connection.ask(["INFO", "modules"], deadline: monotonicNow() + RedisSurvey.timeout)
+        sample.searchIndexes = ServerInfo(reply.text ?? "").number("search_number_of_indexes")
+        let used: [String] = info.fields.keys.filter { $0.hasPrefix("cmdstat_") && info.number("calls", in: $0) > 0 }
+            .map { $0.dropFirst("cmdstat_".count).lowercased() }.sorted()
+        if used.isEmpty { return }
+        let flags: Reply = try connection.ask(["COMMAND", "INFO"] + used, deadline: monotonicNow() + RedisSurvey.timeout)
+        for (name, command) in zip(used, accept(flags, to: "COMMAND") ?? []) {
+            let words: [String] = command.elements?.dropFirst(2).first?.elements?.compactMap(\.text) ?? []
+            if words.contains("write") { sample.add(write: name, isOfModule: words.contains("module")) }
+        }
     }
 
     /// Such a server has no COMMAND DOCS, and no statistics of subcommands.
@@ -61,28 +79,47 @@ package struct RedisSurvey {
         accept(try connection.ask(command, deadline: monotonicNow() + RedisSurvey.timeout), to: command[0])
     }
 
+    /// The replies that are no errors, with their keys.
+    private mutating func ask(_ connection: Connection, _ command: String, ofEach keys: [[UInt8]]) throws(Failure) -> [(
+        [UInt8], Reply
+    )] {
+        let writer: CommandWriter = CommandWriter(ByteBuffer())
+        for key in keys { writer.command([Array(command.utf8), key]) }
+        let deadline: Instant = monotonicNow() + RedisSurvey.timeout
+        if !keys.isEmpty { try connection.send(writer.buffer, deadline: deadline) }
+        var replies: [([UInt8], Reply)] = []
+        for key in keys {
+            let reply: Reply = try connection.reply(deadline: deadline)
+            if accept(reply, to: command) != nil { replies.append((key, reply)) }
+        }
+        return replies
+    }
+
     private mutating func accept(_ reply: Reply, to command: String) -> [Reply]? {
         if !reply.isError { return reply.elements ?? [] }
         if !refusals.contains(where: { $0.command == command }) { refusals.append((command, reply.text ?? "error")) }
         return nil
     }
 
-    private mutating func sample(_ database: Int, _ connection: Connection) throws(Failure) {
+    private mutating func takeSample(_ database: Int, _ connection: Connection) throws(Failure) {
         if database != 0, try ask(connection, "SELECT", "\(database)") == nil { return }
-        let writer = CommandWriter(ByteBuffer())
         var cursor: String = "0"
         for _ in 0..<RedisSurvey.sampleKeys / 500 {
             guard let parts = try ask(connection, "SCAN", cursor, "COUNT", "500"), parts.count == 2 else { return }
-            var count: Int = 0
-            for case .bulk(let name) in parts[1].elements ?? [] {
-                writer.command([Array("TYPE".utf8), name])
-                count += 1
+            let names: [[UInt8]] = (parts[1].elements ?? []).compactMap { if case .bulk(let name) = $0 { name } else { nil } }
+            var documents: ArraySlice<[UInt8]> = []
+            for (name, reply) in try ask(connection, "TYPE", ofEach: names) {
+                guard let type = reply.text else { continue }
+                sample.types[type, default: 0] += 1
+                if type == "\(ValueType.json.name)" { documents.append(name) }
             }
-            let deadline: Instant = monotonicNow() + RedisSurvey.timeout
-            if count > 0 { try connection.send(writer.buffer, deadline: deadline) }
-            for _ in 0..<count {
-                let reply: Reply = try connection.reply(deadline: deadline)
-                if accept(reply, to: "TYPE") != nil, let type = reply.text { types[type, default: 0] += 1 }
+            while !documents.isEmpty && documentBytes < RedisSurvey.documentBytesMax {
+                let some: [[UInt8]] = Array(documents.prefix(RedisSurvey.documentsPerRequest))
+                documents = documents.dropFirst(some.count)
+                for case (let name, .bulk(let payload)) in try ask(connection, "DUMP", ofEach: some) {
+                    sample.add(document: payload, key: name)
+                    documentBytes += payload.count
+                }
             }
             cursor = parts[0].text ?? "0"
             if cursor == "0" { return }

@@ -104,7 +104,7 @@ package struct SnapshotDifference: Sendable {
     package var json: String {
         JSON.object([
             ("sameCluster", "\(isSameCluster)"), ("before", SnapshotDifference.json(before)),
-            ("after", SnapshotDifference.json(after)), ("data", data.json),
+            ("after", SnapshotDifference.json(after)), ("data", data.fields.json.text),
         ])
     }
 

@@ -84,8 +84,8 @@ package struct RDBFileReader {
         /// The source of a function library, valid until the next record is read. Nil for the format of the Redis 7.0 release
         /// candidates, in which the source doesn't name the library.
         case function(source: ByteView?)
-        /// A module's auxiliary data, which belongs to no key.
-        case moduleData(name: String)
+        /// A module's auxiliary data, which belongs to no key. It is empty if it has only zeros, such as a count of 0 indexes.
+        case moduleData(name: String, isEmpty: Bool)
         /// Cluster slots that the server was importing when it wrote the file. Some of their keys may be missing.
         case slotImport
         /// The end of the file. The checksum has been verified, if there is one and `comparesChecksum` is set.
@@ -235,8 +235,7 @@ package struct RDBFileReader {
         let name = RDBFileReader.moduleName(try reader.number())
         // Skip the `when` field (an opcode and a number), then the module's data.
         try reader.skipNumbers(2)
-        try reader.skipModuleParts()
-        return .moduleData(name: name)
+        return .moduleData(name: name, isEmpty: try reader.skipModuleParts())
     }
 
     /// Verifies the checksum at the end of the file. A stored 0 means that the file has no checksum.

@@ -169,16 +169,20 @@ extension RDBReader {
     }
 
     /// Skips a module's data: parts, each preceded by a type opcode, up to an end marker.
-    package func skipModuleParts() throws(RDBError) {
+    ///
+    /// - Returns: whether every part is the integer 0.
+    @discardableResult package func skipModuleParts() throws(RDBError) -> Bool {
+        var isZero: Bool = true
         while true {
             switch try number() {
-            case 0: return
-            case 1, 2: _ = try number()
+            case 0: return isZero
+            case 1, 2: if try number() == 0 { continue }
             case 3: _ = try bytes(4)
             case 4: _ = try bytes(8)
             case 5: try skipString()
             default: throw .invalidLength
             }
+            isZero = false
         }
     }
 }

@@ -41,9 +41,10 @@ struct CutOver {
         }
         let milliseconds: Double = Double((monotonicNow() - started).rawValue) / 1e6
         SkippedKeyCheck(live).report()
+        live.progress.report(live.numbers)
         live.progress.note(
             "cut over with \(counted(keys, "key")) in \(fixed(milliseconds, 1)) ms; point the applications at Coracle now",
-            event: "cutOver", [("keys", "\(keys)"), ("pauseMilliseconds", fixed(milliseconds, 1))])
+            event: "cutOver", ["keys": keys, "pauseMilliseconds": decimal(milliseconds, 1)] + live.numbers.fields)
     }
 
     private func reduceLag() throws(Failure) {
@@ -63,15 +64,23 @@ struct CutOver {
         let resets: [Int] = live.links.map(\.resets)
         try fence.close(masters: true, deadline: deadline)
         // From here on, the streams get only PING, PUBLISH and the deletion of expired keys.
-        guard try SkippedKeyCheck(live).attempt(), let marks = live.marks(), try live.advance(to: marks),
-            resets == live.links.map(\.resets)
+        guard try SkippedKeyCheck(live).attempt(), let marks = try catchUpCompletely(), resets == live.links.map(\.resets)
         else {
-            throw Failure("the rest of the stream did not arrive within 5 s, or a connection to the source broke")
+            throw Failure("the last writes did not arrive within 5 s, or a connection to the source broke")
         }
         for link in live.links where link.shard.slots != nil { try requireNoOpenSlot(link) }
         let keys: Int = try LiveComparison.compareKeyCounts(live, at: marks)
         try live.target.end()
         return keys
+    }
+
+    /// Returns the masters' offsets, once the cluster is at them and has no stale key.
+    private func catchUpCompletely() throws(Failure) -> [(SourceLink, SourceInfo)]? {
+        while let marks = live.marks(), try live.advance(to: marks) {
+            if live.links.allSatisfy(\.stale.isEmpty) { return marks }
+            if try !live.copyStaleKeys() { break }
+        }
+        return nil
     }
 
     /// Keys that move to a master without slots leave no trace but their deletion, because that master is not followed.

@@ -16,12 +16,15 @@ struct LiveComparison {
     private static let pageBytes: Int = 4 << 20
     private static let pageKeysMax: Int = 1000
     private static let info: [[UInt8]] = words("INFO", "replication")
+    static let listLibraries: [[UInt8]] = words("FUNCTION", "LIST", "WITHCODE")
     /// The errors of a master that are worth another attempt.
     static let temporaryErrors: [String] = ["MOVED ", "CLUSTERDOWN ", "LOADING ", "BUSY "]
 
     private let live: LiveImport
     private var differences: [String] = []
     private var compared: Int = 0
+    /// Keys that were stale when their turn came. They are overwritten with the source's value.
+    private var stale: Int = 0
     private var total: Int = 0
 
     private init(_ live: LiveImport) { self.live = live }
@@ -34,9 +37,14 @@ struct LiveComparison {
             try live.catchUp()
         } while try !comparison.compareAll()
         try require(noneOf: comparison.differences)
+        try live.numbers.requireConsent()
+        live.progress.report(live.numbers)
+        let rest: String =
+            comparison.stale == 0 ? "" : "; \(counted(comparison.stale, "key")) had just changed, and will be copied"
         live.progress.note(
-            "compared \(counted(comparison.compared, "key")) and the function libraries: no differences", event: "compared",
-            [("keys", "\(comparison.compared)")])
+            "compared \(counted(comparison.compared, "key")) and the function libraries: no differences"
+                + live.numbers.exception + rest, event: "compared",
+            ["keys": comparison.compared, "staleKeys": comparison.stale] + live.numbers.fields)
     }
 
     /// Compares the number of keys in each database, in constant time. The cluster must be at `marks`.
@@ -49,13 +57,16 @@ struct LiveComparison {
             let count: Int = marks.reduce(0) { $0 + $1.1.keys(in: database) }
             let skipped: [ClosedRange<Int>] = marks.compactMap { $0.0.skipped?.count(in: database) }
             let (least, most): (Int, Int) = (skipped.reduce(0) { $0 + $1.lowerBound }, skipped.reduce(0) { $0 + $1.upperBound })
-            if case .integer(let here) = replies[database], here >= Int64(count - most), here <= Int64(count - least) {
+            // Either side may lack a stale key. The cut-over has none.
+            let stale: Int = marks.reduce(0) { $0 + $1.0.stale.count(in: database) }
+            let expected: ClosedRange<Int64> = Int64(count - most - stale)...Int64(count - least + stale)
+            if case .integer(let here) = replies[database], expected.contains(here) {
                 total += Int(here)
                 continue
             }
             let note: String = most == 0 ? "" : " (\(least == most ? "" : "at least ")\(least) skipped)"
             differences.append(
-                "database \(database): \(counted(count, "key")) in the source\(note), \(JSON.value(replies[database])) here")
+                "database \(database): \(counted(count, "key")) in the source\(note), \(replies[database].json.text) here")
         }
         let advice: String = marks[0].0.skipped == nil ? "If an earlier kvctl had --skip-unsupported, pass it again. " : ""
         try require(noneOf: differences, advice: advice)
@@ -88,7 +99,7 @@ struct LiveComparison {
                     if live.fullSyncs != fullSyncs || link.position?.id != info.id { return false }
                     live.progress.status(
                         "comparing", "\(grouped(Double(compared))) of about \(counted(total, "key"))",
-                        [("keys", "\(compared)"), ("total", "\(total)")])
+                        ["keys": compared, "total": total])
                 }
             }
         }
@@ -108,25 +119,35 @@ struct LiveComparison {
         }
         let keys: [[UInt8]] = names.map { ($0.withView(layout.shard(of:)), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
         guard let (theirs, ours) = try read(keys.flatMap(reads), in: scan.database, link, isAtomic: false) else { return false }
-        var found: [String] = []
+        // The atomic reads move the stream on.
+        let areStale: [Bool] = keys.map { link.stale.contains($0, in: scan.database) }
+        var (found, staleKeys): ([String], Int) = ([], 0)
         for (index, key) in keys.enumerated() where differences.count + found.count < LiveComparison.differencesMax {
-            if LiveComparison.difference(theirs, ours, at: 2 * index) == nil { continue }
+            if areStale[index] {
+                staleKeys += 1
+                continue
+            }
+            if difference(theirs, ours, at: 2 * index, key, scan.database, isAtomic: false) == nil { continue }
             // The key may have changed before the offset was read. Only a transaction rules that out, and in Redis Cluster it
             // can't hold a whole page.
             guard let (theirs, ours) = try read(reads(key), in: scan.database, link, isAtomic: true) else { return false }
-            guard let difference = LiveComparison.difference(theirs, ours, at: 0) else { continue }
-            found.append("database \(scan.database), key \(ReplyText.quoted(Array(key.prefix(100)))): \(difference)")
+            if link.stale.contains(key, in: scan.database) {
+                staleKeys += 1
+            } else if let difference = difference(theirs, ours, at: 0, key, scan.database, isAtomic: true) {
+                found.append("database \(scan.database), key \(ReplyText.quoted(Array(key.prefix(100)))): \(difference)")
+            }
         }
         let bytes: Int = theirs.reduce(1) { sum, reply in if case .bulk(let value) = reply { sum + value.count } else { sum } }
         count = max(1, min(2 * count, LiveComparison.pageKeysMax, count * LiveComparison.pageBytes / bytes))
         differences += found
-        compared += keys.count
+        compared += keys.count - staleKeys
+        stale += staleKeys
         scan = next
         return true
     }
 
     private mutating func compareFunctions(_ link: SourceLink) throws(Failure) -> Bool {
-        let list: [[UInt8]] = LiveComparison.words("FUNCTION", "LIST", "WITHCODE")
+        let list: [[UInt8]] = LiveComparison.listLibraries
         guard let (theirs, ours) = try read([list], in: 0, link, isAtomic: true) else { return false }
         func matches(_ copy: Reply) -> Bool {
             // The code is the last field of a library.
@@ -191,8 +212,10 @@ struct LiveComparison {
         } catch { throw error.failure }
     }
 
-    /// Describes how the replies to DUMP and PEXPIRETIME at `index` differ; nil if they don't.
-    private static func difference(_ theirs: [Reply], _ ours: [Reply], at index: Int) -> String? {
+    /// Describes how the replies to DUMP and PEXPIRETIME at `index` differ; nil if they don't, or only by changed numbers.
+    private func difference(_ theirs: [Reply], _ ours: [Reply], at index: Int, _ key: [UInt8], _ database: Int, isAtomic: Bool)
+        -> String?
+    {
         // The key was deleted or has expired since the scan. If it stays here, the key counts differ.
         guard case .bulk(let source) = theirs[index] else { return nil }
         // If the key was replaced by a skipped one since its TYPE was read, it must be missing.
@@ -200,9 +223,18 @@ struct LiveComparison {
             return source.withView(UnsupportedTypes.includes(payload:)) ? nil : "it is missing here"
         }
         if theirs[index + 1] != ours[index + 1] {
-            return "its expiry time is \(JSON.value(theirs[index + 1])) in the source, \(JSON.value(ours[index + 1])) here"
+            return "its expiry time is \(theirs[index + 1].json.text) in the source, \(ours[index + 1].json.text) here"
         }
         if source.dropLast(DumpPayload.footerBytes) == copy.dropLast(DumpPayload.footerBytes) { return nil }
+        if let documents = JSONComparison(source: source, copy: copy) {
+            // A RedisJSON that has loaded an RDB file, such as a promoted replica, has rounded the master's floats.
+            if documents == .different || documents != .equal && !isAtomic { return "the values differ" }
+            for comparison in [JSONComparison(storing: source), documents] {
+                live.numbers.note(comparison, key: key, database: database)
+            }
+            return nil
+        }
+        if [source, copy].count(where: { $0.withView(JSONComparison.isDocument) }) == 1 { return "the values differ" }
         let digests: [Digest?] = [source, copy].map { $0.withView { ContentDigest(payload: $0, .replicated)?.value } }
         if digests.contains(nil) { return "its value can't be decoded" }
         return digests[0] == digests[1] ? nil : "the values differ"

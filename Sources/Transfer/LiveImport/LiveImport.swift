@@ -12,6 +12,7 @@ final class LiveImport {
     let progress: LiveImportProgress
     let source: RedisSource
     let batch: ImportBatch
+    let numbers: ChangedNumbers
     /// Counts the loaded RDB files.
     private(set) var fullSyncs: Int = 0
     /// Whether `step` shows the status. The comparison shows its own.
@@ -32,7 +33,7 @@ final class LiveImport {
         // Later, a refusal counts as temporary.
         for master in masters {
             let reply: Reply = try source.connect(to: master.address).connection
-                .ask(["REPLCONF", "capa", "psync2"], deadline: RedisSource.deadline)
+                .ask(RedisSource.greeting, deadline: RedisSource.deadline)
             if reply.isError {
                 throw Failure("\(master.address) does not accept a replica: \(reply.text ?? "error"). \(RedisSource.scanAdvice)")
             }
@@ -40,6 +41,7 @@ final class LiveImport {
         links = masters.map { SourceLink($0, stored: stored, source, progress) }
         inspected = stored
         batch = ImportBatch(shardCount: target.shardCount)
+        numbers = ChangedNumbers(allowsShortened: request.allowsShortenedNumbers)
         self.target = target
         (self.source, self.progress, self.stop) = (source, progress, stop)
         for link in links where request.skipsUnsupported { link.skipped = SkippedKeys() }
@@ -51,6 +53,7 @@ final class LiveImport {
     func step() throws(Failure) {
         try stop.check()
         try reconnect()
+        for link in links { try link.readStaleKeys(for: self) }
         if !target.hasBegun || !links.contains(where: \.hasWork) {
             var sockets: [pollfd] = links.compactMap(\.descriptor).map { pollfd(fd: $0, events: Int16(POLLIN), revents: 0) }
             poll(&sockets, nfds_t(sockets.count), 100)
@@ -133,8 +136,21 @@ final class LiveImport {
     func catchUp() throws(Failure) {
         while true {
             repeat { try step() } while !target.hasBegun || !links.allSatisfy(\.isFollowing)
-            if let marks = marks(), try advance(to: marks) { return }
+            if let marks = marks(), try advance(to: marks), try copyStaleKeys() { return }
         }
+    }
+
+    /// Follows until every key that is stale now has been copied. Returns false if a link broke.
+    func copyStaleKeys() throws(Failure) -> Bool {
+        // The current round may have begun before a key became stale, so the next one must end too.
+        var waiting: [(link: SourceLink, round: Int)] = links.map { ($0, $0.stale.rounds + 2) }
+        let resets: [Int] = links.map(\.resets)
+        while resets == links.map(\.resets) && monotonicNow() < target.deadline {
+            waiting.removeAll { $0.link.stale.isEmpty || $0.link.stale.rounds >= $0.round }
+            if waiting.isEmpty { return true }
+            try step()
+        }
+        return false
     }
 
     /// The current offset of every master; nil if one doesn't answer.
@@ -150,7 +166,7 @@ final class LiveImport {
     }
 
     /// Applies each stream exactly up to the offset that its master has just reported. Until the next step, the cluster then has
-    /// the data that the master had at that moment.
+    /// the data that the master had at that moment, apart from the stale keys.
     ///
     /// - Returns: false if a link broke or a master changed.
     func advance(to marks: [(SourceLink, SourceInfo)]) throws(Failure) -> Bool {
@@ -210,17 +226,17 @@ final class LiveImport {
 
     private func showStatus() {
         if links.allSatisfy(\.isFollowing) {
-            lazy var lag: Int64? = marks()?.reduce(0) { $0 + max(0, $1.1.offset - ($1.0.position?.offset ?? 0)) }
+            lazy var lag: Int64? = marks()?.reduce(0) { $0 + max(0, $1.1.offset - ($1.0.completeOffset ?? 0)) }
             return progress.status(
-                "following", "lag \(lag.map(byteSize) ?? "unknown")", [("lagBytes", lag.map { "\($0)" } ?? "null")])
+                "following", "lag \(lag.map(byteSize) ?? "unknown")", ["lagBytes": lag])
         }
         let files: [SourceLink.FullSync] = links.compactMap(\.fullSync)
-        if files.isEmpty { return progress.status("connecting", "waiting for the source", []) }
+        if files.isEmpty { return progress.status("connecting", "waiting for the source", [:]) }
         let received: Int = files.reduce(0) { $0 + $1.file.byteCount }
         let total: Int? = files.reduce(0) { sum, file in sum.flatMap { sum in file.byteCount.map { sum &+ $0 } } }
         progress.status(
             "receiving", byteSize(Int64(received)) + (total.map { " of \(byteSize(Int64($0)))" } ?? ""),
-            [("bytes", "\(received)")])
+            ["bytes": received])
     }
 }
 

@@ -5,8 +5,6 @@ import Glibc
 /// The output of a live import: a line for each event, and a status. The status is redrawn on a terminal, and otherwise printed
 /// every few seconds. With `--json`, every line is an object.
 final class LiveImportProgress {
-    typealias Fields = [(String, String)]
-
     /// Whether the reader of standard output has gone away. The import then stops at its next safe point.
     private(set) var isClosed: Bool = false
     private let isJSON: Bool
@@ -15,6 +13,7 @@ final class LiveImportProgress {
     private var nextStatus: Instant = Instant(nanoseconds: 0)
     /// The problems that were reported recently, so that a retry loop doesn't repeat them.
     private var problems: [(text: String, until: Instant)] = []
+    private var reportedNumbers: [String] = []
 
     init(isJSON: Bool) {
         self.isJSON = isJSON
@@ -24,13 +23,21 @@ final class LiveImportProgress {
 
     func clear() { bar.clear() }
 
-    func note(_ message: String, event: String = "note", _ fields: Fields = []) {
+    func note(_ message: String, event: String = "note", _ fields: Fields = [:]) {
         bar.clear()
-        let object: Fields = [("event", JSON.string(event)), ("message", JSON.string(message))] + fields
-        let line: String = (isJSON ? JSON.object(object) : printable(message)) + "\n"
+        let object: Fields = ["event": event, "message": message]
+        let line: String = isJSON ? (object + fields).line : printable(message) + "\n"
         if Console.tryOutput(line) { return }
         isClosed = true
         Console.error(line)
+    }
+
+    /// Prints the documents whose numbers have changed, unless that is the same as the last time.
+    func report(_ numbers: ChangedNumbers) {
+        let lines: [String] = numbers.lines
+        if exchange(&reportedNumbers, with: lines) == lines { return }
+        if isJSON { return note(lines.joined(separator: "\n"), event: "changedNumbers", numbers.fields) }
+        for line in lines { note(line) }
     }
 
     /// Reports an error that the import will retry.
@@ -47,6 +54,6 @@ final class LiveImportProgress {
         // Measuring the lag can take long if a master hangs.
         defer { nextStatus = monotonicNow() + .milliseconds(hasBar ? 100 : isJSON ? 1000 : 5000) }
         if hasBar { return bar.show(status: "\(state), \(detail())") }
-        note("\(state), \(detail())", event: "status", [("state", JSON.string(state))] + fields())
+        note("\(state), \(detail())", event: "status", ["state": state] + fields())
     }
 }

@@ -10,15 +10,17 @@ package struct LiveImportRequest {
     let connection: Connection
     let servers: [Address]
     let skipsUnsupported: Bool
+    let allowsShortenedNumbers: Bool
     /// It says which arguments of the source's commands are keys.
     let table: CommandTable
 
     package init(
         sources: [Address], sourceAccess: Access, connection: Connection, servers: [Address], skipsUnsupported: Bool,
-        table: CommandTable
+        allowsShortenedNumbers: Bool, table: CommandTable
     ) {
         (self.sources, self.sourceAccess, self.connection) = (sources, sourceAccess, connection)
         (self.servers, self.skipsUnsupported) = (servers, skipsUnsupported)
+        self.allowsShortenedNumbers = allowsShortenedNumbers
         self.table = table
     }
 
@@ -35,6 +37,7 @@ package struct LiveImportRequest {
             let check: SkippedKeyCheck = SkippedKeyCheck(live)
             try check.run()
             check.report()
+            progress.report(live.numbers)
             progress.note("caught up with the source", event: "caughtUp")
             if compares { try LiveComparison.run(live) }
             awaitsComparison = false
@@ -42,6 +45,7 @@ package struct LiveImportRequest {
                 let due: Instant = monotonicNow() + SkippedKeyCheck.interval
                 while monotonicNow() < due { try live.step() }
                 _ = try check.attempt()
+                progress.report(live.numbers)
             }
             try CutOver(live, allowsUnfencedReplicas: allowsUnfencedReplicas).run()
         } catch {

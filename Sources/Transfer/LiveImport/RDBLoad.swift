@@ -20,7 +20,9 @@ struct RDBLoad {
         self.sync = sync
         file = try sync.file.mapped(as: "the RDB file of \(link.address)")
         let takesJSON: Bool = ImportCommand.takesJSON(status: try live.target.ask(["KV.STATUS"]))
-        report = try ImportCommand.scan(file, nil, takesJSON: takesJSON) { () throws(Failure) in try live.keepAlive() }
+        report = try ImportCommand.scan(file, nil, live.numbers, takesJSON: takesJSON) { () throws(Failure) in
+            try live.keepAlive()
+        }
         if let label = report.unskippableKeys {
             throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them")
         }
@@ -29,6 +31,7 @@ struct RDBLoad {
             if link.skipped == nil { throw Failure("\(text). Remove it, or pass --skip-unsupported to leave it out") }
             live.progress.note("\(text); it is left out")
         }
+        try live.numbers.requireConsent()
     }
 
     func run() throws(Failure) {
@@ -54,8 +57,7 @@ struct RDBLoad {
         let seconds: Double = Double((monotonicNow() - started).rawValue) / 1e9
         live.progress.note(
             "\(link.address): loaded \(counted(account.written, "key")) in \(fixed(seconds, 1)) s (\(account.text))",
-            event: "loaded",
-            [("keys", "\(account.written)"), ("seconds", fixed(seconds, 3)), account.field])
+            event: "loaded", ["keys": account.written, "seconds": decimal(seconds, 3)] + account.fields)
     }
 
     /// Sends the batch first. No key expires during an import, and no stream is applied during a load.
@@ -96,7 +98,7 @@ struct RDBLoad {
                     try sendIfFull()
                 }
                 try live.keepAlive()
-                live.progress.status("clearing", "removing the old keys of \(link.address)", [])
+                live.progress.status("clearing", "removing the old keys of \(link.address)", [:])
             }
         }
     }
@@ -119,7 +121,7 @@ struct RDBLoad {
             if live.batch.isFull {
                 live.progress.status(
                     "loading", "\(grouped(Double(keys))) of \(counted(total, "key"))",
-                    [("keys", "\(keys)"), ("total", "\(total)")])
+                    ["keys": keys, "total": total])
             }
             try sendIfFull()
         }

@@ -71,7 +71,12 @@ final class RedisSource {
         (self.addresses, self.access, self.stop) = (addresses, access, stop)
     }
 
+    /// The first command of a replica.
+    static let greeting: [String] = ["REPLCONF", "capa", "psync2"]
     static let scanAdvice: String = "If this Redis forbids it, as managed services do, add --scan"
+
+    /// Earlier versions replicate scripts and relative TTLs, whose effects depend on where and when they run.
+    static func canFollow(version: String) -> Bool { Int(version.prefix { $0 != "." }) ?? 0 >= 7 }
 
     static var deadline: Instant { monotonicNow() + .milliseconds(10_000) }
 
@@ -82,8 +87,7 @@ final class RedisSource {
         if !info["coracle_version"].isEmpty {
             throw Failure("\(address) is a Coracle node; to copy from another cluster, add --scan")
         }
-        // Earlier versions replicate scripts and relative TTLs, whose effects depend on where and when they run.
-        guard let major = Int(info["redis_version"].prefix { $0 != "." }), major >= 7 else {
+        if !RedisSource.canFollow(version: info["redis_version"]) {
             throw Failure("\(address) has version '\(info["redis_version"])', and a live import needs Redis 7.0 or newer")
         }
         return (connection, info)

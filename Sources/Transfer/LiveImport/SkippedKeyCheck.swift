@@ -46,14 +46,14 @@ struct SkippedKeyCheck {
         var types: [String: (count: Int, example: [UInt8])] = [:]
         for link in live.links { link.skipped?.summarize(into: &types) }
         let total: Int = types.values.reduce(0) { $0 + $1.count }
-        var (parts, fields): ([String], LiveImportProgress.Fields) = ([], [])
+        var (parts, fields): ([String], [(String, Int)]) = ([], [])
         for (type, found) in types.sorted(by: { $0.key < $1.key }) {
             parts.append("\(grouped(Double(found.count))) \(type), such as \(ReplyText.quoted(Array(found.example.prefix(100))))")
-            fields.append((type, "\(found.count)"))
+            fields.append((type, found.count))
         }
         live.progress.note(
             "skipped \(counted(total, "key")) of unsupported types" + (parts.isEmpty ? "" : ": " + parts.joined(separator: "; ")),
-            event: "skipped", [("keys", "\(total)"), ("types", JSON.object(fields))])
+            event: "skipped", ["keys": total, "types": Fields(fields)])
     }
 
     /// The master's replies to TYPE; nil if it can't answer now.
@@ -88,7 +88,7 @@ struct SkippedKeyCheck {
                 for (name, type) in zip(names, types) where UnsupportedTypes.includes(type) {
                     try skipped.suspect(name, in: database)
                 }
-                live.progress.status("scanning", "looking for unsupported keys in \(link.address)", [])
+                live.progress.status("scanning", "looking for unsupported keys in \(link.address)", [:])
                 if live.links.contains(where: \.hasWork) { try live.step() }
             }
         }

@@ -83,7 +83,7 @@ struct SourceFence {
         for (address, text) in problems where missed.count > aliases || !missed.contains(address) {
             live.progress.note(
                 "warning: \(address) will accept writes if it becomes a master: \(text)", event: "unfenced",
-                [("address", JSON.string("\(address)"))])
+                ["address": address])
         }
     }
 

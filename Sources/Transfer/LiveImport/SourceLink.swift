@@ -38,6 +38,7 @@ final class SourceLink {
     private(set) var fullSync: FullSync?
     /// Nil without `--skip-unsupported`.
     var skipped: SkippedKeys?
+    private(set) var stale: StaleKeys = StaleKeys()
 
     private let source: RedisSource
     private let progress: LiveImportProgress
@@ -50,12 +51,12 @@ final class SourceLink {
     private let spoolInput: ByteBuffer = ByteBuffer()
     private var parser: ReplicationParser = ReplicationParser()
     private var translator: StreamTranslator?
+    private var copier: StaleKeyCopier = StaleKeyCopier()
     /// Whether the input ends in the middle of a command.
     private var needsInput: Bool = true
     private var lastInput: Instant = Instant(nanoseconds: 0)
     private var committedOffset: Int64 = 0
     private var isMasterStopping: Bool = false
-    private var isValkey: Bool = false
     private var lastShutdownCheck: Instant = Instant(nanoseconds: 0)
     private var nextAcknowledgement: Instant = Instant(nanoseconds: 0)
 
@@ -71,19 +72,26 @@ final class SourceLink {
         let start: (position: SourcePosition, leads: ShardLeads)? = ShardLeads.resuming(stored.map { $0[name] })
         position = start?.position
         leads = start?.leads ?? ShardLeads()
+        stale = StaleKeys()
     }
 
     func forgetPosition() { start(from: []) }
 
     /// What a shard of the cluster has, once it has applied the batches.
-    func position(ofShard number: Int) -> SourcePosition? { leads[number] ?? position }
+    func position(ofShard number: Int) -> SourcePosition? { (leads[number] ?? position).map(stale.resumable) }
+
+    /// The batches have the effect of every write before this offset.
+    var completeOffset: Int64? { position.map { stale.resumable($0).offset } }
 
     var isConnected: Bool { stream != nil }
     var isFollowing: Bool { translator != nil }
     /// The complete RDB file that waits to be loaded.
     var received: FullSync? { parser.isAtCommands ? fullSync : nil }
     /// Whether there is work that needs no further input.
-    var hasWork: Bool { received != nil || isFollowing && !needsInput && (position?.offset ?? 0) < limit }
+    var hasWork: Bool {
+        let offset: Int64 = position?.offset ?? 0
+        return received != nil || isFollowing && (!needsInput && offset < limit || copier.isDue(at: offset))
+    }
     /// The socket to wait for; nil while no input is wanted.
     var descriptor: Int32? { wantsInput ? stream?.descriptor : nil }
     private var wantsInput: Bool { fitsInMemory || StreamSpool.hasSpace }
@@ -99,8 +107,7 @@ final class SourceLink {
         let capabilities: Reply = try connection.ask(
             ["REPLCONF", "capa", "eof", "capa", "psync2"], deadline: RedisSource.deadline)
         if capabilities.isError { throw Failure("\(address) refused REPLCONF: \(capabilities.text ?? "error")") }
-        isValkey = !info["valkey_version"].isEmpty
-        if isValkey {
+        if !info["valkey_version"].isEmpty {
             // Otherwise Valkey 9 uses an RDB version that can't store field TTLs. Valkey 7 answers with an error.
             _ = try connection.ask(["REPLCONF", "version", "9.1.0"], deadline: RedisSource.deadline)
         }
@@ -120,6 +127,7 @@ final class SourceLink {
         (parser, needsInput, committedOffset, isMasterStopping) = (ReplicationParser(), true, 0, false)
         input.removeAll()
         spool = StreamSpool()
+        copier = StaleKeyCopier()
         resets += 1
         retryTime = monotonicNow() + .milliseconds(250)
     }
@@ -150,7 +158,7 @@ final class SourceLink {
 
     /// Notes that the cluster has committed all batches.
     func noteCommitted() {
-        guard isFollowing, let offset = position?.offset, offset != committedOffset else { return }
+        guard isFollowing, let offset = completeOffset, offset != committedOffset else { return }
         (committedOffset, nextAcknowledgement) = (offset, monotonicNow())
         acknowledge()
     }
@@ -245,8 +253,15 @@ final class SourceLink {
 
     /// Starts to apply commands, after a partial sync or after the RDB file was loaded.
     func follow(from start: SourcePosition) {
-        (position, translator, fullSync) = (start, StreamTranslator(at: start, leads: leads, of: shard, skipped: skipped), nil)
-        translator?.isValkey = isValkey
+        (position, translator, fullSync) = (
+            start, StreamTranslator(at: start, leads: leads, of: shard, skipped: skipped, stale: stale), nil
+        )
+    }
+
+    /// Reads the next values for `apply`, unless some are waiting.
+    func readStaleKeys(for live: LiveImport) throws(Failure) {
+        guard isConnected, isFollowing, !stale.isEmpty, copier.mayRead(deadline: live.target.deadline) else { return }
+        copier = try copier.reading(from: self, live)
     }
 
     /// Moves received commands into `batch` until it is full.
@@ -255,7 +270,12 @@ final class SourceLink {
     func apply(into batch: ImportBatch, _ layout: TargetLayout) throws(Failure) -> StreamTranslator.PendingWrite? {
         guard var translator = translator.take() else { return nil }
         var pending: StreamTranslator.PendingWrite?
-        while pending == nil && !batch.isFull && translator.position.offset < limit {
+        while pending == nil && !batch.isFull {
+            if copier.isDue(at: translator.position.offset) {
+                try copier.write(at: translator.position.offset, stale, skipped, into: batch, layout)
+                continue
+            }
+            if translator.position.offset >= limit { break }
             let (event, consumed) = try next()
             guard case .command = event else {
                 if try spool.take(into: input) { continue }
@@ -278,7 +298,7 @@ final class SourceLink {
         followTranslator()
         for name in skipped?.takeDroppedCommands() ?? [] {
             progress.note(
-                "\(address): skipping \(name) of unsupported types", event: "skippedCommand", [("command", JSON.string(name))])
+                "\(address): skipping \(name) of unsupported types", event: "skippedCommand", ["command": name])
         }
         return pending
     }

@@ -26,16 +26,19 @@ struct StreamTranslator {
 
     private(set) var position: SourcePosition
     var leads: ShardLeads
-    /// Valkey's JSON commands have the names of Redis's, but other effects.
-    var isValkey: Bool = false
     /// The position after the last command, which may be inside a transaction.
     private var current: SourcePosition
     private var transaction: ImportBatch?
     private let shard: SourceShard
     /// Nil without `--skip-unsupported`.
     private let skipped: SkippedKeys?
+    private let stale: StaleKeys
 
-    init(at position: SourcePosition, leads: ShardLeads = ShardLeads(), of shard: SourceShard, skipped: SkippedKeys? = nil) {
+    init(
+        at position: SourcePosition, leads: ShardLeads = ShardLeads(), of shard: SourceShard, skipped: SkippedKeys? = nil,
+        stale: StaleKeys = StaleKeys()
+    ) {
+        self.stale = stale
         self.skipped = skipped
         (self.position, current, self.shard) = (position, position, shard)
         self.leads = leads
@@ -62,10 +65,10 @@ struct StreamTranslator {
             return .needsFullSync
         } else if UnsupportedTypes.areWritten(by: arguments, layout.table) {
             try skip(arguments, transaction ?? batch, layout)
-        } else if isValkey && name.count > 5 && name.slice(0, 5).equalsIgnoringCase("json.") {
-            throw Failure(
-                "can't import \(ReplyText.quoted(Array(name.array.prefix(100)))): Valkey's JSON commands have other effects than "
-                    + "Coracle's. It was not applied. Cancel the import and use --scan, which copies values instead of commands.")
+        } else if try stale.take(arguments, in: current.database, at: position, layout.table) {
+            if let skipped, case .command(let command) = layout.table.resolve(arguments) {
+                try skipped.note(command, arguments, in: current.database)
+            }
         } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) && !StreamTranslator.isRepeat(arguments) {
             let target: ImportBatch = transaction ?? batch
             let mayLackSource: Bool = try prepareForSkippedKeys(arguments, target, layout)

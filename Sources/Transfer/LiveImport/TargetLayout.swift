@@ -20,13 +20,6 @@ struct TargetLayout {
     func shard(of key: ByteView) -> Int { slots.shardCount == 1 ? 0 : slots.owner(of: key, rules).rawValue }
 
     func route(_ arguments: Arguments) throws(Failure) -> Route {
-        // Redis skips a triple that it can't set, as JSON.SET does. Coracle's JSON.MSET would refuse them all.
-        if arguments.count % 3 == 1 && arguments.count > 1 && arguments[0].equalsIgnoringCase("json.mset") {
-            return .parts(
-                stride(from: 1, to: arguments.count, by: 3).map { index in
-                    (shard(of: arguments[index]), [Array("JSON.SET".utf8)] + (index..<index + 3).map { arguments[$0].array })
-                })
-        }
         // Shard 0 reports an unknown command.
         guard slots.shardCount > 1, case .command(let command) = table.resolve(arguments) else { return .one(0) }
         if command.placement == .firstKey { return .one(shard(of: arguments[1])) }

@@ -16,6 +16,9 @@ enum UnsupportedTypes {
     /// Whether a reply to TYPE names such a type.
     static func includes(_ name: String) -> Bool { name != "none" && !ValueType.allCases.contains { "\($0.name)" == name } }
 
+    /// Whether a live import can skip a type that `includes` names. The name of a module's type has nine characters.
+    static func isSkippable(_ name: String) -> Bool { name == "array" || name.utf8.count == 9 }
+
     /// The name that TYPE gives such a value; nil for any other value.
     static func name(of type: RDBType, value: ByteView) -> String? {
         if type == .array { return "array" }
@@ -33,8 +36,12 @@ enum UnsupportedTypes {
     static func areWritten(by arguments: Arguments, _ table: CommandTable) -> Bool {
         let word: ByteView = arguments[0]
         if word.equalsIgnoringCase("restore") { return arguments.count > 3 && includes(payload: arguments[3]) }
-        if table.find(word) != nil { return false }
-        return commands.contains { word.equalsIgnoringCase($0) }
+        return table.find(word) == nil && areWritten(by: word)
+    }
+
+    /// The same by the name of a command that Coracle lacks.
+    static func areWritten(by word: ByteView) -> Bool {
+        commands.contains { word.equalsIgnoringCase($0) }
             || commandPrefixes.contains { word.slice(0, min(word.count, $0.utf8CodeUnitCount)).equalsIgnoringCase($0) }
     }
 }

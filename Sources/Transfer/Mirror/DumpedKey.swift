@@ -23,10 +23,17 @@ package struct DumpedKey {
     /// - Parameters:
     ///   - horizon: keys and hash fields that expire by then count as missing, because either server may have removed them.
     ///   - comparesFieldTTLs: false if one of the servers can't store them.
-    package static func areEqual(_ a: DumpedKey?, _ b: DumpedKey?, horizon: Int64, comparesFieldTTLs: Bool) -> Bool {
+    ///   - accepts: decides for two JSON documents.
+    package static func areEqual(
+        _ a: DumpedKey?, _ b: DumpedKey?, horizon: Int64, comparesFieldTTLs: Bool,
+        accepts: (JSONComparison) -> Bool = { $0 == .equal }
+    ) -> Bool {
         if let a, let b, a.expiryTime == b.expiryTime, a.payload.count > DumpPayload.footerBytes,
             a.payload.dropLast(DumpPayload.footerBytes) == b.payload.dropLast(DumpPayload.footerBytes)
         {
+            return true
+        }
+        if let a, let b, a.expiryTime == b.expiryTime, JSONComparison(source: a.payload, copy: b.payload).map(accepts) == true {
             return true
         }
         let (first, settings): (Content, [Int]?) = a?.content(horizon, comparesFieldTTLs) ?? (.absent, nil)

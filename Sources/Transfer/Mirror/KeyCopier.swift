@@ -329,6 +329,9 @@ final class KeyCopier {
             throw .fatal("\(link.name) sent an unexpected reply for the value or the expiry time of \(describe(name))")
         }
         let key: DumpedKey = DumpedKey(payload: payload, expiryTime: time < 0 ? nil : min(time, .max - start) + start)
+        if side === source && !side.isCoracle {
+            progress.numbers.note(JSONComparison(storing: payload), key: name, database: database)
+        }
         guard side === source, let older = key.downgradingStream(to: streamVersionMax) else { return key }
         let lost: String = streamVersionMax < RDBType.streamListpacks4.version ? "idempotent ids are left out, and " : ""
         progress.warnOnce(

@@ -23,6 +23,8 @@ package struct MirrorCommand {
         package var checksCounter: Bool = true
         /// Whether it finishes only once every node of a Coracle target has responded or exited.
         package var awaitsAllNodes: Bool = true
+        /// Whether an import may change JSON numbers that Coracle can't keep.
+        package var allowsShortenedNumbers: Bool = false
         package var isJSON: Bool = false
         /// Glob patterns of keys to leave alone.
         package var excludes: [String] = []
@@ -63,7 +65,9 @@ package struct MirrorCommand {
         (self.direction, self.options) = (direction, options)
         coracle = CoracleEnd(first: first, nodes: nodes, stop: stop)
         redis = RedisEnd(addresses, access: access, stop: stop)
-        progress = MirrorProgress(direction.rawValue, isJSON: options.isJSON, finishes: options.finishes)
+        progress = MirrorProgress(
+            direction.rawValue, isJSON: options.isJSON, finishes: options.finishes,
+            numbers: ChangedNumbers(allowsShortened: options.allowsShortenedNumbers))
         other = redis.asCoracle()
         // Every writer to a cluster has the name of an import.
         claim = MirrorClaim(other == nil ? direction : .import, progress, stop: stop)
@@ -204,6 +208,7 @@ package struct MirrorCommand {
             if !options.excludes.isEmpty { text += ", apart from the excluded keys" }
             if progress.evicted > 0 { text += ", although Redis evicted \(counted(progress.evicted, "key")) meanwhile" }
             if progress.dropsFieldTTLs { text += ", except for the TTLs of hash fields" }
+            text += progress.numbers.exception
             if !session.copier.copiesLibraries { text += ", but function libraries were not copied" }
             if direction == .import { text += "; point the applications at \(targetName) now" }
         } else {

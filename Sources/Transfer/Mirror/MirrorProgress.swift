@@ -18,6 +18,7 @@ final class MirrorProgress {
     var dropsFieldTTLs: Bool = false
     /// The keys that the source has evicted during the cut-over.
     var evicted: Int = 0
+    let numbers: ChangedNumbers
 
     private let isJSON: Bool
     /// Whether the mirror finishes without a signal.
@@ -33,7 +34,8 @@ final class MirrorProgress {
     /// The reasons that were printed since the last connection. Each node has its own, and they recur with every attempt.
     private var interruptions: [String] = []
 
-    init(_ name: String, isJSON: Bool, finishes: Bool) {
+    init(_ name: String, isJSON: Bool, finishes: Bool, numbers: ChangedNumbers) {
+        self.numbers = numbers
         (self.isJSON, self.finishes) = (isJSON, finishes)
         hasBar = !isJSON && isatty(STDERR_FILENO) == 1
         bar = ProgressBar(name, isWanted: hasBar)
@@ -79,13 +81,11 @@ final class MirrorProgress {
 
     func finished(_ text: String, _ account: KeyAccount, differences: Int, compared: Bool) {
         state = .finished
-        if !isJSON { print(account.text) }
-        print(
-            text,
-            [
-                ("differences", "\(differences)"), ("compared", "\(compared)"), ("droppedFieldTTLs", "\(dropsFieldTTLs)"),
-                ("evicted", "\(evicted)"), account.field,
-            ])
+        for line in numbers.lines + [account.text] where !isJSON { print(line) }
+        let fields: Fields = [
+            "differences": differences, "compared": compared, "droppedFieldTTLs": dropsFieldTTLs, "evicted": evicted,
+        ]
+        print(text, fields + account.fields + numbers.fields)
     }
 
     // MARK: output
@@ -115,16 +115,14 @@ final class MirrorProgress {
             + ": " + counts
     }
 
-    private func print(_ message: String?, _ more: [(String, String)] = []) {
+    private func print(_ message: String?, _ more: Fields = [:]) {
         nextLine = monotonicNow() + .milliseconds(isJSON ? 1000 : 10_000)
         bar.clear()
         if !isJSON { return Console.output((message ?? status) + "\n") }
-        let fields: [(String, String)] = [
-            ("state", JSON.string(state.rawValue)), ("message", message.map { JSON.string($0) } ?? "null"),
-            ("lagMilliseconds", lagMilliseconds.map { "\($0)" } ?? "null"), ("percent", percent.map { "\($0)" } ?? "null"),
-            ("keys", "\(keys)"), ("copied", "\(copied)"), ("deleted", "\(deleted)"), ("equal", "\(equal)"),
-            ("resyncs", "\(resyncs)"),
+        let fields: Fields = [
+            "state": state.rawValue, "message": message, "lagMilliseconds": lagMilliseconds, "percent": percent, "keys": keys,
+            "copied": copied, "deleted": deleted, "equal": equal, "resyncs": resyncs,
         ]
-        Console.output(JSON.object(fields + more) + "\n")
+        Console.output((fields + more).line)
     }
 }

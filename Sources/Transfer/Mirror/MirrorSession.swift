@@ -89,6 +89,7 @@ final class MirrorSession {
             try continueResync(until: now + max(now - started, .milliseconds(50)))
             return true
         }
+        try requireConsent()
         if !isResyncing {
             progress.isCurrent(asOf: feed.isTracking ? min(started, feed.changes.oldestHeldBack ?? .never) : scanStartedAt)
         }
@@ -121,6 +122,7 @@ final class MirrorSession {
         repeat {
             guard let (names, targetHasKeys, isOfSource) = try scan?.next(copier), let scan else {
                 scan = nil
+                try requireConsent()
                 if !feed.isTracking && outcome == nil {
                     nextPass = monotonicNow() + MirrorSession.passPause
                     progress.isCurrent(asOf: scanStartedAt)
@@ -155,6 +157,13 @@ final class MirrorSession {
                 noteDifference(copier.describe(key.name), isChange: areChanges)
             }
             try keepAlive()
+        }
+    }
+
+    /// A resync finishes first, so that the error counts all documents.
+    private func requireConsent() throws(MirrorError) {
+        do throws(Failure) { try progress.numbers.requireConsent() } catch {
+            throw .fatal("\(error.message)\nThe copy is not complete. To continue it, add --replace.")
         }
     }
 

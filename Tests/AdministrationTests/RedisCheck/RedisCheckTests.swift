@@ -78,10 +78,12 @@ import Transfer
             var survey = RedisSurvey(info: "cmdstat_get:calls=1")
             survey.methods = methods
             let assessment = RedisAssessment(survey)
-            return [assessment.importMethod?.rawValue ?? ""] + assessment.findings.map { $0.name + ($0.isProblem ? "!" : "") }
+            return [assessment.plan.method.rawValue] + assessment.findings.map { $0.name + ($0.isProblem ? "!" : "") }
         }
         methods.trackingRefusal = "no"
         expectEqual(assess(), ["psync"])
+        methods.readRefusal = "no"
+        expectEqual(assess(), ["scan", "reads!", "CLIENT TRACKING"])
         methods.fenceRefusal = "no"
         expectEqual(assess(), ["scan", "CONFIG!", "CLIENT TRACKING"])
         methods.psyncRefusal = "no"
@@ -136,7 +138,7 @@ import Transfer
                 db16:keys=2,expires=0\r
                 """)
         survey.modules = ["ReJSON", "timeseries"]
-        survey.types = ["string": 7, "ReJSON-RL": 3, "TSDB-TYPE": 2]
+        survey.sample.types = ["string": 7, "ReJSON-RL": 3, "TSDB-TYPE": 2]
         survey.parameters = [("maxmemory", "0"), ("maxmemory-policy", "allkeys-lrm"), ("requirepass", "x"), ("timeout", "5")]
         survey.users = ["user default on nopass ~* &* alldbs +@all", "user app on +nosuch"].map { Array($0.utf8) }
         survey.refusals = [("SCAN", "NOPERM")]

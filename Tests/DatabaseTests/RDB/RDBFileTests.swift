@@ -45,7 +45,7 @@ import Testing
                     rest.behind = reader.remaining
                     return
                 case .function(let source): rest.functions.append(source?.text)
-                case .moduleData(let name): rest.modules.append(name)
+                case .moduleData(let name, _): rest.modules.append(name)
                 case .slotImport: rest.slotImports += 1
                 case .auxiliary(let name, let value): rest.facts.append("\(name.text)=\(value.text)")
                 case .key(let key):

@@ -107,7 +107,7 @@ private func encoded(_ commands: String...) -> String {
         ("XADD s IDMP limit * MAXLEN = 2 LIMIT 4 1-1 f v", "XADD s IDMP limit * MAXLEN = 2 1-1 f v"),
         ("HPEXPIREAT h 9 FIELDS 1 a NX", "HPEXPIREAT h 9 NX FIELDS 1 a"),
         ("HPEXPIREAT h 9 FIELDS 2 a NX", "HPEXPIREAT h 9 FIELDS 2 a NX"),
-        ("JSON.SET a $ 1", "JSON.SET a $ 1"), ("FLUSHALL", "FLUSHALL"),
+        ("FLUSHALL", "FLUSHALL"),
     ])
     func commandsChangeOnlyWhereCoracleWouldRefuseTheirForm(command: String, expected: String) throws {
         var replica: Replica = Replica()

@@ -18,6 +18,7 @@ private struct Importer {
     let batch: ImportBatch = ImportBatch(shardCount: 3)
     var translator: StreamTranslator
     var needsFullSync: Bool = false
+    let stale: StaleKeys = StaleKeys()
 
     static func position(_ offset: Int64, extra: Int64 = 0, id: String = Importer.id) -> SourcePosition {
         SourcePosition(id: id, offset: offset, database: 0, extraBytes: extra)
@@ -25,7 +26,7 @@ private struct Importer {
 
     init(stored: [SourcePosition] = [Importer.position(0)], skipped: SkippedKeys? = nil) throws {
         let start: (position: SourcePosition, leads: ShardLeads) = try #require(ShardLeads.resuming(stored))
-        translator = StreamTranslator(at: start.position, leads: start.leads, of: SourceShard(), skipped: skipped)
+        translator = StreamTranslator(at: start.position, leads: start.leads, of: SourceShard(), skipped: skipped, stale: stale)
     }
 
     /// Returns the last command's pending write.
@@ -66,8 +67,6 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         ("MSETEX 2 a 1 b 2 PXAT 9", ["MSETEX 1 b 2 PXAT 9", "", "MSETEX 1 a 1 PXAT 9"]),
         ("FLUSHDB", ["FLUSHDB", "FLUSHDB", "FLUSHDB"]), ("PUBLISH a x", ["PUBLISH a x", "", ""]),
         ("FUNCTION FLUSH", ["FUNCTION FLUSH", "", ""]), ("OTHER.ADD a 1 1", ["OTHER.ADD a 1 1", "", ""]),
-        ("JSON.DEL a", ["", "", "JSON.DEL a"]),
-        ("JSON.MSET a . 1 b . 2 a x 3", ["JSON.SET b . 2", "", "JSON.SET a . 1 JSON.SET a x 3"]),
         ("SORT a BY {a}:* STORE {a}s", ["", "", "SORT a BY {a}:* STORE {a}s"]),
     ]
 
@@ -79,12 +78,37 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         }
     }
 
-    @Test func aJSONWriteOfValkeyStopsTheImport() throws {
+    @Test(arguments: [
+        (["JSON.SET a . 1", "SET json.a 1", "INCR c"], "a", "SET json.a 1 INCR c"), (["json.mset a . 1 b . c"], "a b", ""),
+        (["JSON.DEL a", "RPUSH a x", "LMOVE a b LEFT LEFT", "DEL b c", "DEL f"], "a b c", "DEL f"),
+        (["JSON.SET a . 1", "RENAME a b", "MOVE b 3", "COPY a c DB 4"], "3:b 4:c a b c", ""),
+        (["JSON.SET a . 1", "SWAPDB 0 2", "SELECT 2", "PERSIST a"], "2:a a", "SWAPDB 0 2 SWAPDB 0 2 SWAPDB 0 2"),
+        (["JSON.SET a . 1", "SORT b BY w* STORE f", "SPUBLISH a x"], "a b f", "SPUBLISH a x"),
+    ])
+    func writesThatDependOnAJSONWriteMakeTheirKeysStale(commands: [String], stale: String, sent: String) throws {
         var importer: Importer = try Importer()
-        importer.translator.isValkey = true
-        try importer.take("SET json.a 1")
-        #expect(throws: Failure.self) { try importer.take("json.set a . 1") }
-        #expect(!importer.sent().joined().contains("json.set") && importer.translator.position.offset == 10)
+        for command in commands { try importer.take(command) }
+        let names = importer.stale.page(count: 10).map {
+            ($0.database == 0 ? "" : "\($0.database):") + String(decoding: $0.key, as: UTF8.self)
+        }
+        expectEqual(names.sorted().joined(separator: " "), stale)
+        expectEqual(importer.sent().joined(separator: " ").split(separator: " ").sorted(), sent.split(separator: " ").sorted())
+    }
+
+    @Test func aResumedImportFindsTheStaleKeysAgainAndRepeatsNoWrite() throws {
+        var importer: Importer = try Importer()
+        try importer.take("INCR c", "JSON.SET a . 1", "INCR c", "RENAME a b")
+        // The copy of `a` must not hide the cause of `b` being stale.
+        importer.stale.remove(StaleKeys.Name(database: 0, key: Array("a".utf8)))
+        _ = importer.stale.page(count: 1)
+        let stored = importer.stored.map(importer.stale.resumable)
+        expectEqual(stored, Array(repeating: Importer.position(10, extra: 30), count: 3))
+        var next: Importer = try Importer(stored: stored)
+        try next.take("JSON.SET a . 1", "INCR c", "RENAME a b", "DECR c")
+        expectEqual(next.sent(), ["", "DECR c", ""])
+        #expect(next.stale.contains(Array("b".utf8), in: 0))
+        for name in next.stale.page(count: 2) { next.stale.remove(name) }
+        expectEqual(next.stale.resumable(next.translator.position), Importer.position(50))
     }
 
     @Test func aShardThatIsAheadSkipsWhatItHasAndKeepsItsPosition() throws {

@@ -10,6 +10,8 @@ package struct ImportMethods {
     package var psyncRefusal: String?
     /// CONFIG, which only the cut-over of an import by PSYNC needs.
     package var fenceRefusal: String?
+    /// The reads with which an import by PSYNC compares keys and copies JSON documents.
+    package var readRefusal: String?
     package var scanRefusal: String?
     package var trackingRefusal: String?
     /// The way back, `kvctl export --follow`. Permissions don't count, because it usually has another user.
@@ -32,12 +34,14 @@ package struct ImportMethods {
                 scanRefusal = try ImportMethods.refusal(of: command, by: first)
             }
             // Earlier versions answer an invalid offset with a full synchronization.
-            if Int((info["redis_version"] ?? "").prefix { $0 != "." }) ?? 0 < 7 {
+            if !RedisSource.canFollow(version: info["redis_version"] ?? "") {
                 psyncRefusal = "an import by PSYNC needs Redis 7.0 or newer"
                 exportRefusal = "it needs Redis 7.0 or newer"
             } else {
                 fenceRefusal = try ImportMethods.refusal(of: ["CONFIG", "SET", "min-replicas-to-write", "x"], by: first)
                 psyncRefusal = try ImportMethods.refusal(of: ["PSYNC", "?", "x"], by: first)
+                if psyncRefusal == nil { psyncRefusal = try ImportMethods.refusal(of: RedisSource.greeting, by: try link()) }
+                readRefusal = try ImportMethods.readRefusal(unusedKey: key, by: try link())
             }
             for command in ["RESTORE", "UNLINK", "SCAN", "DUMP", "PEXPIRETIME"] where exportRefusal == nil {
                 if try ImportMethods.lacks(command, first) { exportRefusal = "the server has no \(command) command" }
@@ -45,6 +49,18 @@ package struct ImportMethods {
             hasFunctions = try !ImportMethods.lacks("FUNCTION", first)
             trackingRefusal = try RedisEnd.startTracking(try link()).map(printable)
         } catch { throw error.failure }
+    }
+
+    /// Each command goes alone, because in Redis Cluster a MOVED would abort the transaction.
+    private static func readRefusal(unusedKey: String, by link: MirrorLink) throws(MirrorError) -> String? {
+        let transaction: [[[UInt8]]] = StaleKeyCopier.commands(reading: [Array(unusedKey.utf8)])
+        let commands: [[[UInt8]]] =
+            KeyScan(database: 0).commands(count: 1) + [LiveComparison.listLibraries] + transaction.dropFirst().dropLast()
+            + transaction.prefix(1) + transaction.suffix(1)
+        for command in commands {
+            if let refusal = try refusal(of: command.map { String(decoding: $0, as: UTF8.self) }, by: link) { return refusal }
+        }
+        return nil
     }
 
     /// Without arguments, a command that exists gets another error.

@@ -1,0 +1,120 @@
+"""Imports of JSON documents, from a Redis whose module follows other rules than Coracle (harness/json_module.c)."""
+
+import contextlib
+import random
+import threading
+
+import pytest
+from harness import ReplyError, kvctl, until
+from harness.faults import preloadable
+from test_migration import Migration
+from transfers import assert_equal, call, contents
+
+pytestmark = pytest.mark.full
+
+BALANCE = "123456789012345678901234"
+WRITES = """JSON.NUMINCRBY A $ 1; JSON.NUMINCRBY A $ 1; JSON.NUMINCRBY A $ 1; JSON.DEL A; RPUSH A x; LMOVE A B LEFT RIGHT; DEL A B
+    RENAME A B; MOVE A 1; SET A text XX; PEXPIREAT A 4102444800123; PERSIST A; SWAPDB 0 1; INCR counter"""
+
+
+@pytest.fixture
+def start(new_cluster, new_redis, tmp_path, cleanup):
+    def start(shards=1):
+        cluster = new_cluster(nodes=1, shards=shards).start()
+        until("cluster version 7", lambda: all(int(node.info()["cluster_version"]) >= 7 for node in cluster.running()))
+        module = preloadable("json_module", tmp_path)
+        return Migration(cluster, lambda *options: new_redis(*options, "--loadmodule", module), tmp_path, cleanup)
+
+    return start
+
+
+class Writer(threading.Thread):
+    """Mixes JSON writes with other commands on the same few names, until Redis is fenced."""
+
+    def __init__(self, source, tags):
+        super().__init__(daemon=True)
+        self.source, self.tags, self.count, self.is_stopped = source, tags, 0, threading.Event()
+        self.start()
+
+    def run(self):
+        draw, writes = random.Random(1), WRITES.replace("\n", ";").split(";")
+        with contextlib.suppress(OSError), self.source.connect() as connection:
+            while not self.is_stopped.wait(0.001):
+                tag = draw.choice(self.tags)
+                names = dict(zip("AB", (f"{tag}{number}" for number in draw.sample(range(12), 2)), strict=True))
+                try:
+                    connection.ask(*[names.get(word, word) for word in draw.choice(writes).split()])
+                except ReplyError as error:
+                    if "NOREPLICAS" in str(error):
+                        return
+                self.count += 1
+
+    def proceed(self):
+        goal = self.count + 300
+        until("the writer progresses", lambda: self.count >= goal)
+
+
+@pytest.mark.parametrize("layout", ["one shard", "three shards", "Redis Cluster"])
+def test_changed_documents_are_copied_although_the_importer_crashes(start, layout):
+    migration = start(shards=3 if layout == "three shards" else 1)
+    source = migration.redis_cluster((0, 16383))[0] if layout == "Redis Cluster" else migration.redis()
+    call(source, "JSON.SET first $ [0]")
+    assert kvctl("check-redis", "--json", source.port).json()["server"]["importMethod"] == "psync"
+    writer = Writer(source, ["{a}", "{b}"] if layout == "Redis Cluster" else ["key"])
+    migration.cleanup.callback(writer.is_stopped.set)
+    importer = migration.follow(source).wait_for("caught up")
+    for _ in range(4):
+        writer.proceed()
+        importer.close()
+        importer = migration.follow(source).wait_for("caught up")
+        call(source, "CLIENT KILL TYPE replica")
+        importer.wait_for("resumed at offset", 2)
+    migration.cut_over(source)
+    writer.join(60)
+    assert_equal(contents(source), contents(migration.coracle))
+    assert source.info()["sync_full"] == "1"
+
+
+def test_a_document_that_was_not_copied_before_a_crash_is_copied_afterwards(start):
+    migration = start()
+    source = migration.redis()
+    importer = migration.follow(source).wait_for("caught up")
+    # The importer's reads wait for the pause, but its stream doesn't.
+    with source.connect() as connection:
+        lines = ["MULTI", "JSON.SET a $ [1]", "RENAME a b", "INCR counter", "CLIENT PAUSE 3000", "EXEC"]
+        connection.ask_all([line.split() for line in lines])
+        until("the transaction has arrived", lambda: migration.coracle.ask("GET", "counter") == "1")
+    importer.close()
+    migration.cut_over(source)
+    assert migration.coracle.ask("JSON.GET", "b") == "[1]" and migration.coracle.ask("GET", "counter") == "1"
+
+
+def test_the_comparison_reports_a_last_digit_and_fails_for_more(start):
+    migration = start()
+    source = migration.redis()
+    call(source, "JSON.SET van $ [114.13428061603929]")
+    migration.follow(source).wait_for("caught up")
+    call(migration.coracle, "JSON.SET van $ [114.1342806160391]")
+    migration.follow(source, "--cut-over").exits(1, 'key "van": the values differ')
+    call(migration.coracle, "JSON.SET van $ [114.13428061603928]")
+    migration.follow(source, "--cut-over").exits(
+        0, "except for the last digit of floats in 1 JSON document", '"van": 114.13428061603929 -> 114.13428061603928'
+    )
+
+
+@pytest.mark.parametrize("method", ["file", "full sync", "stream", "scan"])
+def test_a_number_that_changes_needs_consent(start, method):
+    migration = start()
+    source = migration.redis()
+    words = {"file": [source.directory / "dump.rdb"], "scan": ["--follow", source.endpoint, "--scan", "--replace", "--cut-over"]}
+    words = words.get(method, ["--follow", source.endpoint, "--cut-over"])
+    follower = migration.follow(source).wait_for("caught up") if method == "stream" else None
+    lines = ["MULTI", f"JSON.SET wallet:1 $ [{BALANCE}]", f"JSON.SET wallet:2 $ [{BALANCE}]", "JSON.SET small $ [1.50]", "EXEC"]
+    source.connect().ask_all([line.split() for line in [*lines, "SAVE"]])
+    assert kvctl("check-redis", "--json", source.port, code=1).json()["server"]["importFlags"] == ["--allow-shortened-numbers"]
+
+    named = ["in 2 JSON documents", f'"wallet:2": {BALANCE} -> 1.2345678901234569e23']
+    (follower or migration.start_import(*words)).exits(1, *named, "--allow-shortened-numbers")
+    assert method == "scan" or migration.coracle.ask("DBSIZE") == 0
+    migration.start_import(*words, "--allow-shortened-numbers").exits(0, *named)
+    assert migration.coracle.ask("JSON.GET", "wallet:1") == "[1.2345678901234569e23]"
