@@ -2,11 +2,11 @@ import ArgumentParsing
 import Base
 import Client
 import Database
-import Node
 import Restoring
-import Transfer
 
 /// `kvctl snapshot restore --until TIME DIR`: builds a new cluster from a scheduled snapshot and the log archive after it.
+///
+/// Several shards are restored to one causal time, and must fit together. An unsharded archive is one shard, which can stop at any entry.
 struct ArchiveRestore {
     /// The value of `--until`.
     enum Time: ArgumentValue {
@@ -40,8 +40,24 @@ struct ArchiveRestore {
         }
     }
 
+    /// What was restored for one shard. It does not keep the state.
+    private struct Shard {
+        let snapshot: ScheduledSnapshot
+        let header: StateFileHeader
+        let end: ArchiveRecovery.Base
+        let leftOut: [ArchiveRecovery.ListedCommand]
+    }
+
+    private static let leftOutMax: Int = 10
+    /// `--until latest` warns if the archives end further apart.
+    private static let spreadMax: Int64 = 5_000_000
+
     private let backup: ClusterBackup
-    private let isJSON: Bool
+    /// The causal time at which all shards stop; nil if only the log of shard 0 is replayed.
+    private let cut: WallTime?
+    private var cluster: RestoredCluster
+    private var shards: [Shard] = []
+    private var fork: ForkedHistory?
 
     static func run(_ path: String, _ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
         guard let backup = try ClusterBackup.chosen(at: path) else {
@@ -54,61 +70,168 @@ struct ArchiveRestore {
         if skipping != nil && backup.isSharded { throw SkippedEntries.refusalOfShards(in: path) }
         // An older release ended the archive when the cluster became sharded, and left only the one log. And after the last shard
         // was removed, the latest state is simply the end of shard 0's log.
-        if backup.archives.contains(where: { $0.shard != .first }) && (point != .endOfLog || backup.shards.count > 1) {
-            return try ShardedArchiveRestore.run(backup, values, to: point)
+        let needsCut: Bool = backup.archives.contains { $0.shard != .first } && (point != .endOfLog || backup.shards.count > 1)
+        let shard: Int? = values[ifGiven: Tool.shard]
+        if !needsCut && shard ?? 0 != 0 { throw .usage("the cluster is not sharded; omit --shard") }
+        var cut: WallTime? = needsCut ? try time(of: point, shard: shard, in: backup) : nil
+        while true {
+            var restore: ArchiveRestore = ArchiveRestore(backup: backup, cut: cut, cluster: try RestoredCluster(values))
+            if let earlier = try restore.write(to: point, skipping: skipping, isQuiet: values[Tool.json]) {
+                cut = earlier
+                continue
+            }
+            try restore.cluster.finish()
+            Console.output(values[Tool.json] ? restore.json : restore.text)
+            return 0
         }
-        if values[ifGiven: Tool.shard] ?? 0 != 0 { throw .usage("the cluster is not sharded; omit --shard") }
-        let target = try RestoreTarget(values[Tool.data])
-        let isJSON: Bool = values[Tool.json]
-        let result: ClusterBackup.State = try backup.state(
-            of: .first, identity: nil, at: point, skipping: skipping, isQuiet: isJSON)
-        if let fork = result.fork { try skipping?.requireEffect(fork, in: path) }
-        if result.machine.shard?.record.slots.shardCount ?? 1 > 1 {
-            throw Failure(
-                "can't restore from '\(path)': it lacks a snapshot or the log archive of shard 1; choose a point before that shard was added"
-            )
-        }
-        let clusterID: ClusterID = try ClusterUp.generateClusterID()
-        let cluster = try ClusterFile(
-            .init(
-                nodes: values[ifGiven: Tool.restoredNodes] ?? result.header.configuration.voters.count,
-                clientPort: values[ifGiven: Tool.clientPort], peerPort: values[ifGiven: Tool.peerPort]), clusterID: clusterID)
-        let bytes: Int = try target.writeShard(
-            result.machine, of: cluster, clusterID: clusterID, stateBytes: result.machine.usedMemory, isQuiet: isJSON)
-        try target.finish(cluster)
-        Console.output(ArchiveRestore(backup: backup, isJSON: isJSON).report(result, cluster, target, bytes: bytes))
-        return 0
     }
 
-    private func report(_ result: ClusterBackup.State, _ cluster: ClusterFile, _ target: RestoreTarget, bytes: Int) -> String {
-        let path: String = target.path
-        let machine: StateMachine = result.machine
-        let keys: Int = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }
-        let applied = Int(machine.appliedIndex.rawValue - result.header.index.rawValue)
-        if isJSON {
-            let leftOut: [String] = result.leftOut.map { CommandText.json($0.command, index: $0.index, time: $0.time) }
-            return JSON.object([
-                ("snapshot", JSON.string("\(result.snapshot.id)")), ("directory", JSON.string(path)),
-                ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
-                ("oldCluster", JSON.string("\(backup.clusterID)")), ("source", "\(result.header.nodeID)"),
-                ("index", "\(machine.appliedIndex)"), ("term", "\(machine.appliedTerm)"),
-                ("time", "\(machine.time.milliseconds)"), ("keys", "\(keys)"), ("entriesApplied", "\(applied)"),
-                ("bytes", "\(bytes)"), ("leftOut", JSON.object([("first", JSON.list(leftOut))])),
-                ("skipped", result.fork.map(SkippedEntries.json) ?? "null"), target.account.field,
-            ]) + "\n"
+    private static func time(of point: PointInTimeRecovery.Target, shard: Int?, in backup: ClusterBackup) throws(Failure)
+        -> WallTime
+    {
+        if case .index(let index) = point {
+            guard let shard else { throw .usage("each shard has its own log; name the shard of --until-index with --shard") }
+            return try backup.time(through: index, of: ShardID(shard))
         }
-        var text: String = "restored cluster \(backup.clusterID) through entry \(machine.appliedIndex) "
-        text += "(\(CommandText.text(machine.time))): \(counted(keys, "key"))\n"
-        text += "from '\(result.snapshot.path)' and \(counted(applied, "archived entry", "archived entries"))\n"
-        text += result.fork.map(SkippedEntries.text) ?? ""
-        if !result.leftOut.isEmpty {
-            text += "the first commands that were left out:\n"
-            for (index, time, command) in result.leftOut { text += "  " + CommandText.line(command, index: index, time: time) }
-            text += "list them all:  kvctl log inspect --full --from-index \(machine.appliedIndex.next) "
-            text += "\(shellWord(backup.archives.first?.path ?? backup.path))\n"
+        if shard != nil { throw .usage("all shards are restored together; use --shard only with --until-index") }
+        if case .time(let time) = point { return time }
+        let ends: [(shard: ShardID, time: WallTime)] = try backup.ends().sorted { $0.time < $1.time }
+        let (first, last): (WallTime, WallTime) = (ends[0].time, ends[ends.count - 1].time)
+        if last.microseconds - first.microseconds > spreadMax {
+            Console.error(
+                "the archive of shard \(ends[0].shard) ends at \(CommandText.text(first)), so the other shards' writes up to "
+                    + "\(CommandText.text(last)) are left out. To keep them, use 'kvctl shard replace \(ends[0].shard)' instead\n"
+            )
         }
-        text += target.account.text + "\n"
-        text += "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), "
-        return text + "\(byteSize(Int64(bytes)))\n" + target.startHint
+        if let newest = backup.snapshots.first(where: { $0.shards.count == $0.shardCount }),
+            newest.parts.allSatisfy({ $0.base.time.microseconds - first.microseconds > spreadMax })
+        {
+            Console.error(
+                "the log archive ends at \(CommandText.text(first)), but '\(newest.path)' is newer. To keep its writes, restore it "
+                    + "without --until\n")
+        }
+        // Only a later entry proves that an archive is complete.
+        return WallTime(microseconds: first.microseconds - 1)
+    }
+
+    /// Returns an earlier cut if the new cluster would complete a flush that has begun by this one.
+    private mutating func write(to point: PointInTimeRecovery.Target, skipping: SkippedEntries?, isQuiet: Bool) throws(Failure)
+        -> WallTime?
+    {
+        // Shard 0 says which shards the cluster had at that time.
+        var identities: [UInt64?] = [nil]
+        while shards.count < identities.count {
+            let shard: ShardID = ShardID(shards.count)
+            let state: ClusterBackup.State = try backup.state(
+                of: shard, identity: identities[shards.count], at: cut.map { .time($0) } ?? point, skipping: skipping,
+                isQuiet: isQuiet)
+            let machine: StateMachine = state.machine
+            fork = state.fork
+            if let fork { try skipping?.requireEffect(fork, in: backup.path) }
+            if let cut, point != .endOfLog, TransactionSummary(machine)?.hasOpenFlush == true {
+                return try timeBeforeFlush(in: shard, through: machine.appliedIndex, at: cut)
+            }
+            if shards.isEmpty, cut != nil, let first = machine.shard {
+                identities = first.record.slots.shards.map { first.members(of: $0)?.identity }
+            }
+            if machine.shard?.record.slots.shardCount ?? 1 != identities.count {
+                throw failure(
+                    cut == nil
+                        ? "it lacks a snapshot or the log archive of shard 1; choose a point before that shard was added"
+                        : "a shard was being added or removed. Choose a time that is a second earlier or later")
+            }
+            try cluster.add(
+                machine, voters: state.header.configuration.voters.count, shardCount: identities.count,
+                stateBytes: machine.usedMemory)
+            let end: ArchiveRecovery.Base = .init(index: machine.appliedIndex, term: machine.appliedTerm, time: machine.time)
+            shards.append(Shard(snapshot: state.snapshot, header: state.header, end: end, leftOut: state.leftOut))
+        }
+        guard let problem = cluster.verification.checks.flatMap(\.problems).first else { return nil }
+        throw failure(
+            "the shards don't fit together: \(problem). That happens while a shard is being replaced, or has a cluster "
+                + "version below 6. Choose another time, or restore a snapshot without --until")
+    }
+
+    /// A shard executes a flush, and writes its audit line, some entries after the client's request has reached the home shard.
+    private func timeBeforeFlush(in home: ShardID, through index: LogIndex, at time: WallTime) throws(Failure) -> WallTime {
+        let problem: String = "a FLUSHALL, FLUSHDB or SWAPDB was under way, and the new cluster would complete it"
+        for archive in try backup.archives(of: home).reversed() {
+            guard let request = try archive.lastEntry(with: TransactionSummary.flushCommands, through: index),
+                let requested = try archive.causalTime(after: request.previous), requested <= time
+            else { continue }
+            Console.error(
+                "at \(CommandText.text(time)) \(problem). Restoring to the moment before it was sent instead: "
+                    + "--shard \(home) --until-index \(request.previous)\n")
+            return WallTime(microseconds: requested.microseconds - 1)
+        }
+        throw failure(problem + ". Choose an earlier point")
+    }
+
+    // MARK: output
+
+    private func failure(_ reason: String) -> Failure {
+        Failure(
+            "can't restore \(cut.map { "'\(backup.path)' to \(CommandText.text($0))" } ?? "from '\(backup.path)'"): \(reason)")
+    }
+
+    private var entriesApplied: Int { Int(shards[0].end.index.rawValue - shards[0].header.index.rawValue) }
+
+    /// The first commands of all shards, in causal order.
+    private var leftOut: [(shard: ShardID?, listed: ArchiveRecovery.ListedCommand)] {
+        if cut == nil { return shards[0].leftOut.map { (nil, $0) } }
+        let all: [(shard: ShardID?, listed: ArchiveRecovery.ListedCommand)] = shards.indices.flatMap { number in
+            shards[number].leftOut.map { (ShardID(number), $0) }
+        }
+        return Array(all.sorted { $0.listed.time < $1.listed.time }.prefix(Self.leftOutMax))
+    }
+
+    private var text: String {
+        var text: String = "restored cluster \(backup.clusterID) "
+        var listing: String = ""
+        if let cut {
+            text += "to \(CommandText.text(cut)): \(counted(shards.count, "shard")), \(counted(cluster.keys, "key"))\n"
+            for (number, shard) in shards.enumerated() {
+                text += "shard \(number): through entry \(shard.end.index), \(counted(cluster.keyCounts[number], "key")), "
+                text += "from '\(shard.snapshot.path)'\n"
+                if shard.leftOut.isEmpty { continue }
+                listing += "\n  kvctl log inspect --full --shard \(number) --from-index \(shard.end.index.next) "
+                listing += shellWord(backup.path)
+            }
+        } else {
+            let end: ArchiveRecovery.Base = shards[0].end
+            text += "through entry \(end.index) (\(CommandText.text(end.time))): \(counted(cluster.keys, "key"))\n"
+            text += "from '\(shards[0].snapshot.path)' and \(counted(entriesApplied, "archived entry", "archived entries"))\n"
+            listing = "  kvctl log inspect --full --from-index \(end.index.next) "
+            listing += shellWord(backup.archives.first?.path ?? backup.path)
+        }
+        text += fork.map(SkippedEntries.text) ?? ""
+        let lines: [String] = leftOut.map { "  " + CommandText.line($1.command, index: $1.index, time: $1.time, shard: $0) }
+        if !lines.isEmpty { text += "the first commands that were left out:\n\(lines.joined())list them all:\(listing)\n" }
+        return text + cluster.text
+    }
+
+    private var json: String {
+        var fields: [(String, String)] = cluster.fields(replacing: backup.clusterID)
+        let keys: (String, String) = ("keys", "\(cluster.keys)")
+        if let cut {
+            let list: [String] = shards.enumerated().map { number, shard in
+                JSON.object([
+                    ("shard", "\(number)"), ("snapshot", JSON.string("\(shard.snapshot.id)")), ("index", "\(shard.end.index)"),
+                    ("keys", "\(cluster.keyCounts[number])"),
+                ])
+            }
+            fields += [("time", "\(cut.milliseconds)"), ("shards", JSON.list(list)), keys]
+        } else {
+            let end: ArchiveRecovery.Base = shards[0].end
+            fields.insert(("snapshot", JSON.string("\(shards[0].snapshot.id)")), at: 0)
+            fields += [
+                ("source", "\(shards[0].header.nodeID)"), ("index", "\(end.index)"), ("term", "\(end.term)"),
+                ("time", "\(end.time.milliseconds)"), keys, ("entriesApplied", "\(entriesApplied)"),
+            ]
+        }
+        let first: [String] = leftOut.map { CommandText.json($1.command, index: $1.index, time: $1.time, shard: $0) }
+        fields += [cluster.bytesField, ("leftOut", JSON.object([("first", JSON.list(first))]))]
+        if cut == nil { fields.append(("skipped", fork.map(SkippedEntries.json) ?? "null")) }
+        return JSON.object(fields + [cluster.account.field]) + "\n"
     }
 }

@@ -17,14 +17,12 @@ struct RestoreReport {
         let guarantee: Restoration.Guarantee
         let missing: [NodeID]
         let keys: Int
-        /// The size of its new state files.
-        let bytes: Int
 
-        init(_ restoration: Restoration, bytes: Int) {
+        init(_ restoration: Restoration) {
             (source, index, term) = (restoration.source, restoration.index, restoration.term)
             (entriesApplied, guarantee) = (restoration.entriesApplied, restoration.guarantee)
-            (missing, self.bytes) = (restoration.missing, bytes)
-            keys = (0..<Execution.databases).reduce(0) { $0 + restoration.machine.keyCount($1) }
+            missing = restoration.missing
+            keys = restoration.machine.keyCountOfAllDatabases
         }
 
         fileprivate var text: String {
@@ -41,14 +39,9 @@ struct RestoreReport {
 
     let snapshot: SnapshotDirectory
     let shards: [Shard]
-    let cluster: ClusterFile
-    let path: String
-    let account: KeyAccount
-    let startHint: String
+    let cluster: RestoredCluster
 
     private var missing: [NodeID] { shards.flatMap(\.missing) }
-    private var keys: Int { shards.reduce(0) { $0 + $1.keys } }
-    private var bytes: Int { shards.reduce(0) { $0 + $1.bytes } }
     /// The weakest of all shards.
     private var guarantee: Restoration.Guarantee { shards.map(\.guarantee).first { $0 != .everything } ?? .everything }
 
@@ -67,7 +60,7 @@ struct RestoreReport {
             snapshot.manifest.isStrict
             ? "All shards are of one point in time."
             : "The shards are not of one point in time: of two writes during the snapshot, the earlier one may be missing."
-        return "\(counted(shards.count, "shard")), \(counted(keys, "key"))\n"
+        return "\(counted(shards.count, "shard")), \(counted(cluster.keys, "key"))\n"
             + shards.enumerated().map { "shard \($0): \($1.text)" }.joined() + time + "\n"
     }
 
@@ -75,27 +68,21 @@ struct RestoreReport {
         var text: String = "restored snapshot \(snapshot.manifest.id) of cluster \(snapshot.clusterID): "
         text += shards.count == 1 ? shards[0].text : shardsText
         if !missing.isEmpty { text += "missing: \(missing.map { "node \($0)" }.joined(separator: ", "))\n" }
-        text += "\(guaranteeText)\n\(account.text)\n"
-        text +=
-            "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
-        return text + startHint
+        return text + guaranteeText + "\n" + cluster.text
     }
 
     var json: String {
-        var fields: [(String, String)] = [
-            ("snapshot", JSON.string("\(snapshot.manifest.id)")), ("directory", JSON.string(path)),
-            ("cluster", JSON.string(cluster.clusterID)), ("nodes", "\(cluster.nodes.count)"),
-            ("oldCluster", JSON.string("\(snapshot.clusterID)")),
-        ]
+        var fields: [(String, String)] = [("snapshot", JSON.string("\(snapshot.manifest.id)"))]
+        fields += cluster.fields(replacing: snapshot.clusterID)
         if shards.count == 1 {
             fields += shards[0].fields
         } else {
             let list: [String] = shards.enumerated().map { JSON.object([("shard", "\($0)")] + $1.fields) }
-            fields += [("shards", JSON.list(list)), ("keys", "\(keys)"), ("strict", "\(snapshot.manifest.isStrict)")]
+            fields += [("shards", JSON.list(list)), ("keys", "\(cluster.keys)"), ("strict", "\(snapshot.manifest.isStrict)")]
         }
         fields += [
-            ("reach", JSON.string("\(guarantee)")), ("missing", JSON.list(missing.map { "\($0)" })), ("bytes", "\(bytes)"),
-            account.field,
+            ("reach", JSON.string("\(guarantee)")), ("missing", JSON.list(missing.map { "\($0)" })), cluster.bytesField,
+            cluster.account.field,
         ]
         return JSON.object(fields) + "\n"
     }

@@ -1,10 +1,8 @@
 import ArgumentParsing
 import Base
 import Client
-import Consensus
 import Database
 import DistributedSnapshot
-import Node
 import Restoring
 import Storage
 
@@ -27,42 +25,26 @@ enum SnapshotRestore {
         if values[ifGiven: Tool.shard] != nil {
             throw .usage("all shards are restored together; use --shard only with --until-index")
         }
-        let isQuiet = values[Tool.json]
-        let target = try RestoreTarget(values[Tool.data])
-        let snapshot = try SnapshotDirectory(path)
-        let clusterID = try ClusterUp.generateClusterID()
-        var cluster: ClusterFile?
-        var across: CrossShardVerification = CrossShardVerification()
+        let isQuiet: Bool = values[Tool.json]
+        var cluster: RestoredCluster = try RestoredCluster(values)
+        let snapshot: SnapshotDirectory = try SnapshotDirectory(path)
         var shards: [RestoreReport.Shard] = []
         for shard in snapshot.manifest.shards {
             let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isQuiet, toleratesDamage: true)
-            let layout: ClusterFile = if let cluster { cluster } else { try newCluster(like: parts, clusterID, values) }
-            cluster = layout
             let restoration: Restoration = try parts.restore(allowsMissing: values[Tool.allowPartial])
-            across.add(restoration.machine)
             // The size of the state in the source part is an estimate for each new state file.
             let source: StoredPart? = parts.files.first { $0.part.nodeIncarnation.node == restoration.source }
-            let bytes: Int = try target.writeShard(
-                restoration.machine, of: layout, clusterID: clusterID,
-                stateBytes: Int(clamping: source?.part.summary.stateBytes ?? 0), isQuiet: isQuiet)
-            shards.append(RestoreReport.Shard(restoration, bytes: bytes))
+            try cluster.add(
+                restoration.machine, voters: parts.files.first?.header.configuration.voters.count,
+                shardCount: snapshot.manifest.shardCount, stateBytes: Int(clamping: source?.part.summary.stateBytes ?? 0))
+            shards.append(RestoreReport.Shard(restoration))
         }
-        guard let cluster else { unreachable("a snapshot has at least one shard") }
-        do throws(RestorationError) { try across.require() } catch { throw Failure("can't restore '\(snapshot.path)': \(error)") }
-        try target.finish(cluster)
-        let report: RestoreReport = RestoreReport(
-            snapshot: snapshot, shards: shards, cluster: cluster, path: values[Tool.data], account: target.account,
-            startHint: target.startHint)
+        do throws(RestorationError) { try cluster.verification.require() } catch {
+            throw Failure("can't restore '\(snapshot.path)': \(error)")
+        }
+        try cluster.finish()
+        let report: RestoreReport = RestoreReport(snapshot: snapshot, shards: shards, cluster: cluster)
         Console.output(isQuiet ? report.json : report.text)
         return 0
-    }
-
-    /// By default, every shard gets as many nodes as the first one had voters.
-    private static func newCluster(like parts: SnapshotParts, _ id: ClusterID, _ values: Values) throws(Failure) -> ClusterFile {
-        let request: ClusterFile.Request = ClusterFile.Request(
-            nodes: values[ifGiven: Tool.restoredNodes] ?? parts.files.first?.header.configuration.voters.count,
-            shards: parts.directory.manifest.shardCount, clientPort: values[ifGiven: Tool.clientPort],
-            peerPort: values[ifGiven: Tool.peerPort])
-        return try ClusterFile(request, clusterID: id)
     }
 }

@@ -1,0 +1,65 @@
+import ArgumentParsing
+import Base
+import Client
+import Database
+import Restoring
+import Transfer
+
+/// The new cluster of `kvctl snapshot restore`. It is written one shard at a time, and keeps no state in RAM.
+struct RestoredCluster {
+    private let target: RestoreTarget
+    private let id: ClusterID
+    private let values: Values
+    private var layout: ClusterFile?
+    private(set) var verification: CrossShardVerification = CrossShardVerification()
+    /// By shard.
+    private(set) var keyCounts: [Int] = []
+    private var bytes: Int = 0
+
+    init(_ values: Values) throws(Failure) {
+        target = try RestoreTarget(values[Tool.data])
+        id = try ClusterUp.generateClusterID()
+        self.values = values
+    }
+
+    var keys: Int { keyCounts.reduce(0, +) }
+    private var nodeCount: Int { layout?.nodes.count ?? 0 }
+
+    /// Writes the next shard. By default, every shard gets as many nodes as the first one had voters.
+    mutating func add(_ machine: StateMachine, voters: Int?, shardCount: Int, stateBytes: Int) throws(Failure) {
+        let request: ClusterFile.Request = ClusterFile.Request(
+            nodes: values[ifGiven: Tool.restoredNodes] ?? voters, shards: shardCount,
+            clientPort: values[ifGiven: Tool.clientPort], peerPort: values[ifGiven: Tool.peerPort])
+        let cluster: ClusterFile = if let layout { layout } else { try ClusterFile(request, clusterID: id) }
+        layout = cluster
+        verification.add(machine)
+        bytes += try target.writeShard(machine, of: cluster, clusterID: id, stateBytes: stateBytes, isQuiet: values[Tool.json])
+        keyCounts.append(machine.keyCountOfAllDatabases)
+    }
+
+    func finish() throws(Failure) {
+        guard let layout else { unreachable("a cluster has at least one shard") }
+        try target.finish(layout)
+    }
+
+    // MARK: reporting
+
+    var text: String {
+        "\(target.account.text)\n'\(target.path)' holds cluster \(id) of \(counted(nodeCount, "node")), "
+            + "\(byteSize(Int64(bytes)))\n" + target.startHint
+    }
+
+    func fields(replacing old: ClusterID) -> [(String, String)] {
+        [
+            ("directory", JSON.string(target.path)), ("cluster", JSON.string("\(id)")), ("nodes", "\(nodeCount)"),
+            ("oldCluster", JSON.string("\(old)")),
+        ]
+    }
+
+    var bytesField: (String, String) { ("bytes", "\(bytes)") }
+    var account: KeyAccount { target.account }
+}
+
+extension StateMachine {
+    var keyCountOfAllDatabases: Int { (0..<Execution.databases).reduce(0) { $0 + keyCount($1) } }
+}
