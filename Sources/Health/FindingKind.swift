@@ -55,7 +55,8 @@ package struct FindingKind: Equatable, Sendable {
         .nodeLagging,
         .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
-        .remoteCopyBehind, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters, .openAccess,
+        .remoteCopyBehind, .remoteNotTrimmed, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters,
+        .openAccess,
     ]
 
     package static let shardLost: FindingKind = FindingKind(
@@ -172,6 +173,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let remoteCopyBehind: FindingKind = FindingKind(
         "remote-copy-behind", .warning, impact: "If this site is lost, so are the writes since then.",
         advice: "Check the remote, and the log of 'kvctl snapshot schedule'.")
+    package static let remoteNotTrimmed: FindingKind = FindingKind(
+        "remote-not-trimmed", .warning, impact: "The off-site copy grows until the remote is full.",
+        advice: "Allow the schedule to delete files on the remote. To protect them, use the versioning of the bucket.")
     package static let causalTimeAhead: FindingKind = FindingKind(
         "causal-time-ahead", .warning, impact: "A restore to a time gives an earlier state than expected.",
         advice: "Correct the clock that is ahead.")

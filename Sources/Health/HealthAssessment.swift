@@ -316,9 +316,12 @@ package struct HealthAssessment: Sendable {
             add(.archiveStopped, nil, [], "the log archive was last complete \(Self.duration(lag)) ago\(reason)")
         }
         let copyAge: Int = (now - (backup.copiedAt > 0 ? backup.copiedAt : backup.remoteSince)) / 1000
-        if backup.remoteSince > 0 && (copyAge > Self.archiveAgeSecondsMax || !backup.copyFailure.isEmpty) {
+        let deletionsFail: Bool = backup.copyFailure.utf8.starts(with: NodeReport.Backup.deletionPrefix.utf8)
+        if deletionsFail { add(.remoteNotTrimmed, nil, [], backup.copyFailure) }
+        let copyFailure: String = deletionsFail ? "" : backup.copyFailure
+        if backup.remoteSince > 0 && (copyAge > Self.archiveAgeSecondsMax || !copyFailure.isEmpty) {
             let state: String = backup.copiedAt > 0 ? "is \(Self.duration(copyAge)) old" : "is not complete yet"
-            let reason: String = backup.copyFailure.isEmpty ? "" : ": \(backup.copyFailure)"
+            let reason: String = copyFailure.isEmpty ? "" : ": \(copyFailure)"
             add(.remoteCopyBehind, nil, [], "the off-site copy of the backups \(state)\(reason)")
         }
     }

@@ -141,6 +141,9 @@ package struct NodeReport: Equatable, Sendable {
         package var copiedAt: Int = 0
         package var copyFailure: String = ""
 
+        /// `copyFailure` begins with this if copying works, and only retention fails.
+        package static let deletionPrefix: String = "old backups can't be deleted from the remote: "
+
         package init() {}
     }
 

@@ -213,6 +213,12 @@ import Testing
         check("degraded archive-stopped") { $0.set([1], \.backup.archivedAt, Self.now - 121_000) }
         check("degraded archive-stopped") { $0.set([1], \.backup.archiveFailure, "the disk is full") }
         check("degraded remote-copy-behind") { $0.set([1], \.backup.remoteSince, Self.now - 121_000) }
+        for (findings, age) in [("remote-not-trimmed", 1000), ("remote-copy-behind remote-not-trimmed", 121_000)] {
+            check("degraded " + findings) {
+                $0.set([1], \.backup.remoteSince, Self.now - age)
+                $0.set([1], \.backup.copyFailure, NodeReport.Backup.deletionPrefix + "access denied")
+            }
+        }
         check("healthy") { $0.set([1], \.backup.archivedAt, 0) }
     }
 

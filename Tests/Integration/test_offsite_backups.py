@@ -115,7 +115,7 @@ def test_empty_cluster_does_not_displace_the_remote_backups(backups, object_stor
     backups.stop_schedule()
     assert sorted(series.rglob("*")) == files
     lose_site(backups, object_store.remote)
-    assert series.name in backups.restore("--from-remote", "--until", "latest")
+    assert series.name in backups.restore("--from-remote", "--until", "latest", code=1)
     backups.path += f"/{series.name}"
     assert backups.ask_restored("KEYS *", "--from-remote", "--until", "latest") == ["old"]
 
@@ -133,11 +133,143 @@ def test_encrypted_remote_without_an_archive(backups, object_store, monkeypatch)
     [manifest] = run("rclone", "lsf", "-R", "--files-only", "--include", "manifest", "vault:").stdout.split()
     backups.path += os.path.dirname(manifest)
     assert backups.ask_restored("GET key", "--from-remote") == "1"
+    assert re.search(r"The snapshot is from 2\S+Z", backups.restore("--from-remote"))
 
 
-def test_schedule_does_not_start_without_rclone(backups):
-    words = ["snapshot", "schedule", "--every", "1h", "--remote", "store:bucket", backups.path]
-    assert "can't run rclone" in backups.cluster.kvctl(*words, env={"PATH": "/nowhere"}, code=1).stderr
+def run_schedule(backups, remote, *keys):
+    """Sets the keys while the schedule runs. Returns their indexes."""
+    backups.start_schedule("--remote", remote)
+    indexes = [backups.mark(key) for key in keys]
+    backups.stop_schedule()
+    return indexes
+
+
+def restore_latest(backups, remote, code=0):
+    with backups.new_copy() as copy:
+        return copy.kvctl("--json", "snapshot", "restore", "--until", "latest", "--from-remote", remote, code=code).json()
+
+
+def test_series_that_reaches_furthest_is_restored_and_another_fills_its_gap(backups, tmp_path, object_store):
+    remote = tmp_path / "remote"
+    run_schedule(backups, remote, "first")
+    disk = backups.path.rename(tmp_path / "disk")
+    [second] = run_schedule(backups, remote, "second")
+    moment = backups.kvctl("log", "inspect", "--find-key", "second").stdout.split()[2]
+    shutil.rmtree(backups.path)
+    disk.rename(backups.path)
+    run_schedule(backups, remote, "third")
+    began_first, _ = sorted(remote.iterdir())
+    max(path for path in began_first.glob("0-log-*/*.zst") if int(path.name[:20]) <= second).unlink()
+    lose_site(backups, remote)
+    assert restore_latest(backups, remote)["keys"] == 3
+    for point in (("--until-index", second), ("--until", moment)):
+        output = backups.restore("--from-remote", *point)
+        assert "trying the next series" in output and ": 2 keys\n" in output
+    assert not list(backups.cluster.directory.glob("*.survey"))
+
+
+@pytest.mark.parametrize("shards", [1, 3])
+def test_new_backup_disk_needs_no_choice_but_a_rebuilt_cluster_does(new_cluster, tmp_path, object_store, shards):
+    cluster = new_cluster(nodes=1, shards=shards).start()
+    backups, remote = Backups(cluster), tmp_path / "remote"
+    run_schedule(backups, remote, "a", "b")
+    shutil.rmtree(backups.path)
+    backups.write("SET c 1")
+    run_schedule(backups, remote, "d")
+    assert restore_latest(backups, remote)["keys"] == 4
+
+    lost = time.time() * 1000
+    cluster.kill()
+    for path in (backups.path, *(node.data for node in cluster)):
+        shutil.rmtree(path)
+    cluster.start()
+    run_schedule(backups, remote)
+    listed = restore_latest(backups, remote, code=1)["series"]
+    assert [(series["keys"], series["lastTime"] < lost) for series in listed] == [(2, True), (4, True), (0, False)]
+    assert restore_latest(backups, listed[1]["path"])["keys"] == 4
+
+
+def rebuild(backups, terms):
+    """A new cluster begins with a random term."""
+    backups.restart_without_data()
+    while int(backups.cluster[1].status()["raft_term"]) not in terms:
+        backups.restart_without_data()
+    backups.write("DEL new")
+
+
+@pytest.mark.parametrize("keeps_data", [False, True], ids=["rebuilt", "rolled_back"])
+def test_history_that_has_outgrown_the_lost_one_needs_a_choice(backups, tmp_path, object_store, keeps_data):
+    cluster, remote = backups.cluster, tmp_path / "remote"
+    rebuild(backups, range(30_000))
+    run_schedule(backups, remote, "kept")
+    cluster.kill()
+    shutil.copytree(cluster[1].data, tmp_path / "older")
+    cluster.start()
+    run_schedule(backups, remote, "lost")
+    if keeps_data:
+        cluster.kill()
+        shutil.rmtree(cluster[1].data)
+        (tmp_path / "older").rename(cluster[1].data)
+    else:
+        shutil.rmtree(backups.path)
+        rebuild(backups, range(31_000, 70_000))
+        cluster.kill()
+    # Neither the terms nor the indexes contradict the lost log.
+    for _ in range(3):
+        cluster.start()
+        backups.write(*["INCR count"] * 30)
+        cluster.kill()
+    cluster.start()
+    run_schedule(backups, remote, "x", "y")
+    assert [series["keys"] for series in restore_latest(backups, remote, code=1)["series"]] == [2, 3 + keeps_data]
+
+
+def test_local_restore_refuses_the_empty_history_of_a_rebuilt_cluster(backups):
+    backups.start_schedule()
+    backups.mark("old")
+    backups.stop_schedule()
+    backups.restart_without_data()
+    backups.write(*["DEL new"] * 20)
+    backups.start_schedule()
+    backups.stop_schedule()
+    [earlier] = backups.path.glob(".replaced-*")
+    assert f"pass {earlier}" in backups.restore("--until", "latest", code=1)
+    [backups.path] = backups.path.glob("0-log-*")
+    assert ": 0 keys\n" in backups.restore("--until", "latest")
+
+
+def findings(backups):
+    return backups.cluster.kvctl("--json", "health", code=None).stdout
+
+
+def test_local_backups_continue_without_rclone(backups, object_store, tmp_path, monkeypatch):
+    (tmp_path / "bin").mkdir()
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    backups.start_schedule("--remote", object_store.remote)
+    backups.mark("key")
+    until("the finding names rclone", lambda: "can't run rclone" in findings(backups))
+    (tmp_path / "bin/rclone").symlink_to(object_store.rclone)
+    until("the finding ends", lambda: not is_behind(backups))
+    backups.stop_schedule()
+    assert restore_latest(backups, object_store.remote)["keys"] == 1
+
+
+def test_remote_that_denies_deletions_is_a_finding(backups, object_store, tmp_path, monkeypatch):
+    denial, program = tmp_path / "denial", tmp_path / "bin/rclone"
+    denial.touch()
+    program.parent.mkdir()
+    program.write_text(
+        f'#!/bin/sh\ncase " $* " in *" delete "*) if [ -e {denial} ]; then echo AccessDenied >&2; exit 1; fi;; esac\n'
+        f'exec {object_store.rclone} "$@"\n'
+    )
+    program.chmod(0o755)
+    monkeypatch.setenv("PATH", str(program.parent), prepend=os.pathsep)
+    backups.start_schedule("--remote", object_store.remote, "--keep", 1, every="3s")
+    until("it is a finding", lambda: "remote-not-trimmed" in findings(backups))
+    assert "AccessDenied" in findings(backups) and "remote-copy-behind" not in findings(backups)
+    denial.unlink()
+    until("the finding ends", lambda: "remote-not-trimmed" not in findings(backups), seconds=120, every=0.5)
+    backups.stop_schedule()
 
 
 def test_live_directory_can_be_copied(backups, object_store, cleanup, tmp_path):

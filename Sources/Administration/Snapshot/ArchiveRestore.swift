@@ -3,6 +3,7 @@ import Base
 import Client
 import Database
 import Restoring
+import Storage
 
 /// `kvctl snapshot restore --until TIME DIR`: builds a new cluster from a scheduled snapshot and the log archive after it.
 ///
@@ -80,6 +81,7 @@ struct ArchiveRestore {
                 cut = earlier
                 continue
             }
+            try restore.mentionOtherHistories(at: path, refuses: point == .endOfLog && restore.cluster.keys == 0)
             try restore.cluster.finish()
             Console.output(values[Tool.json] ? restore.json : restore.text)
             return 0
@@ -165,6 +167,23 @@ struct ArchiveRestore {
             return WallTime(microseconds: requested.microseconds - 1)
         }
         throw failure(problem + ". Choose an earlier point")
+    }
+
+    /// The newest history in a backup directory may be that of a cluster which was rebuilt empty, in order to be restored.
+    private func mentionOtherHistories(at path: String, refuses: Bool) throws(Failure) {
+        // Naming an archive is a choice.
+        if path.split(separator: "/").last.flatMap({ ArchiveDirectory.Name.parsed(String($0)) }) != nil { return }
+        let setAside: String? = try BackupDirectory.lastSetAside(in: backup.path, of: backup.clusterID)
+        if let setAside {
+            Console.error(
+                "warning: the cluster has lost data, or started again empty. Its earlier backups are in '\(setAside)'\n")
+        }
+        let clusters: [ClusterBackup] = try ClusterBackup.all(at: path).filter { $0.clusterID != backup.clusterID }
+        let others: [String] = [setAside].compactMap { $0 } + clusters.compactMap(\.archives.first?.path)
+        guard refuses, !others.isEmpty, let own = backup.archives.first else { return }
+        throw Failure(
+            "nothing was restored, because the newest history in '\(path)' has no keys. For an earlier one, pass "
+                + "\(others.map { shellWord($0) }.joined(separator: " or ")). For the empty one, pass \(shellWord(own.path))")
     }
 
     // MARK: output

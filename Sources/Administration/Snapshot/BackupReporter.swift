@@ -4,6 +4,7 @@ import Client
 import Database
 import DistributedSnapshot
 import Glibc
+import Health
 import Posix
 import RESP
 import Synchronization
@@ -50,7 +51,9 @@ final class BackupReporter {
         var hasRemoteNews: Bool {
             guard let status = remote?(), let sent = sentRemote else { return false }
             let earliest: Instant = sent.completeAt.map { $0 + BackupReporter.remoteStep } ?? Instant(nanoseconds: 0)
-            return status.failure.isEmpty != sent.failure.isEmpty || status.completeAt.map { $0 >= earliest } == true
+            return status.failure.isEmpty != sent.failure.isEmpty
+                || status.deletionFailure.isEmpty != sent.deletionFailure.isEmpty
+                || status.completeAt.map { $0 >= earliest } == true
         }
 
         mutating func sendRemote() {
@@ -63,7 +66,10 @@ final class BackupReporter {
             }
             sentRemote = status
             let lag: String = status.completeAt.map { "\((monotonicNow() - $0).rawValue / 1_000_000)" } ?? "-2"
-            send(["REMOTE", lag, status.failure], to: .first)
+            let onlyDeletionsFail: Bool = status.failure.isEmpty && !status.deletionFailure.isEmpty
+            send(
+                ["REMOTE", lag, onlyDeletionsFail ? NodeReport.Backup.deletionPrefix + status.deletionFailure : status.failure],
+                to: .first)
         }
 
         private mutating func send(_ words: [String], to shard: ShardID) {

@@ -42,6 +42,7 @@ struct RestoreReport {
     let cluster: RestoredCluster
 
     private var missing: [NodeID] { shards.flatMap(\.missing) }
+    private var milliseconds: Int64 { Int64(clamping: snapshot.manifest.id.milliseconds) }
     /// The weakest of all shards.
     private var guarantee: Restoration.Guarantee { shards.map(\.guarantee).first { $0 != .everything } ?? .everything }
 
@@ -68,7 +69,8 @@ struct RestoreReport {
         var text: String = "restored snapshot \(snapshot.manifest.id) of cluster \(snapshot.clusterID): "
         text += shards.count == 1 ? shards[0].text : shardsText
         if !missing.isEmpty { text += "missing: \(missing.map { "node \($0)" }.joined(separator: ", "))\n" }
-        return text + guaranteeText + "\n" + cluster.text
+        return text + "The snapshot is from \(Timestamp(milliseconds: milliseconds).argumentText).\n\(guaranteeText)\n"
+            + cluster.text
     }
 
     var json: String {
@@ -82,7 +84,7 @@ struct RestoreReport {
         }
         fields += [
             ("reach", JSON.string("\(guarantee)")), ("missing", JSON.list(missing.map { "\($0)" })), cluster.bytesField,
-            cluster.account.field,
+            cluster.account.field, ("time", "\(milliseconds)"),
         ]
         return JSON.object(fields) + "\n"
     }

@@ -8,12 +8,16 @@ import Glibc
 /// what the remote has.
 enum BackupSeries {
     private static let prefix: String = "series-"
+    private static let lossMark: String = "-after-loss"
 
     private static func path(in backups: String) -> String { backups + "/.series" }
 
     static func isName(_ text: String) -> Bool {
         text.hasPrefix(prefix) && text.allSatisfy { $0 == "-" || $0.isASCII && ($0.isLetter || $0.isNumber) }
     }
+
+    /// Whether the schedule had found that the cluster doesn't continue its earlier backups. The remote may lack the proof.
+    static func followsDataLoss(_ name: String) -> Bool { name.contains(lossMark) }
 
     static func current(in backups: String) throws(Failure) -> String? {
         try readFile(path(in: backups)).map { String(decoding: $0, as: UTF8.self) }.flatMap { isName($0) ? $0 : nil }
@@ -22,7 +26,8 @@ enum BackupSeries {
     static func continueOrBegin(in backups: String, of clusterID: ClusterID) throws(Failure) -> String {
         if let name = try current(in: backups), name.hasSuffix("\(clusterID)") { return name }
         let now: Int64 = wallMilliseconds()
-        let name: String = "\(prefix)\(UTC.name(milliseconds: now))-\(String(now).suffix(3))-\(clusterID)"
+        let mark: String = try BackupDirectory.lastSetAside(in: backups, of: clusterID) == nil ? "" : lossMark
+        let name: String = "\(prefix)\(UTC.name(milliseconds: now))-\(String(now).suffix(3))\(mark)-\(clusterID)"
         try end(in: backups)
         let file: NewFile = try NewFile(path(in: backups), replaces: false)
         try file.write(Array(name.utf8))

@@ -21,8 +21,6 @@ struct Remote: Sendable {
         Console.error("warning: '\(path)' is taken as a local directory, not as an rclone remote. \(advice)\n")
     }
 
-    func requireProgram() throws(Failure) { try run(["version"], []) }
-
     /// The names of its files and subdirectories, sorted.
     func names() throws(Failure) -> [String] {
         try run(["lsf", "--dir-slash=false"], [path], allowsAbsent: true).sorted()

@@ -17,6 +17,8 @@ final class RemoteCopier {
         /// The remote has the backups up to this time.
         var completeAt: Instant?
         var failure: String = ""
+        /// Why retention can't delete from the remote.
+        var deletionFailure: String = ""
     }
 
     private enum Lane: CaseIterable { case snapshots, log }
@@ -33,6 +35,7 @@ final class RemoteCopier {
         var completeAt: Instant?
         var uploading: BackupName?
         var failures: [Lane: String] = [:]
+        var deletionFailures: [Lane: String] = [:]
         var stopDeadline: Instant = .never
 
         var hasRequiredSnapshot: Bool { !awaitsSnapshot && copied.contains { $0 >= required ?? $0 } }
@@ -54,7 +57,6 @@ final class RemoteCopier {
     init(_ path: String, isJSON: Bool) throws(Failure) {
         let shared: Shared = shared
         let remote: Remote = Remote(path: path) { shared.state.withLock { $0.stopDeadline } < monotonicNow() }
-        try remote.requireProgram()
         // rclone does not copy permissions, and the remote may be a mounted disk.
         umask(0o077)
         for lane in Lane.allCases {
@@ -70,7 +72,9 @@ final class RemoteCopier {
     var statusReader: @Sendable () -> Status {
         { [shared] in
             shared.state.withLock {
-                Status(completeAt: $0.completeAt, failure: $0.failures[.log] ?? $0.failures[.snapshots] ?? "")
+                Status(
+                    completeAt: $0.completeAt, failure: $0.failures[.log] ?? $0.failures[.snapshots] ?? "",
+                    deletionFailure: $0.deletionFailures[.snapshots] ?? $0.deletionFailures[.log] ?? "")
             }
         }
     }
@@ -155,6 +159,7 @@ final class RemoteCopier {
             current.completeAt = sealed.min() ?? now
         }
         uploader.trimLog(plan, copied: state.copied)
+        shared.state.withLock { $0.deletionFailures[.log] = uploader.deletionFailure }
     }
 
     /// Returns whether it has copied one.
@@ -167,6 +172,7 @@ final class RemoteCopier {
         shared.state.withLock { if $0.plan?.series == plan.series { $0.copied = copied } }
         if let name { SnapshotSchedule.log("copied '\(name.text)' to '\(plan.series)' on the remote", isJSON: isJSON) }
         uploader.trimSnapshots(plan)
+        shared.state.withLock { $0.deletionFailures[.snapshots] = uploader.deletionFailure }
         return name != nil
     }
 }

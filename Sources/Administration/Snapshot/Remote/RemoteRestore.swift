@@ -8,14 +8,9 @@ import Restoring
 struct RemoteRestore {
     static let flag: Flag = Flag("from-remote", help: "The directory is on an rclone remote, as in 'snapshot schedule --remote'.")
 
-    private static let attemptsMax: Int = 3
+    private let series: RemoteSeries
 
-    private let remote: Remote
-    private let files: [String: [String: Int]]
-    private let path: String
-    /// The snapshots that are not downloaded, oldest first.
-    private var remaining: [BackupName]
-    private var downloaded: Set<String> = []
+    private var path: String { series.path }
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let point: PointInTimeRecovery.Target? = try ArchiveRestore.point(values)
@@ -29,57 +24,54 @@ struct RemoteRestore {
                 throw Failure(
                     "'\(remote.path)' is not a snapshot. If a schedule copies there, add '--until latest' or '--until TIME'")
             }
-            let path: String = try downloadDirectory(for: remote, values)
+            let path: String = RemoteSeries.downloadPath(for: remote, data: values[Tool.data])
+            try RemoteSeries.beginDownload(from: remote, to: path)
             try remote.download(names.filter { BackupDirectory.isSnapshotFile($0, includingTemporary: false) }, to: path)
             return try SnapshotRestore.restore(path, values)
         }
-        let series: [Remote] = names.filter(BackupSeries.isName).map(remote.appending)
-        let candidates: [Remote] = series.isEmpty ? [remote] : series.reversed()
-        for candidate in candidates {
-            let files: [String: [String: Int]] = try candidate.files(in: "*")
-            // Without a log, only a complete snapshot can be restored.
-            let hasLog: Bool = files.keys.contains { ArchiveDirectory.Name.parsed($0) != nil }
-            let all: [BackupName] = SeriesUploader.snapshots(in: files).filter { hasLog || !$0.isPartial }
-            // The state of an idle cluster is older than its snapshot. Otherwise the restore names the earliest point.
-            let oldest: BackupName? = candidate.path == candidates.last?.path ? all.first : nil
-            let snapshots: [BackupName] = all.filter { $0 == oldest || mayPrecede($0, point) }
-            if snapshots.isEmpty { continue }
-            let others: [String] = series.map(\.path).filter { $0 != candidate.path }
-            if !others.isEmpty {
-                Console.error(
-                    "using the newest series that has this point. If the cluster had lost its data by then, name another one:\n"
-                        + others.map { "  \(shellWord($0))\n" }.joined())
+        let all: [RemoteSeries] = try series(named: names.filter(BackupSeries.isName), on: remote, data: values[Tool.data])
+        // The state of an idle cluster is older than its snapshot. Otherwise the restore names the earliest point.
+        let begun: [RemoteSeries] = all.filter { mayPrecede($0.snapshots[0], point) }
+        let chosen: [RemoteSeries] = try SeriesChoice.series(
+            among: begun.isEmpty ? all.min { $0.begin < $1.begin }.map { [$0] } ?? [] : begun, for: point,
+            isJSON: values[Tool.json])
+        for series in chosen.dropLast() {
+            do throws(Failure) { return try RemoteRestore(series: series).run(values, to: point) } catch {
+                if error.exitCode != 1 { throw error }
+                Console.error("\(error.message)\ntrying the next series\n")
             }
-            var restore: RemoteRestore = RemoteRestore(
-                remote: candidate, files: files, path: try downloadDirectory(for: candidate, values), remaining: snapshots)
-            return try restore.run(values, to: point)
         }
-        throw Failure(
-            "'\(remote.path)' has no scheduled snapshot\(point == .endOfLog ? "" : " from before that point"). "
-                + "Use the path that the schedule had in --remote")
+        return try RemoteRestore(series: chosen[chosen.count - 1]).run(values, to: point)
     }
 
-    /// It stays, so that `log inspect` can read it, and another attempt downloads only what is missing.
-    private static func downloadDirectory(for remote: Remote, _ values: Values) throws(Failure) -> String {
-        var data: Substring = values[Tool.data][...]
-        while data.hasSuffix("/") { data.removeLast() }
-        let source: UInt32 = Array(remote.path.utf8).withView { CRC32C.checksum($0) }
-        let path: String = "\(data).download-\(String(source, radix: 16))"
-        try makeDirectory(path)
-        Console.error("downloading from '\(remote.path)' into '\(path)'; delete that directory when you are done\n")
-        return path
+    /// Those that have a snapshot; at least one. Without names, the remote itself is the series.
+    private static func series(named names: [String], on remote: Remote, data: String) throws(Failure) -> [RemoteSeries] {
+        var all: [RemoteSeries] = []
+        for place in names.isEmpty ? [remote] : names.map(remote.appending) {
+            if let series = try RemoteSeries(place, data: data) {
+                all.append(series)
+            } else if !names.isEmpty {
+                Console.error("warning: '\(place.path)' has no whole snapshot, so its writes can't be restored\n")
+            }
+        }
+        if all.isEmpty {
+            throw Failure("'\(remote.path)' has no scheduled snapshot. Use the path that the schedule had in --remote")
+        }
+        return all
     }
 
     private static func mayPrecede(_ name: BackupName, _ point: PointInTimeRecovery.Target) -> Bool {
         guard case .time(let time) = point else { return true }
-        return Int64(clamping: name.id?.milliseconds ?? 0) <= time.milliseconds
+        return RemoteSeries.time(of: name) <= time
     }
 
-    private mutating func run(_ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
+    private func run(_ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
+        // The snapshots that were not tried yet, oldest first.
+        var remaining: [BackupName] = series.snapshots.filter { $0 == series.snapshots[0] || Self.mayPrecede($0, point) }
         let start: PointInTimeRecovery.Target = try SkippedEntries.given(values)?.start ?? point
         // Only the log tells which snapshots precede an entry.
         if case .index(let index) = start {
-            try downloadLog { _ in .zero }
+            try series.downloadLog { _ in .zero }
             if let time = try? ClusterBackup.all(at: path).first?.time(
                 through: index, of: ShardID(values[ifGiven: Tool.shard] ?? 0))
             {
@@ -88,7 +80,7 @@ struct RemoteRestore {
         }
         var failures: Int = 0
         while let name = remaining.popLast() {
-            let snapshot: ScheduledSnapshot? = try download(name, stopsAtGap: start == .endOfLog)
+            let snapshot: ScheduledSnapshot? = try series.download(name, stopsAtGap: start == .endOfLog)
             // A shard may have been down for many snapshots.
             if let snapshot, snapshot.shards.count < snapshot.shardCount, !remaining.isEmpty { continue }
             do throws(Failure) {
@@ -100,7 +92,9 @@ struct RemoteRestore {
             } catch {
                 failures += 1
                 // The snapshot may be damaged, or have recorded its states just after the point.
-                if failures == Self.attemptsMax || error.exitCode != 1 || remaining.isEmpty || isAfterLog(point) { throw error }
+                if failures == RemoteSeries.attemptsMax || error.exitCode != 1 || remaining.isEmpty || isAfterLog(point) {
+                    throw error
+                }
                 Console.error("can't start from '\(name.text)'; trying an earlier snapshot\n")
             }
         }
@@ -121,47 +115,5 @@ struct RemoteRestore {
             guard let end = try backup.archives(of: shard).last?.endTime(), end > recorded ?? end else { return true }
         }
         return false
-    }
-
-    /// rclone uploads several files at once, so the loss of the site can leave a gap before the last ones.
-    private static func firstGap(in files: [ArchiveFile], _ sizes: [String: Int], after index: LogIndex) -> LogIndex? {
-        for (file, following) in zip(files, files.dropFirst()) {
-            let isEmpty: Bool = sizes[file.name] == ArchiveFormat.fileHeaderBytes
-            guard let next = file.last?.next ?? (isEmpty ? file.first : nil) else { continue }
-            if max(next, index.next) < following.first { return max(next, index.next) }
-        }
-        return nil
-    }
-
-    /// Also downloads the log after it. Nil if it is unreadable.
-    private mutating func download(_ name: BackupName, stopsAtGap: Bool) throws(Failure) -> ScheduledSnapshot? {
-        let names: [String] = files[name.text, default: [:]].keys.filter {
-            BackupDirectory.isSnapshotFile($0, includingTemporary: false)
-        }
-        try remote.download(names.map { "\(name.text)/\($0)" }, to: path)
-        let snapshot: ScheduledSnapshot? = (try? SnapshotDirectory("\(path)/\(name.text)")).flatMap {
-            ScheduledSnapshot(named: name.text, in: path, of: $0.clusterID)
-        }
-        try downloadLog(contiguousWith: stopsAtGap ? snapshot : nil) { snapshot?.parts(of: $0).last?.base.index ?? .zero }
-        return snapshot
-    }
-
-    private mutating func downloadLog(contiguousWith snapshot: ScheduledSnapshot? = nil, after index: (ShardID) -> LogIndex)
-        throws(Failure)
-    {
-        var wanted: [String] = []
-        for (directory, sizes) in files {
-            guard let archive = ArchiveDirectory.Name.parsed(directory) else { continue }
-            let needed: [ArchiveFile] = ArchiveFile.needed(among: Array(sizes.keys))
-            // The snapshot's own entry shows that it belongs to this log.
-            let first: LogIndex = ArchiveFile.firstKept(of: needed, after: max(index(archive.shard), LogIndex(1)).previous)
-            let gap: LogIndex? = snapshot?.base(of: archive.shard).flatMap { Self.firstGap(in: needed, sizes, after: $0.index) }
-            if let gap {
-                Console.error("warning: '\(directory)' on the remote lacks entry \(gap), so the entries after it are left out\n")
-            }
-            wanted += needed.filter { $0.first >= first && $0.first <= gap ?? $0.first }.map { "\(directory)/\($0.name)" }
-        }
-        try remote.download(wanted.filter { !downloaded.contains($0) }, to: path)
-        downloaded.formUnion(wanted)
     }
 }

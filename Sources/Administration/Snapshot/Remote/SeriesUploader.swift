@@ -13,14 +13,18 @@ final class SeriesUploader {
     private static let listInterval: Nanoseconds = .milliseconds(900_000)
     /// Of the log, at a time, so that new entries don't wait.
     private static let deletionsMax: Int = 200
+    private static let deletionPauseMin: Nanoseconds = .milliseconds(5_000)
 
     let series: String
     private let remote: Remote
     /// The sizes of the remote's files, by directory and name.
     private var files: [String: [String: Int]] = [:]
     private var nextListing: Instant = monotonicNow()
-    /// False from a failed deletion until the next listing.
-    private var mayDelete: Bool = true
+    /// Set from a failed deletion until one succeeds.
+    private(set) var deletionFailure: String?
+    private var nextDeletion: Instant = monotonicNow()
+    /// It doubles with each failure, up to `listInterval`.
+    private var deletionPause: Nanoseconds = SeriesUploader.deletionPauseMin
     /// By archive: the remote has no file to delete before this entry.
     private var trimmed: [String: LogIndex] = [:]
     /// Of the local snapshots, and of those that only the remote still has.
@@ -35,7 +39,6 @@ final class SeriesUploader {
         if monotonicNow() < nextListing { return }
         files = try remote.files(in: pattern)
         nextListing = monotonicNow() + Self.listInterval
-        mayDelete = true
         // Some remotes keep an interrupted upload. A shorter local file is damaged, and must not replace its copy.
         for (directory, sizes) in files { files[directory] = sizes.filter { $1 >= size(of: "\(directory)/\($0)", plan) ?? 0 } }
     }
@@ -62,10 +65,17 @@ final class SeriesUploader {
 
     /// A remote may forbid deletions, and still has a current copy.
     private func trim(_ body: () throws(Failure) -> Void) {
-        if !mayDelete { return }
-        do throws(Failure) { try body() } catch {
-            mayDelete = false
-            SnapshotSchedule.warn("can't delete old backups from the remote, trying again later: \(error.message)")
+        if monotonicNow() < nextDeletion { return }
+        do throws(Failure) {
+            try body()
+            deletionFailure = nil
+            deletionPause = Self.deletionPauseMin
+        } catch {
+            if exchange(&deletionFailure, with: error.message) == nil {
+                SnapshotSchedule.warn("can't delete old backups from the remote, trying again later: \(error.message)")
+            }
+            nextDeletion = monotonicNow() + deletionPause
+            deletionPause = min(Nanoseconds(2 * deletionPause.rawValue), Self.listInterval)
         }
     }
 
