@@ -83,7 +83,7 @@ struct ArchiveRestore {
             }
             try restore.mentionOtherHistories(at: path, refuses: point == .endOfLog && restore.cluster.keys == 0)
             try restore.cluster.finish()
-            Console.output(values[Tool.json] ? restore.json : restore.text)
+            restore.report.print(values)
             return 0
         }
     }
@@ -193,8 +193,6 @@ struct ArchiveRestore {
             "can't restore \(cut.map { "'\(backup.path)' to \(CommandText.text($0))" } ?? "from '\(backup.path)'"): \(reason)")
     }
 
-    private var entriesApplied: Int { Int(shards[0].end.index.rawValue - shards[0].header.index.rawValue) }
-
     /// The first commands of all shards, in causal order.
     private var leftOut: [(shard: ShardID?, listed: ArchiveRecovery.ListedCommand)] {
         if cut == nil { return shards[0].leftOut.map { (nil, $0) } }
@@ -204,53 +202,39 @@ struct ArchiveRestore {
         return Array(all.sorted { $0.listed.time < $1.listed.time }.prefix(Self.leftOutMax))
     }
 
-    private var text: String {
+    private var report: Report {
+        var fields: Fields = cluster.fields(replacing: backup.clusterID)
         var text: String = "restored cluster \(backup.clusterID) "
         var listing: String = ""
         if let cut {
+            var list: [Fields] = []
             text += "to \(CommandText.text(cut)): \(counted(shards.count, "shard")), \(counted(cluster.keys, "key"))\n"
             for (number, shard) in shards.enumerated() {
-                text += "shard \(number): through entry \(shard.end.index), \(counted(cluster.keyCounts[number], "key")), "
-                text += "from '\(shard.snapshot.path)'\n"
+                let keys: Int = cluster.keyCounts[number]
+                list.append(["shard": number, "snapshot": shard.snapshot.id, "index": shard.end.index, "keys": keys])
+                text +=
+                    "shard \(number): through entry \(shard.end.index), \(counted(keys, "key")), from '\(shard.snapshot.path)'\n"
                 if shard.leftOut.isEmpty { continue }
                 listing += "\n  kvctl log inspect --full --shard \(number) --from-index \(shard.end.index.next) "
                 listing += shellWord(backup.path)
             }
+            fields += ["time": cut, "shards": list, "keys": cluster.keys]
         } else {
-            let end: ArchiveRecovery.Base = shards[0].end
+            let (shard, end): (Shard, ArchiveRecovery.Base) = (shards[0], shards[0].end)
+            let applied: Int = Int(end.index.rawValue - shard.header.index.rawValue)
+            fields = ["snapshot": shard.snapshot.id] + fields + ["source": shard.header.nodeID, "index": end.index]
+            fields += ["term": end.term, "time": end.time, "keys": cluster.keys, "entriesApplied": applied]
             text += "through entry \(end.index) (\(CommandText.text(end.time))): \(counted(cluster.keys, "key"))\n"
-            text += "from '\(shards[0].snapshot.path)' and \(counted(entriesApplied, "archived entry", "archived entries"))\n"
+            text += "from '\(shard.snapshot.path)' and \(counted(applied, "archived entry", "archived entries"))\n"
+            text += fork.map(SkippedEntries.text) ?? ""
             listing = "  kvctl log inspect --full --from-index \(end.index.next) "
             listing += shellWord(backup.archives.first?.path ?? backup.path)
         }
-        text += fork.map(SkippedEntries.text) ?? ""
+        let first: [Fields] = leftOut.map { CommandText.fields($1.command, index: $1.index, time: $1.time, shard: $0) }
         let lines: [String] = leftOut.map { "  " + CommandText.line($1.command, index: $1.index, time: $1.time, shard: $0) }
         if !lines.isEmpty { text += "the first commands that were left out:\n\(lines.joined())list them all:\(listing)\n" }
-        return text + cluster.text
-    }
-
-    private var json: String {
-        var fields: [(String, String)] = cluster.fields(replacing: backup.clusterID)
-        let keys: (String, String) = ("keys", "\(cluster.keys)")
-        if let cut {
-            let list: [String] = shards.enumerated().map { number, shard in
-                JSON.object([
-                    ("shard", "\(number)"), ("snapshot", JSON.string("\(shard.snapshot.id)")), ("index", "\(shard.end.index)"),
-                    ("keys", "\(cluster.keyCounts[number])"),
-                ])
-            }
-            fields += [("time", "\(cut.milliseconds)"), ("shards", JSON.list(list)), keys]
-        } else {
-            let end: ArchiveRecovery.Base = shards[0].end
-            fields.insert(("snapshot", JSON.string("\(shards[0].snapshot.id)")), at: 0)
-            fields += [
-                ("source", "\(shards[0].header.nodeID)"), ("index", "\(end.index)"), ("term", "\(end.term)"),
-                ("time", "\(end.time.milliseconds)"), keys, ("entriesApplied", "\(entriesApplied)"),
-            ]
-        }
-        let first: [String] = leftOut.map { CommandText.json($1.command, index: $1.index, time: $1.time, shard: $0) }
-        fields += [cluster.bytesField, ("leftOut", JSON.object([("first", JSON.list(first))]))]
-        if cut == nil { fields.append(("skipped", fork.map(SkippedEntries.json) ?? "null")) }
-        return JSON.object(fields + [cluster.account.field]) + "\n"
+        fields += ["bytes": cluster.bytes, "leftOut": ["first": first] as Fields]
+        if cut == nil { fields += ["skipped": fork.map(SkippedEntries.fields)] }
+        return Report(fields + cluster.account.fields, text: text + cluster.text)
     }
 }

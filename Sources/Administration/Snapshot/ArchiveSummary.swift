@@ -34,11 +34,8 @@ struct ArchiveSummary {
             summaries += own
         }
         let holds: Bool = problems.isEmpty && summaries.allSatisfy(\.problems.isEmpty)
-        let json: String = JSON.object([
-            ("holds", "\(holds)"), ("archives", JSON.list(summaries.map(\.json))),
-            ("problems", JSON.list(problems.map { JSON.string($0) })),
-        ])
-        Console.output(isJSON ? json + "\n" : problems.map { "FAILED \($0)\n" }.joined() + text)
+        let fields: Fields = ["holds": holds, "archives": summaries.map(\.fields), "problems": problems]
+        Report(fields, text: problems.map { "FAILED \($0)\n" }.joined() + text).print(asJSON: isJSON)
         return holds ? 0 : 1
     }
 
@@ -118,24 +115,14 @@ struct ArchiveSummary {
         return text
     }
 
-    private var json: String {
-        let gaps: [String] = gaps.map { gap in
-            JSON.object([
-                ("firstIndex", "\(gap.first)"), ("lastIndex", gap.last.map { "\($0)" } ?? "null"),
-                ("damage", gap.damage.map { JSON.string("\($0)") } ?? "null"),
-            ])
+    private var fields: Fields {
+        let gaps: [Fields] = gaps.map { ["firstIndex": $0.first, "lastIndex": $0.last, "damage": $0.damage?.description] }
+        let ranges: [Fields] = ranges.map {
+            ["firstIndex": $0.index, "firstTime": $0.time, "lastIndex": $1.index, "lastTime": $1.time]
         }
-        let ranges: [String] = ranges.map { first, last in
-            JSON.object([
-                ("firstIndex", "\(first.index)"), ("firstTime", "\(first.time.milliseconds)"), ("lastIndex", "\(last.index)"),
-                ("lastTime", "\(last.time.milliseconds)"),
-            ])
-        }
-        return JSON.object([
-            ("directory", JSON.string(directory.path)), ("cluster", JSON.string("\(directory.clusterID)")),
-            ("shard", "\(directory.shard)"), ("entries", "\(entryCount)"), ("gaps", JSON.list(gaps)),
-            ("restorable", JSON.list(ranges)), ("damagedParts", JSON.list(damagedParts.map { JSON.string($0) })),
-            ("stoppedAtIndex", stoppedAt.map { "\($0.index)" } ?? "null"),
-        ])
+        return [
+            "directory": directory.path, "cluster": directory.clusterID, "shard": directory.shard, "entries": entryCount,
+            "gaps": gaps, "restorable": ranges, "damagedParts": damagedParts, "stoppedAtIndex": stoppedAt?.index,
+        ]
     }
 }

@@ -29,11 +29,8 @@ struct RestoreReport {
             "the state after entry \(index) (term \(term)), from the part of node \(source), \(counted(keys, "key"))\n"
         }
 
-        fileprivate var fields: [(String, String)] {
-            [
-                ("source", "\(source)"), ("index", "\(index)"), ("term", "\(term)"), ("keys", "\(keys)"),
-                ("entriesApplied", "\(entriesApplied)"),
-            ]
+        fileprivate var fields: Fields {
+            ["source": source, "index": index, "term": term, "keys": keys, "entriesApplied": entriesApplied]
         }
     }
 
@@ -42,7 +39,6 @@ struct RestoreReport {
     let cluster: RestoredCluster
 
     private var missing: [NodeID] { shards.flatMap(\.missing) }
-    private var milliseconds: Int64 { Int64(clamping: snapshot.manifest.id.milliseconds) }
     /// The weakest of all shards.
     private var guarantee: Restoration.Guarantee { shards.map(\.guarantee).first { $0 != .everything } ?? .everything }
 
@@ -65,27 +61,17 @@ struct RestoreReport {
             + shards.enumerated().map { "shard \($0): \($1.text)" }.joined() + time + "\n"
     }
 
-    var text: String {
+    var report: Report {
+        let time: WallTime = WallTime(microseconds: Int64(clamping: snapshot.manifest.id.milliseconds) * 1000)
         var text: String = "restored snapshot \(snapshot.manifest.id) of cluster \(snapshot.clusterID): "
         text += shards.count == 1 ? shards[0].text : shardsText
         if !missing.isEmpty { text += "missing: \(missing.map { "node \($0)" }.joined(separator: ", "))\n" }
-        return text + "The snapshot is from \(Timestamp(milliseconds: milliseconds).argumentText).\n\(guaranteeText)\n"
-            + cluster.text
-    }
-
-    var json: String {
-        var fields: [(String, String)] = [("snapshot", JSON.string("\(snapshot.manifest.id)"))]
-        fields += cluster.fields(replacing: snapshot.clusterID)
-        if shards.count == 1 {
-            fields += shards[0].fields
-        } else {
-            let list: [String] = shards.enumerated().map { JSON.object([("shard", "\($0)")] + $1.fields) }
-            fields += [("shards", JSON.list(list)), ("keys", "\(cluster.keys)"), ("strict", "\(snapshot.manifest.isStrict)")]
-        }
-        fields += [
-            ("reach", JSON.string("\(guarantee)")), ("missing", JSON.list(missing.map { "\($0)" })), cluster.bytesField,
-            cluster.account.field, ("time", "\(milliseconds)"),
-        ]
-        return JSON.object(fields) + "\n"
+        text += "The snapshot is from \(CommandText.text(time)).\n\(guaranteeText)\n"
+        let list: [Fields] = shards.enumerated().map { ["shard": $0] + $1.fields }
+        var fields: Fields = ["snapshot": snapshot.manifest.id] + cluster.fields(replacing: snapshot.clusterID)
+        fields +=
+            shards.count == 1 ? shards[0].fields : ["shards": list, "keys": cluster.keys, "strict": snapshot.manifest.isStrict]
+        fields += ["reach": "\(guarantee)", "missing": missing, "bytes": cluster.bytes]
+        return Report(fields + cluster.account.fields + ["time": time], text: text + cluster.text)
     }
 }

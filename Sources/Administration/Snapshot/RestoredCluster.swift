@@ -14,7 +14,7 @@ struct RestoredCluster {
     private(set) var verification: CrossShardVerification = CrossShardVerification()
     /// By shard.
     private(set) var keyCounts: [Int] = []
-    private var bytes: Int = 0
+    private(set) var bytes: Int = 0
 
     init(_ values: Values) throws(Failure) {
         target = try RestoreTarget(values[Tool.data])
@@ -49,14 +49,10 @@ struct RestoredCluster {
             + "\(byteSize(Int64(bytes)))\n" + target.startHint
     }
 
-    func fields(replacing old: ClusterID) -> [(String, String)] {
-        [
-            ("directory", JSON.string(target.path)), ("cluster", JSON.string("\(id)")), ("nodes", "\(nodeCount)"),
-            ("oldCluster", JSON.string("\(old)")),
-        ]
+    func fields(replacing old: ClusterID) -> Fields {
+        ["directory": target.path, "cluster": id, "nodes": nodeCount, "oldCluster": old]
     }
 
-    var bytesField: (String, String) { ("bytes", "\(bytes)") }
     var account: KeyAccount { target.account }
 }
 

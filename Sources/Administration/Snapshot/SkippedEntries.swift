@@ -87,16 +87,14 @@ struct SkippedEntries {
         return text + section(fork.laterFlushes, "later command", "flushed the data again (to skip more, use --skip-index N,M)")
     }
 
-    static func json(_ fork: ForkedHistory) -> String {
-        func list(_ commands: [ArchiveRecovery.ListedCommand]) -> String {
-            JSON.list(commands.map { CommandText.json($0.command, index: $0.index, time: $0.time) })
+    static func fields(_ fork: ForkedHistory) -> Fields {
+        func list(_ commands: [ArchiveRecovery.ListedCommand]) -> [Fields] {
+            commands.map { CommandText.fields($0.command, index: $0.index, time: $0.time) }
         }
-        func object(_ sample: ForkedHistory.Sample) -> String {
-            JSON.object([("count", "\(sample.count)"), ("first", list(sample.first))])
-        }
-        return JSON.object([
-            ("commands", list(fork.skipped)), ("kept", "\(fork.keptCount)"), ("failed", object(fork.failed)),
-            ("changed", object(fork.changed)), ("laterFlushes", object(fork.laterFlushes)),
-        ])
+        func object(_ sample: ForkedHistory.Sample) -> Fields { ["count": sample.count, "first": list(sample.first)] }
+        return [
+            "commands": list(fork.skipped), "kept": fork.keptCount, "failed": object(fork.failed),
+            "changed": object(fork.changed), "laterFlushes": object(fork.laterFlushes),
+        ]
     }
 }

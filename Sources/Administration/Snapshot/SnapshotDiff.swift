@@ -17,13 +17,9 @@ enum SnapshotDiff {
             try SnapshotDirectory(values[Tool.firstSnapshot]), try SnapshotDirectory(values[Tool.secondSnapshot])
         )
         let differences: [SnapshotDifference] = try compare(first, second, limit: values[Tool.diffKeys], isQuiet: isQuiet)
-        if differences.count == 1 {
-            Console.output(isQuiet ? differences[0].json + "\n" : differences[0].text)
-        } else if isQuiet {
-            Console.output(JSON.object([("shards", JSON.list(differences.map(\.json)))]) + "\n")
-        } else {
-            Console.output(differences[0].heading + differences.enumerated().map { "\nshard \($0)\n\($1.body)" }.joined())
-        }
+        let text: String = differences[0].heading + differences.enumerated().map { "\nshard \($0)\n\($1.body)" }.joined()
+        let report: Report = Report(["shards": differences.map(\.fields)], text: text)
+        (differences.count == 1 ? Report(differences[0].fields, text: differences[0].text) : report).print(values)
         return 0
     }
 

@@ -101,27 +101,21 @@ package struct SnapshotDifference: Sendable {
         return cells
     }
 
-    package var json: String {
-        JSON.object([
-            ("sameCluster", "\(isSameCluster)"), ("before", SnapshotDifference.json(before)),
-            ("after", SnapshotDifference.json(after)), ("data", data.fields.json.text),
-        ])
+    package var fields: Fields {
+        ["sameCluster": isSameCluster, "before": Self.fields(before), "after": Self.fields(after), "data": data.fields]
     }
 
-    private static func json(_ side: Side) -> String {
-        let nodes = side.nodes.map { node in
-            JSON.object([
-                ("id", "\(node.node)"), ("run", "\(node.incarnation)"), ("role", JSON.string(node.role)),
-                ("term", "\(node.term)"),
-                ("commitIndex", "\(node.commit)"), ("appliedIndex", "\(node.applied)"), ("keys", "\(node.keys)"),
-                ("digest", JSON.string(node.digest)),
-            ])
+    private static func fields(_ side: Side) -> Fields {
+        let nodes: [Fields] = side.nodes.map { node in
+            [
+                "id": node.node, "run": node.incarnation, "role": node.role, "term": node.term, "commitIndex": node.commit,
+                "appliedIndex": node.applied, "keys": node.keys, "digest": node.digest,
+            ]
         }
-        return JSON.object([
-            ("directory", JSON.string(side.path)), ("id", JSON.string(side.id)), ("cluster", JSON.string(side.cluster)),
-            ("milliseconds", "\(side.milliseconds)"), ("outcome", JSON.string(side.outcome)), ("strict", "\(side.isStrict)"),
-            ("nodes", "[" + nodes.joined(separator: ",") + "]"), ("source", "\(side.source)"), ("index", "\(side.index)"),
-            ("problem", side.problem.map { JSON.string($0) } ?? "null"),
-        ])
+        return [
+            "directory": side.path, "id": side.id, "cluster": side.cluster, "milliseconds": side.milliseconds,
+            "outcome": side.outcome, "strict": side.isStrict, "nodes": nodes, "source": side.source, "index": side.index,
+            "problem": side.problem,
+        ]
     }
 }

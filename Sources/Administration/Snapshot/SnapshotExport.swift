@@ -50,16 +50,11 @@ enum SnapshotExport {
             tool: "kvctl \(Version.coracle)",
             showsProgress: !isJSON)
         let dropped: Bool = values[dropFieldTTLs] && source.machine.hasFieldExpiries
-        if isJSON {
-            let fields: [(String, String)] = [
-                ("snapshot", JSON.string("\(source.snapshot)")), ("index", "\(source.index)"),
-                ("file", JSON.string(output.path)), ("version", "\(export.version)"), ("keys", "\(export.keys)"),
-                ("libraries", "\(export.libraries)"), ("bytes", "\(output.bytesWritten)"), ("droppedFieldTTLs", "\(dropped)"),
-                ("missing", JSON.list(source.missing.map { "\($0)" })), export.account.field,
-            ]
-            Console.output(JSON.object(fields) + "\n")
-            return 0
-        }
+        let fields: Fields = [
+            "snapshot": source.snapshot, "index": source.index, "file": output.path, "version": Int(export.version),
+            "keys": export.keys, "libraries": export.libraries, "bytes": output.bytesWritten, "droppedFieldTTLs": dropped,
+            "missing": source.missing,
+        ]
         var text: String = "exported \(counted(export.keys, "key")) and "
         text += "\(counted(export.libraries, "function library", "function libraries")) to '\(output.path)' "
         text += "(\(byteSize(Int64(output.bytesWritten))), RDB version \(export.version))\n"
@@ -78,7 +73,7 @@ enum SnapshotExport {
         if !source.missing.isEmpty {
             text += "writes may be missing, because the snapshot lacks \(counted(source.missing.count, "part"))\n"
         }
-        Console.output(text)
+        Report(fields + export.account.fields, text: text).print(values)
         return 0
     }
 

@@ -15,15 +15,14 @@ enum SnapshotFetch {
         var collector = try SnapshotCollector(cluster, SnapshotID(values[Tool.snapshotID]), isQuiet: isQuiet, stop: stop)
         let collected = try collector.collect(
             into: target, allowsAbsent: values[Tool.allowMissing], fullCopies: values[SnapshotCollector.fullCopies])
-        Console.output(
-            isQuiet ? SnapshotText.json(collected, target.path) + "\n" : SnapshotText.text(collected, target.path))
+        SnapshotText.report(collected, target.path).print(values)
         return collected.manifest.outcome == .complete && collected.absent.isEmpty ? 0 : 1
     }
 }
 
 /// Formats the result of a download.
 enum SnapshotText {
-    static func text(_ collected: SnapshotCollector.Collected, _ path: String) -> String {
+    static func report(_ collected: SnapshotCollector.Collected, _ path: String) -> Report {
         let manifest = collected.manifest
         let strict = manifest.isStrict ? ", strict (point in time)" : ", consistent but not a point in time"
         var text = "snapshot \(manifest.id) is \(manifest.outcome)\(strict): \(counted(collected.parts.count, "part")), "
@@ -39,29 +38,19 @@ enum SnapshotText {
             text += "only \(stored.count { $0.shard == shard }) of the \(members.count) nodes of shard \(shard) "
             text += "have a part, but a restore needs a quorum of every shard\n"
         }
-        return text
-    }
-
-    static func json(_ collected: SnapshotCollector.Collected, _ path: String) -> String {
-        let manifest = collected.manifest
-        func list(_ items: [SnapshotInfo.Missing]) -> String {
-            "["
-                + items.map { JSON.object([("node", "\($0.node)"), ("reason", JSON.string($0.reason))]) }.joined(separator: ",")
-                + "]"
-        }
-        let parts = collected.parts.map { JSON.object([("node", "\($0.node)"), ("bytes", "\($0.bytes)")]) }
-        return JSON.object([
-            ("id", JSON.string("\(manifest.id)")), ("directory", JSON.string(path)),
-            ("initiator", "\(manifest.initiator)"), ("outcome", JSON.string("\(manifest.outcome)")),
-            ("strict", "\(manifest.isStrict)"), ("parts", "[" + parts.joined(separator: ",") + "]"),
-            ("missing", list(items(manifest))), ("absent", list(collected.absent)),
-        ])
+        let parts: [Fields] = collected.parts.map { ["node": $0.node, "bytes": $0.bytes] }
+        let fields: Fields = [
+            "id": manifest.id, "directory": path, "initiator": manifest.initiator, "outcome": "\(manifest.outcome)",
+            "strict": manifest.isStrict, "parts": parts, "missing": items(manifest).map(\.fields),
+            "absent": collected.absent.map(\.fields),
+        ]
+        return Report(fields, text: text)
     }
 
     /// The missing nodes and reasons on one line.
     static func missing(_ manifest: SnapshotManifest) -> String { SnapshotInfo.text(items(manifest)) }
 
-    private static func items(_ manifest: SnapshotManifest) -> [SnapshotInfo.Missing] {
+    static func items(_ manifest: SnapshotManifest) -> [SnapshotInfo.Missing] {
         manifest.missing.map { .init(node: Int($0.node.rawValue), reason: "\($0.reason)") }
     }
 }

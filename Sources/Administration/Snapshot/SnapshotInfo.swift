@@ -1,3 +1,4 @@
+import Client
 import RESP
 
 /// One node's view of a snapshot: the reply to KV.SNAPSHOT STATUS, or one element of KV.SNAPSHOT LIST.
@@ -25,6 +26,8 @@ package struct SnapshotInfo: Equatable, Sendable {
             self.node = node
             self.reason = reason
         }
+
+        var fields: Fields { ["node": node, "reason": reason] }
     }
 
     /// Nil if the reply has another shape.

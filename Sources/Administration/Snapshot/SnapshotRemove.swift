@@ -25,15 +25,10 @@ enum SnapshotRemove {
             failures.append(.init(node: member.id, reason: "it is unreachable"))
         }
         if removed.isEmpty && failures.isEmpty { throw Failure("no node has snapshot \(id); see 'kvctl snapshot list'") }
-        if values[Tool.json] {
-            let failed = failures.map { JSON.object([("node", "\($0.node)"), ("reason", JSON.string($0.reason))]) }
-            let fields = [
-                ("id", JSON.string("\(id)")), ("removed", JSON.list(removed.map { "\($0)" })), ("failed", JSON.list(failed)),
-            ]
-            Console.output(JSON.object(fields) + "\n")
-        } else {
-            for node in removed { Console.output("node \(node): removed snapshot \(id)\n") }
-            for failure in failures { Console.error("node \(failure.node) may still have it: \(printable(failure.reason))\n") }
+        let text: String = removed.map { "node \($0): removed snapshot \(id)\n" }.joined()
+        Report(["id": id, "removed": removed, "failed": failures.map(\.fields)], text: text).print(values)
+        for failure in failures where !values[Tool.json] {
+            Console.error("node \(failure.node) may still have it: \(printable(failure.reason))\n")
         }
         return failures.isEmpty ? 0 : 1
     }

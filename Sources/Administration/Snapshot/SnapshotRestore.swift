@@ -43,8 +43,7 @@ enum SnapshotRestore {
             throw Failure("can't restore '\(snapshot.path)': \(error)")
         }
         try cluster.finish()
-        let report: RestoreReport = RestoreReport(snapshot: snapshot, shards: shards, cluster: cluster)
-        Console.output(isQuiet ? report.json : report.text)
+        RestoreReport(snapshot: snapshot, shards: shards, cluster: cluster).report.print(values)
         return 0
     }
 }

@@ -196,7 +196,7 @@ struct SnapshotSchedule {
             if stop.isPending { return false }
             reporter.report(to: cluster, failure: error.message)
             if isJSON {
-                Console.output(JSON.object([("time", "\(timestamp)"), ("error", JSON.string(error.message))]) + "\n")
+                Console.output((["time": timestamp, "error": error.message] as Fields).line)
             } else {
                 Console.error(
                     "\(UTC.text(milliseconds: timestamp)) snapshot failed, older snapshots are kept: \(error.message)\n")
@@ -298,24 +298,16 @@ struct SnapshotSchedule {
         let problems: [String] = statuses.compactMap { shard, status in
             status.problem.map { statuses.count > 1 ? "shard \(shard): \($0)" : $0 }
         }
-        let archives: [String] = statuses.map { shard, status in
-            JSON.object([
-                ("shard", "\(shard)"), ("archivedIndex", status.archivedIndex.map { "\($0)" } ?? "null"),
-                ("archivedTime", status.archivedTime.map { "\($0.milliseconds)" } ?? "null"),
-            ])
+        let archives: [Fields] = statuses.map {
+            ["shard": $0, "archivedIndex": $1.archivedIndex, "archivedTime": $1.archivedTime]
         }
-        if isJSON {
-            return Console.output(
-                JSON.object([
-                    ("time", "\(manifest.id.milliseconds)"), ("id", JSON.string("\(manifest.id)")),
-                    ("directory", JSON.string(path)), ("initiator", "\(node)"),
-                    ("outcome", JSON.string("\(manifest.outcome)")), ("strict", "\(manifest.isStrict)"),
-                    ("parts", "\(collected.parts.count)"), ("bytes", "\(collected.bytes)"), ("seconds", fixed(seconds, 3)),
-                    ("notes", "[" + removed.map { JSON.string($0) }.joined(separator: ",") + "]"),
-                    ("archivedIndex", statuses.first?.status.archivedIndex.map { "\($0)" } ?? "null"),
-                    ("archiveError", problems.first.map { JSON.string($0) } ?? "null"), ("archives", JSON.list(archives)),
-                ]) + "\n")
-        }
+        let fields: Fields = [
+            "time": manifest.id.milliseconds, "id": manifest.id, "directory": path, "initiator": node,
+            "outcome": "\(manifest.outcome)", "strict": manifest.isStrict, "parts": collected.parts.count,
+            "bytes": collected.bytes, "seconds": decimal(seconds, 3), "notes": removed,
+            "archivedIndex": statuses.first?.status.archivedIndex, "archiveError": problems.first, "archives": archives,
+        ]
+        if isJSON { return Console.output(fields.line) }
         log(
             "snapshot \(manifest.id) of node \(node): \(manifest.outcome)\(manifest.isStrict ? ", strict" : ""), verified, "
                 + "\(counted(collected.parts.count, "part")), \(byteSize(Int64(collected.bytes))), \(fixed(seconds, 1)) s, in '\(path)'"

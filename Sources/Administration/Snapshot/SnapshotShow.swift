@@ -9,96 +9,57 @@ import Restoring
 enum SnapshotShow {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let snapshot = try SnapshotDirectory(values[Tool.snapshotDirectory])
-        let isJSON: Bool = values[Tool.json]
-        var items: Items = Items()
-        for shard in snapshot.manifest.shards {
-            let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isJSON, toleratesDamage: true)
-            items.nodes += parts.files.map { isJSON ? json($0, parts) : text($0, parts) }
-            items.channels += parts.channels.map { isJSON ? json($0, parts) : text($0, parts) }
-            items.absent += parts.absent
-            items.damaged += parts.damaged
+        let manifest: SnapshotManifest = snapshot.manifest
+        var (nodes, channels, absent, damaged): ([Report], [Report], [NodeID], [String]) = ([], [], [], [])
+        for shard in manifest.shards {
+            let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: values[Tool.json], toleratesDamage: true)
+            nodes += parts.files.map { report($0, parts) }
+            channels += parts.channels.map { report($0, parts) }
+            absent += parts.absent
+            damaged += parts.damaged
         }
-        Console.output(isJSON ? json(snapshot, items) + "\n" : text(snapshot.manifest, items))
-        return items.damaged.isEmpty ? 0 : 1
-    }
-
-    /// What the parts of all shards contain. Nodes and channels are already formatted.
-    private struct Items {
-        var nodes: [String] = []
-        var channels: [String] = []
-        var absent: [NodeID] = []
-        var damaged: [String] = []
-    }
-
-    // MARK: text
-
-    private static func text(_ manifest: SnapshotManifest, _ items: Items) -> String {
-        var text = "snapshot \(manifest.id)\(manifest.shardCount > 1 ? " of \(manifest.shardCount) shards" : "")"
+        var text: String = "snapshot \(manifest.id)\(manifest.shardCount > 1 ? " of \(manifest.shardCount) shards" : "")"
         text += ", started by node \(manifest.initiator): \(manifest.outcome)"
         text += manifest.isStrict ? ", strict (point in time)\n" : ", consistent but not a point in time\n"
-        text += items.nodes.joined()
-        for node in items.absent { text += "node \(node): its part is not in the directory, or can't be read\n" }
-        for reason in items.damaged { text += "    \(reason)\n" }
+        text += nodes.map(\.text).joined()
+        for node in absent { text += "node \(node): its part is not in the directory, or can't be read\n" }
+        for reason in damaged { text += "    \(reason)\n" }
         for missing in manifest.missing { text += "node \(missing.node) is missing: \(missing.reason)\n" }
-        return text + items.channels.joined()
+        let fields: Fields = [
+            "id": manifest.id, "initiator": manifest.initiator, "outcome": "\(manifest.outcome)", "strict": manifest.isStrict,
+            "cluster": snapshot.clusterID, "shards": manifest.shardCount, "nodes": nodes.map(\.fields), "absent": absent,
+            "damaged": damaged, "missing": SnapshotText.items(manifest).map(\.fields), "channels": channels.map(\.fields),
+        ]
+        Report(fields, text: text + channels.map(\.text).joined()).print(values)
+        return damaged.isEmpty ? 0 : 1
     }
 
-    private static func text(_ file: StoredPart, _ parts: SnapshotParts) -> String {
-        let state = file.state
-        let summary = SnapshotNodeSummary(file, parts.outline(of: file))
-        var text =
-            "node \(state.nodeIncarnation.node), incarnation \(state.nodeIncarnation.incarnation): \(state.role), term \(state.term), "
+    private static func report(_ file: StoredPart, _ parts: SnapshotParts) -> Report {
+        let state: LocalState = file.state
+        let summary: SnapshotNodeSummary = SnapshotNodeSummary(file, parts.outline(of: file))
+        var text: String = "node \(summary.node), incarnation \(summary.incarnation): \(state.role), term \(state.term), "
         text += "leader \(state.leader.map { "\($0)" } ?? "none"), log \(state.baseIndex.next) to \(state.lastIndex), "
         text += "committed \(state.commitIndex), applied \(state.appliedIndex), \(counted(summary.keys, "key")), "
-        return text + "digest \(summary.digest)\n"
+        let fields: Fields = [
+            "id": summary.node, "run": summary.incarnation, "role": summary.role, "term": state.term, "leader": state.leader,
+            "firstIndex": state.baseIndex.next, "lastIndex": state.lastIndex, "commitIndex": state.commitIndex,
+            "appliedIndex": state.appliedIndex, "keys": summary.keys, "digest": summary.digest,
+        ]
+        return Report(fields, text: text + "digest \(summary.digest)\n")
     }
 
-    private static func text(_ channel: SnapshotManifest.Channel, _ parts: SnapshotParts) -> String {
-        var text =
-            "channel \(channel.from.node) -> \(channel.to), number \(channel.number): \(channel.delivered) frames delivered, "
-        text += "\(channel.inFlight) in flight"
+    private static func report(_ channel: SnapshotManifest.Channel, _ parts: SnapshotParts) -> Report {
+        let frames: [String] = SnapshotFrames.lines(parts, channel)
+        var text: String = "channel \(channel.from.node) -> \(channel.to), number \(channel.number): "
+        text += "\(channel.delivered) frames delivered, \(channel.inFlight) in flight"
         if channel.inFlight > 0 { text += " (\(channel.inFlightBytes) bytes)" }
         if channel.lost != 0 { text += ", \(channel.lost.map { "\($0)" } ?? "an unknown number") lost" }
         text += channel.isExact ? "\n" : ", not exact\n"
-        return text + SnapshotFrames.lines(parts, channel).map { "    \($0)\n" }.joined()
-    }
-
-    // MARK: JSON
-
-    private static func json(_ snapshot: SnapshotDirectory, _ items: Items) -> String {
-        let manifest = snapshot.manifest
-        let missing = manifest.missing.map {
-            JSON.object([("node", "\($0.node)"), ("reason", JSON.string("\($0.reason)"))])
-        }
-        return JSON.object([
-            ("id", JSON.string("\(manifest.id)")), ("initiator", "\(manifest.initiator)"),
-            ("outcome", JSON.string("\(manifest.outcome)")), ("strict", "\(manifest.isStrict)"),
-            ("cluster", JSON.string("\(snapshot.clusterID)")), ("shards", "\(manifest.shardCount)"),
-            ("nodes", JSON.list(items.nodes)), ("absent", JSON.list(items.absent.map { "\($0)" })),
-            ("damaged", JSON.list(items.damaged.map { JSON.string($0) })), ("missing", JSON.list(missing)),
-            ("channels", JSON.list(items.channels)),
-        ])
-    }
-
-    private static func json(_ file: StoredPart, _ parts: SnapshotParts) -> String {
-        let state = file.state
-        let summary = SnapshotNodeSummary(file, parts.outline(of: file))
-        return JSON.object([
-            ("id", "\(state.nodeIncarnation.node)"), ("run", "\(state.nodeIncarnation.incarnation)"),
-            ("role", JSON.string("\(state.role)")),
-            ("term", "\(state.term)"), ("leader", state.leader.map { "\($0)" } ?? "null"),
-            ("firstIndex", "\(state.baseIndex.next)"), ("lastIndex", "\(state.lastIndex)"),
-            ("commitIndex", "\(state.commitIndex)"), ("appliedIndex", "\(state.appliedIndex)"), ("keys", "\(summary.keys)"),
-            ("digest", JSON.string(summary.digest)),
-        ])
-    }
-
-    private static func json(_ channel: SnapshotManifest.Channel, _ parts: SnapshotParts) -> String {
-        JSON.object([
-            ("from", "\(channel.from.node)"), ("to", "\(channel.to)"), ("number", "\(channel.number)"),
-            ("delivered", "\(channel.delivered)"), ("inFlight", "\(channel.inFlight)"),
-            ("inFlightBytes", "\(channel.inFlightBytes)"), ("lost", channel.lost.map { "\($0)" } ?? "null"),
-            ("exact", "\(channel.isExact)"), ("frames", JSON.list(SnapshotFrames.lines(parts, channel).map { JSON.string($0) })),
-        ])
+        let fields: Fields = [
+            "from": channel.from.node, "to": channel.to, "number": channel.number, "delivered": channel.delivered,
+            "inFlight": channel.inFlight, "inFlightBytes": channel.inFlightBytes, "lost": channel.lost,
+            "exact": channel.isExact, "frames": frames,
+        ]
+        return Report(fields, text: text + frames.map { "    \($0)\n" }.joined())
     }
 }

@@ -26,9 +26,7 @@ enum SnapshotTake {
                 "snapshot \(id) is \(info.state), but fetching it failed: \(error.message)\nTo retry, run 'kvctl snapshot fetch \(id) DIR'"
             )
         }
-        Console.output(
-            isQuiet
-                ? SnapshotText.json(collected, target.path) + "\n" : SnapshotText.text(collected, target.path))
+        SnapshotText.report(collected, target.path).print(values)
         return collected.manifest.outcome == .complete ? 0 : 1
     }
 

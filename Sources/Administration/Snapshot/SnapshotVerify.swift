@@ -20,26 +20,14 @@ enum SnapshotVerify {
             snapshot: snapshot, isDeep: values[deep], allowsLaggingShards: true, isQuiet: values[Tool.json]
         ).checks()
         let holds: Bool = checks.allSatisfy(\.problems.isEmpty)
-        if values[Tool.json] {
-            Console.output(json(checks, holds: holds) + "\n")
-            return holds ? 0 : 1
-        }
+        var text: String = ""
         for check in checks {
-            Console.output("\(check.problems.isEmpty ? "ok    " : "FAILED") \(check.label) (\(check.count) \(check.items))\n")
-            for problem in check.problems { Console.output("       \(problem)\n") }
+            text += "\(check.problems.isEmpty ? "ok    " : "FAILED") \(check.label) (\(check.count) \(check.items))\n"
+            text += check.problems.map { "       \($0)\n" }.joined()
         }
-        let verdict: String = holds ? "passed verification" : "failed verification"
-        Console.output("snapshot \(snapshot.manifest.id) \(verdict)\n")
+        text += "snapshot \(snapshot.manifest.id) \(holds ? "passed" : "failed") verification\n"
+        let list: [Fields] = checks.map { ["name": $0.name, "items": $0.items, "count": $0.count, "problems": $0.problems] }
+        Report(["holds": holds, "checks": list], text: text).print(values)
         return holds ? 0 : 1
-    }
-
-    private static func json(_ results: [CutVerification.Check], holds: Bool) -> String {
-        let checks = results.map { check in
-            JSON.object([
-                ("name", JSON.string(check.name)), ("items", JSON.string(check.items)), ("count", "\(check.count)"),
-                ("problems", "[" + check.problems.map { JSON.string($0) }.joined(separator: ",") + "]"),
-            ])
-        }
-        return JSON.object([("holds", "\(holds)"), ("checks", "[" + checks.joined(separator: ",") + "]")])
     }
 }

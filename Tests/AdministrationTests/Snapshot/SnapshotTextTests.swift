@@ -109,8 +109,8 @@ import Transfer
             before: side("old", "00", 1, [summary(1, "leader", applied: 10, digest: "x")]),
             after: side("new", "11", 2, [summary(1, "leader", applied: 10, digest: "x")]), data: data())
         #expect(difference.text.contains("different clusters: 00 and 11") && !difference.text.contains("version"))
-        #expect(difference.json.contains("\"sameCluster\":false") && difference.json.contains("\"name\":\"a\""))
-        #expect(difference.json.contains("\"deadline\":1795273445678"))
+        #expect(difference.fields.line.contains("\"sameCluster\":false") && difference.fields.line.contains("\"name\":\"a\""))
+        #expect(difference.fields.line.contains("\"deadline\":1795273445678"))
     }
 
     @Test func aTimeOnTheCommandLineNeedsAZone() {

@@ -79,7 +79,8 @@ struct SeriesChoice {
         if bytes > Self.quickBytesMax {
             Console.error(
                 "you must choose a series, because \(doubt). Counting their keys downloads at least \(byteSize(Int64(bytes))). "
-                    + "If you know which one you need, press Ctrl-C and name it:\n" + table(keys: all.map { _ in nil }))
+                    + "If you know which one you need, press Ctrl-C and name it:\n"
+                    + TextTable(rows(keys: all.map { _ in nil })).text)
         }
         let keys: [Int?] = all.map { series in
             do throws(Failure) { return try series.keyCount(isQuiet: isJSON) } catch {
@@ -87,30 +88,21 @@ struct SeriesChoice {
                 return nil
             }
         }
-        if isJSON { Console.output(json(keys: keys)) }
+        if isJSON { Console.output((["series": rows(keys: keys)] as Fields).line) }
         return Failure(
             "nothing was restored, because the series may belong to different histories: \(doubt). Choose one, and run the "
-                + "command again with its path:\n" + table(keys: keys).dropLast())
+                + "command again with its path:\n" + TextTable(rows(keys: keys)).text.dropLast())
     }
 
-    private func table(keys: [Int?]) -> String {
-        let rows: [[String]] = all.indices.map { number in
-            [
-                shellWord(all[number].remote.path), CommandText.text(all[number].begin),
-                (try? surveys[number].get().end).map(CommandText.text) ?? "?", keys[number].map { grouped(Double($0)) } ?? "?",
+    private func rows(keys: [Int?]) -> [Fields] {
+        all.enumerated().map { number, series in
+            let end: WallTime? = try? surveys[number].get().end
+            return [
+                "path": Column("SERIES", series.remote.path, text: shellWord(series.remote.path)),
+                "firstTime": Column("FROM", series.begin, text: CommandText.text(series.begin)),
+                "lastTime": Column("TO", end, text: end.map(CommandText.text)),
+                "keys": Column("KEYS", keys[number], text: keys[number].map { grouped(Double($0)) }),
             ]
         }
-        return TextTable(["SERIES", "FROM", "TO", "KEYS"], rows).text
-    }
-
-    private func json(keys: [Int?]) -> String {
-        let list: [String] = all.indices.map { number in
-            JSON.object([
-                ("path", JSON.string(all[number].remote.path)), ("firstTime", "\(all[number].begin.milliseconds)"),
-                ("lastTime", (try? surveys[number].get().end).map { "\($0.milliseconds)" } ?? "null"),
-                ("keys", keys[number].map { "\($0)" } ?? "null"),
-            ])
-        }
-        return JSON.object([("series", JSON.list(list))]) + "\n"
     }
 }
