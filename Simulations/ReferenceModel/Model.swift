@@ -48,7 +48,8 @@ package struct Model: Sendable {
     package init() {}
 
     /// A model without a log, for `executeAlone`. Its clock stays at this time, in milliseconds.
-    package init(frozenAt time: Int) {
+    package init(frozenAt time: Int, knowsVersion: Bool = true) {
+        data.knowsVersion = knowsVersion
         data.now = time
         data.hasClock = false
     }

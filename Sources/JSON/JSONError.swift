@@ -2,6 +2,8 @@
 package enum JSONError: Error, Equatable, Sendable {
     /// What is wrong with some input, and at which byte.
     case invalid(Input, String, offset: Int)
+    /// JSON text has another encoding, and what shows that.
+    case notUTF8(String)
     /// A regular expression uses a feature that Redis has and this module lacks.
     case unsupportedPattern(String)
     /// The limit, and its value.
@@ -40,6 +42,7 @@ package enum JSONError: Error, Equatable, Sendable {
     package var message: String {
         switch self {
         case .invalid(let input, let problem, let offset): "invalid \(input.rawValue) at offset \(offset): \(problem)"
+        case .notUTF8(let cause): "Couldn't parse as UTF-8 string: \(cause)"
         case .unsupportedPattern(let feature): "regular expressions don't support \(feature)"
         case .exceeded(let limit, let value): "exceeded the limit of \(value) \(limit.rawValue)"
         case .integerOverflow: "integer overflow: the result needs more than 64 bits"

@@ -1,8 +1,8 @@
 import Base
-import JSON
 import RESP
 import Testing
 
+@testable import JSON
 @testable import TestSupport
 
 @Suite struct FormatTests {
@@ -157,7 +157,29 @@ import Testing
             """
         ) { row in
             let format: JSONFloatFormat = JSONFloatFormat(rawValue: String(row.prefix(4))) ?? .double
-            return try parse(String(row.dropFirst(5))).roundingNumberArrays(to: format, JSONContext(seed: 1)).text
+            return try parse(String(row.dropFirst(5))).roundingNumberArrays(to: format, shortens: false, JSONContext(seed: 1))
+                .text
+        }
+    }
+
+    @Test func roundedNumbersAreShortened() {
+        expectTable(
+            """
+            FP16 [0.1,-0.123456789,0.15625,1000.7,2049,65519,6e-8,-1e-9] => [0.1,-0.1235,0.1563,1000.5,2048.0,65504.0,6e-8,-0.0]
+            BF16 [-3.14159,1234.5,5.42e-30] => [-3.14,1232.0,5.42e-30]
+            FP32 [0.123456789012,123456789,3.4028235e38,1e-45,1e30] => [0.12345679,123456790.0,3.4028235e38,1e-45,1e30]
+            FP64 [0.123456789012,1] => [0.123456789012,1.0]
+            """
+        ) { row in
+            let format: JSONFloatFormat = JSONFloatFormat(rawValue: String(row.prefix(4))) ?? .double
+            return try parse(String(row.dropFirst(5))).roundingNumberArrays(to: format, shortens: true, JSONContext(seed: 1)).text
+        }
+    }
+
+    @Test(arguments: [JSONFloatFormat.half, .brain, .single]) func shorteningLosesNoBit(format: JSONFloatFormat) throws {
+        for step in stride(from: UInt64(0), to: 1 << 16, by: 7) {
+            let value = format.value(bits: format == .single ? step * 65_521 : step)
+            if value.isFinite { try #require(format.rounded(format.shortened(value)).bitPattern == value.bitPattern) }
         }
     }
 

@@ -2,7 +2,21 @@
 extension Databases {
     static let noDocument: Failure = Failure(text: "ERR could not perform this operation on a key that doesn't exist")
 
-    static func noPath(_ path: String) -> Failure { Failure(text: "ERR Path '\(path.prefix { $0.isASCII }.prefix(100))") }
+    private static let overflow: Failure = Failure(text: "ERR integer overflow")
+    private static let notFinite: Failure = Failure(text: "ERR the result is not a finite number")
+    private static let newerTexts: [String: String] = [
+        overflow.text: "ERR numeric overflow", notFinite.text: "ERR result is not a number",
+    ]
+
+    private static func named(_ path: String) -> Failure { Failure(text: "ERR Path '\(path.prefix { $0.isASCII }.prefix(100))") }
+
+    func noPath(_ path: String) -> Failure { failure(Databases.named(path), fromVersion8: "ERR Path does not exist") }
+
+    /// An error whose text has changed.
+    func failure(_ older: Failure, fromVersion8 newer: String) -> Failure {
+        if knowsVersion { return clusterVersion >= 8 ? Failure(text: newer) : older }
+        return Failure(text: String(zip(older.text, newer).prefix { $0.0 == $0.1 }.map { $0.0 }))
+    }
 
     /// Nil if the key is absent.
     mutating func document(at key: String, writes: Bool) throws -> Document? {
@@ -17,7 +31,7 @@ extension Databases {
         let (key, pathText): (String, String) = (words[1], hasPath ? words[2] : ".")
         let path: DocumentPath = DocumentPath(pathText)
         if words[0] == "JSON.SET" || words[0] == "JSON.MERGE" {
-            let value: Document = try Databases.rounded(Document(text: words[3]), to: words.rest(after: "FPHA").first)
+            let value: Document = try rounded(Document(text: words[3]), to: words.rest(after: "FPHA").first)
             guard let changed = try Databases.set(path, to: value, in: document(at: key, writes: true), words) else {
                 return .null
             }
@@ -36,8 +50,11 @@ extension Databases {
             return .integer(count)
         }
         let change: (inout Document) throws -> Document? = Databases.change(for: words)
-        let results: [Document?] = try Databases.edit(&document, at: path, change)
-        if path.isLegacy && results.allSatisfy({ $0 == nil }) { throw Databases.noPath(pathText) }
+        let results: [Document?]
+        do { results = try Databases.edit(&document, at: path, change) } catch let older as Failure {
+            throw failure(older, fromVersion8: Databases.newerTexts[older.text] ?? older.text)
+        }
+        if path.isLegacy && results.allSatisfy({ $0 == nil }) { throw noPath(pathText) }
         // Only an empty array gives JSON.ARRPOP the result null, because an element comes as text.
         if results.contains(where: { $0 != nil && $0 != .null }) { update(key, to: .json(document), words[0].lowercased()) }
         return Databases.answer(to: words[0], with: results, isLegacy: path.isLegacy)
@@ -85,12 +102,13 @@ extension Databases {
         return document
     }
 
-    private static func rounded(_ value: Document, to format: String?) throws -> Document {
+    private func rounded(_ value: Document, to format: String?) throws -> Document {
         guard let format else { return value }
         return try value.roundingNumberArrays { number in
             let rounded: Double = format == "FP32" ? Double(Float(number)) : format == "FP16" ? Double(Float16(number)) : number
             if !rounded.isFinite { throw Failure(text: "ERR value out of range for " + format) }
-            return rounded
+            if clusterVersion < 8 || format == "FP64" || format == "FP16" && rounded == rounded.rounded() { return rounded }
+            return Double(format == "FP32" ? Float(number).description : Float16(number).description) ?? rounded
         }
     }
 
@@ -101,7 +119,7 @@ extension Databases {
             let position: Int? = changed.firstIndex { $0.key == key }
             let old: Document? = try position.map { changed[$0].document } ?? document(at: key, writes: true)
             guard let new = try Databases.set(DocumentPath(path), to: Document(text: words[place + 2]), in: old, words) else {
-                throw Databases.noPath(path)
+                throw Databases.named(path)
             }
             if let position { changed[position].document = new } else { changed.append((key, new)) }
         }
@@ -188,12 +206,12 @@ extension Databases {
             let (result, overflows): (Int128, Bool) =
                 name == "JSON.NUMINCRBY" ? (first + second, false) : first.multipliedReportingOverflow(by: second)
             let limit: Int128 = max(first, second) > Int64.max ? Int128(UInt64.max) : Int128(Int64.max)
-            if overflows || result < Int64.min || result > limit { throw Failure(text: "ERR integer overflow") }
+            if overflows || result < Int64.min || result > limit { throw overflow }
             return .integer(result)
         }
         let (first, second): (Double, Double) = (left.number ?? 0, right.number ?? 0)
         let result: Double = name == "JSON.NUMINCRBY" ? first + second : first * second
-        if !result.isFinite { throw Failure(text: "ERR the result is not a finite number") }
+        if !result.isFinite { throw notFinite }
         return .float(result)
     }
 

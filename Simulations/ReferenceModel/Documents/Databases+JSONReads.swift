@@ -10,7 +10,7 @@ extension Databases {
                 })
         }
         let document: Document? = try document(at: words[1], writes: false)
-        if words[0] == "JSON.GET" { return try document.map { try Databases.text(of: $0, words) } ?? .null }
+        if words[0] == "JSON.GET" { return try document.map { try text(of: $0, words) } ?? .null }
         let pathText: String = words.count > 2 ? words[2] : "."
         let path: DocumentPath = DocumentPath(pathText)
         let values: [Document] = document.map(path.matches)?.map(\.value) ?? []
@@ -21,14 +21,18 @@ extension Databases {
         }
         if document == nil {
             if words[0] == "JSON.RESP" || path.isLegacy && words[0] != "JSON.ARRINDEX" { return .null }
-            throw Databases.noDocument
+            if words[0] != "JSON.ARRINDEX" && words[0] != "JSON.OBJLEN" { throw Databases.noDocument }
+            throw failure(Databases.noDocument, fromVersion8: "ERR Path does not exist")
         }
         guard path.isLegacy else { return .array(values.map { Databases.inspect($0, words) ?? .null }) }
         guard let first = values.first else {
             if words[0].hasPrefix("JSON.OBJ") { return .null }
-            throw Databases.noPath(pathText)
+            throw noPath(pathText)
         }
-        return Databases.inspect(first, words) ?? .error("WRONGTYPE wrong type of path value")
+        if let answer = Databases.inspect(first, words) { return answer }
+        let wrongType: Failure = Failure(text: "WRONGTYPE wrong type of path value")
+        if words[0] != "JSON.ARRLEN" && words[0] != "JSON.OBJKEYS" { throw wrongType }
+        throw failure(wrongType, fromVersion8: "ERR Path does not exist or not an ")
     }
 
     /// The result for one match; nil if it has another type.
@@ -49,7 +53,7 @@ extension Databases {
     }
 
     /// JSON.GET. One JSONPath among several paths gives all of them its kind of result.
-    private static func text(of document: Document, _ words: Words) throws -> Answer {
+    private func text(of document: Document, _ words: Words) throws -> Answer {
         var (rest, paths, options): (ArraySlice<String>, Words, [String: String]) = (words.dropFirst(2), [], [:])
         while let word = rest.popFirst() {
             if ["INDENT", "NEWLINE", "SPACE"].contains(word) { options[word] = rest.popFirst() } else { paths.append(word) }

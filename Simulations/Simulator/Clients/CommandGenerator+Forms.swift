@@ -117,13 +117,14 @@ extension CommandGenerator {
         // JSON (`CommandGenerator+JSON`).
         "json.set": [
             "$k $root $doc", "$k $root $doc NX|XX|", "$k $path $json NX|XX||", "$k $root $doc FPHA FP16|BF16|FP32|FP64",
+            "$k $path $json FORMAT JSON|STRING",
         ],
         "json.mset": ["$k,$root,$doc+", "$k,$root,$doc $k,$path,$json+"],
         "json.merge": ["$k $root $doc", "$k $object $json", "$k $root {\"n\":null,\"o\":{\"a\":null,\"x\":1}}"],
         "json.del": ["$k $path"],
         "json.forget": ["$k $path", "$k $path", "$k"],
         "json.clear": ["$k $path"],
-        "json.get": ["$k", "$k $path+", "$k INDENT _ NEWLINE / SPACE _ $path"],
+        "json.get": ["$k", "$k $path+", "$k INDENT _ NEWLINE / SPACE _ $path", "$k FORMAT STRING|EXPAND1|EXPAND $path+"],
         "json.mget": ["$k+ $path"],
         "json.type": ["$k $path"],
         "json.resp": ["$k $path"],
@@ -140,7 +141,7 @@ extension CommandGenerator {
         "json.arrinsert": ["$k $array 0|1|-1|9 $json+"],
         "json.arrindex": ["$k $array $json", "$k $array $i $i $i"],
         "json.arrlen": ["$k $array"],
-        "json.arrpop": ["$k $array", "$k $array $i"],
+        "json.arrpop": ["$k $array", "$k $array $i", "$k FORMAT STRINGS|EXPAND1|EXPAND $array"],
         "json.arrtrim": ["$k $array 0|1|2 -1|-2|20"],
         // Sorted sets.
         "zadd": ["$k $f,$b $f,$m+", "$k $f,$m+", "$k $f,$m*", "$k NX|XX|GT|LT CH| $f,$m+", "$k INCR $f $m"],

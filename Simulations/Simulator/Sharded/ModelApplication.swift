@@ -1,4 +1,5 @@
 import Base
+import Database
 import ReferenceModel
 
 /// Compares commands across shards with the reference model, which knows nothing of shards.
@@ -29,7 +30,9 @@ final class ModelApplication: Application {
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard !link.pipes[0].isUnused, let keys = keySets[client.index] else {
-            let keys: PrivateKeys = PrivateKeys(client, owner: link.number, tags: tags + otherTags, hasJSON: hasJSON(link))
+            let keys: PrivateKeys = PrivateKeys(
+                client, owner: link.number, tags: tags + otherTags, hasJSON: allShards(have: .json, link),
+                knowsVersion: allShards(have: .redisJSONReplies, link))
             if options.dropsOnceReplies { _ = keys.execute(.command(["KV.SET-PARAMETER", "once-max-replies", "1"])) }
             keySets[client.index] = keys
             client.send("HELLO \(keys.usesRESP3 ? 3 : 2)", .setup, to: buffer)
@@ -40,13 +43,12 @@ final class ModelApplication: Application {
         for _ in 0..<keys.number(1...3) { sendStep(keys, to: buffer) }
     }
 
-    /// Whether all shards have the JSON commands.
-    private func hasJSON(_ link: Link) -> Bool {
-        guard let node = link.machines[1].flatMap({ machines[$0].node }), node.machine.clusterVersion >= .json else {
+    private func allShards(have version: ClusterVersion, _ link: Link) -> Bool {
+        guard let node = link.machines[1].flatMap({ machines[$0].node }), node.machine.clusterVersion >= version else {
             return false
         }
         return options.shards.allSatisfy { shard in
-            world.group(shard).contains { $0.node?.machine.clusterVersion ?? .first >= .json }
+            world.group(shard).contains { $0.node?.machine.clusterVersion ?? .first >= version }
         }
     }
 

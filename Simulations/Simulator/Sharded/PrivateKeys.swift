@@ -21,13 +21,14 @@ final class PrivateKeys: Drawing {
     let database: Int = Model.databases[0]
     let usesRESP3: Bool
     let hasJSON: Bool
-    private(set) var model: Model = Model(frozenAt: PrivateKeys.now)
+    private(set) var model: Model
     /// Few types, so that a short connection also finds keys that exist.
     private let types: [String]
     private var sentNames: [String: String] = [:]
 
-    init(_ client: Client, owner: Int, tags: [String], hasJSON: Bool) {
+    init(_ client: Client, owner: Int, tags: [String], hasJSON: Bool, knowsVersion: Bool) {
         self.hasJSON = hasJSON
+        model = Model(frozenAt: PrivateKeys.now, knowsVersion: knowsVersion)
         (self.client, usesRESP3) = (client, client.random.chance(1, in: 2))
         types = (0..<2).map { _ in client.random.choice(of: DataDraw.types) }
         for name in Self.names.sorted() { sentNames[name] = "\(name)@\(owner)" + (oneIn(2) ? choice(tags) : "") }

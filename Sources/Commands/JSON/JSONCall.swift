@@ -25,6 +25,7 @@ final class JSONCall {
 
     var arguments: Arguments.Views { execution.arguments }
     var reply: ReplyWriter { execution.reply }
+    var hasRedisReplies: Bool { execution.clusterVersion >= .redisJSONReplies }
 
     private init(_ execution: Execution, isPoll: Bool) {
         self.execution = execution
@@ -51,32 +52,6 @@ final class JSONCall {
         return call.changesNothing
     }
 
-    // MARK: errors
-
-    private func refuse(_ error: JSONError) {
-        let fixed: JSONLimits = JSONLimits()
-        switch error {
-        case .exceeded(.outputBytes, ..<fixed.outputBytesMax), .exceeded(.matches, ..<fixed.matchesMax),
-            .exceeded(.steps, ..<fixed.stepsMax):
-            execution.refuseTemporaryMemory()
-        default: execution.refuse(error)
-        }
-    }
-
-    func missingKey() { reply.error("ERR could not perform this operation on a key that doesn't exist") }
-
-    /// The error for a legacy path without a match, or without one of the given kind.
-    func missingPath(_ text: ByteView, orNot kind: String? = nil) {
-        let shown: String = text.slice(0, min(text.count, 128)).text
-        reply.error(text: "ERR Path '\(shown)' does not exist" + (kind.map { " or is not \($0)" } ?? ""))
-    }
-
-    /// Returns false after replying with an error.
-    func hasArguments(atMost count: Int) -> Bool {
-        if arguments.count > count { execution.wrongArgumentCount() }
-        return arguments.count <= count
-    }
-
     // MARK: arguments
 
     /// The path at `index`. The default is the root, as a legacy path.
@@ -84,7 +59,12 @@ final class JSONCall {
 
     func path(at index: Int = 2) throws(JSONError) -> JSONPath { try JSONPath(pathText(at: index), context) }
 
-    func value(at index: Int) throws(JSONError) -> JSONDocument { try JSONDocument(text: arguments[index], context) }
+    func value(at index: Int) throws(JSONError) -> JSONDocument {
+        do throws(JSONError) { return try JSONDocument(text: arguments[index], context) } catch {
+            guard hasRedisReplies, case .invalid = error else { throw error }
+            throw JSONError(encodingOf: arguments[index]) ?? error
+        }
+    }
 
     /// All arguments from `first` on. Returns nil after replying with `OOM`.
     func values(from first: Int) throws(JSONError) -> [JSONDocument]? {
@@ -92,6 +72,12 @@ final class JSONCall {
         var values: [JSONDocument] = []
         for index in first..<arguments.count { values.append(try value(at: index)) }
         return values
+    }
+
+    /// Returns false after replying with an error.
+    func hasArguments(atMost count: Int) -> Bool {
+        if arguments.count > count { execution.wrongArgumentCount() }
+        return arguments.count <= count
     }
 
     /// An optional integer. Returns nil after replying with an error.
@@ -175,16 +161,17 @@ final class JSONCall {
     ///
     /// - Parameter isChange: whether a result means that its match was written.
     func update<Result>(
-        _ path: JSONPath, text: ByteView? = nil, of kind: String, event: StaticString, isChange: (Result) -> Bool = { _ in true },
+        _ path: JSONPath, text: ByteView? = nil, of type: JSONType, event: StaticString,
+        isChange: (Result) -> Bool = { _ in true },
         _ operation: (inout JSONDocument) throws(JSONError) -> [Result?]
     ) throws(JSONError) -> [Result?]? {
         guard var document = existingDocument() else { return nil }
         let results: [Result?] = try operation(&document)
         if path.isLegacy && results.allSatisfy({ $0 == nil }) {
-            missingPath(text ?? pathText(), orNot: kind)
+            missingPath(text ?? pathText(), orNot: type)
             return nil
         }
-        // Only popped elements are text at this point.
+        // Only popped elements count as output at this point.
         let replyBytes: Int = context.outputBytes + (results.count + 1) * Execution.replyOverheadBytes
         if !isPoll && !execution.admitsReply(bytes: replyBytes, isOnlyCopy: context.outputBytes > 0) { return nil }
         changesNothing = !results.contains { $0.map(isChange) ?? false }

@@ -31,7 +31,7 @@ extension JSONCommands {
                     tips: ["nondeterministic_output"], version: .json, body: .readJSON(memory, reply: .nodeSpecific)),
             ]),
         CommandDefinition(
-            "json.get", "key:k [INDENT indent] [NEWLINE newline] [SPACE space] [path...]",
+            "json.get", "key:k [INDENT indent] [NEWLINE newline] [SPACE space] [FORMAT (STRING | EXPAND1 | EXPAND)] [path...]",
             arity: -2, [.readonly], [.json], keys: [.key(1, [.readOnly, .access])], group: .json, since: "1.0.0",
             complexity: "O(N) for a reply of size N", summary: "Returns values as JSON text.",
             version: .json, body: .readJSON(get)),
@@ -85,15 +85,12 @@ extension JSONCommands {
 
     private struct GetRequest {
         var style: JSONTextStyle = JSONTextStyle()
-        /// Without duplicates.
+        var format: JSONReplyFormat = .text
         var paths: [ByteView] = []
-        /// With duplicates.
-        var pathCount: Int = 0
 
         /// Options and paths may come in any order. Returns nil after replying with an error.
         init?(_ call: JSONCall) {
             let arguments: Arguments.Views = call.arguments
-            var seen: Set<[UInt8]> = []
             var index: Int = 2
             while index < arguments.count {
                 let word: ByteView = arguments[index]
@@ -106,15 +103,12 @@ extension JSONCommands {
                 } else if let value, word.equalsIgnoringCase("space") {
                     style.space = value.array
                 } else if let value, word.equalsIgnoringCase("format") {
-                    if value.equalsIgnoringCase("string") { continue }
-                    call.reply.error("ERR only FORMAT STRING is supported; use JSON.RESP, or parse the JSON text")
-                    return nil
+                    guard let named = JSONReplyFormat(value, textName: "string", call) else { return nil }
+                    format = named
                 } else {
                     index -= 1
                     // Older clients send NOESCAPE, which is now the only behaviour.
-                    if word.equalsIgnoringCase("noescape") { continue }
-                    pathCount += 1
-                    if seen.insert(word.array).inserted { paths.append(word) }
+                    if !word.equalsIgnoringCase("noescape") { paths.append(word) }
                 }
             }
             if paths.isEmpty { paths = [ByteView(".")] }
@@ -123,12 +117,14 @@ extension JSONCommands {
 
     private static func get(_ call: JSONCall) throws(JSONError) {
         guard let request = GetRequest(call) else { return }
+        if request.format != .text { return try getExpanded(request, call) }
         // One JSONPath among several paths gives all of them its kind of result.
         let isLegacy: Bool = request.paths.allSatisfy { JSONPath.isLegacy($0) }
         try withDocument(call, ifAbsent: { call.reply.null() }) { document throws(JSONError) in
             var items: [(name: [UInt8], item: JSONTextWriter.Item)] = []
             var held: Int = 0
-            for text in request.paths {
+            var seen: Set<[UInt8]> = []
+            for text in request.paths where request.paths.count == 1 || seen.insert(text.array).inserted {
                 let matches: [JSONNode] = try document.select(JSONPath(text, call.context), call.context)
                 if isLegacy && matches.isEmpty { return call.missingPath(text) }
                 held += isLegacy ? 1 : max(1, matches.count)
@@ -137,8 +133,32 @@ extension JSONCommands {
             }
             if call.reply.discards { return }
             let text: ByteBuffer = ByteBuffer()
-            _ = try call.append(request.pathCount <= 1 ? items[0].item : .object(items), style: request.style, to: text)
+            _ = try call.append(request.paths.count == 1 ? items[0].item : .object(items), style: request.style, to: text)
             withExtendedLifetime(text) { call.reply.bulk(text.view) }
+        }
+    }
+
+    /// Replies with an array of matches for each path, also for a legacy path.
+    private static func getExpanded(_ request: GetRequest, _ call: JSONCall) throws(JSONError) {
+        try withDocument(call, ifAbsent: { call.reply.null() }) { document throws(JSONError) in
+            let text: ByteBuffer = ByteBuffer()
+            var results: [[JSONReplyFormat.Value]] = []
+            var held: Int = 0
+            for path in request.paths {
+                let matches: [JSONNode] = try document.select(JSONPath(path, call.context), call.context)
+                held += max(1, matches.count)
+                if held > call.context.limits.matchesMax { throw .exceeded(.matches, call.context.limits.matchesMax) }
+                if call.reply.discards { continue }
+                results.append(
+                    try matches.map { node throws(JSONError) in
+                        try request.format.prepare(node, style: request.style, text: text, call)
+                    })
+            }
+            call.reply.array(results.count)
+            for values in results {
+                call.reply.array(values.count)
+                for value in values where call.reply.isWithinLimit { value.write(to: call.reply, text: text) }
+            }
         }
     }
 
@@ -209,23 +229,44 @@ extension JSONCommands {
 
     // MARK: values of one type
 
+    /// The commands that inspect values of one type. Their errors differ, as in Redis.
+    private enum Inspection {
+        case stringLength, arrayLength, arrayIndex, objectLength, objectKeys
+
+        var type: JSONType {
+            switch self {
+            case .stringLength: .string
+            case .arrayLength, .arrayIndex: .array
+            case .objectLength, .objectKeys: .object
+            }
+        }
+
+        func replyToAbsentKey(_ path: JSONPath, _ call: JSONCall) {
+            if path.isLegacy && self != .arrayIndex { return call.reply.null() }
+            guard call.hasRedisReplies, self == .arrayIndex || self == .objectLength else { return call.missingKey() }
+            call.missingPath(call.pathText(), orNot: self == .objectLength ? .object : nil)
+        }
+
+        func refuse(_ found: JSONType, _ call: JSONCall) {
+            if call.hasRedisReplies && (self == .arrayLength || self == .objectKeys) {
+                return call.missingPath(call.pathText(), orNot: type)
+            }
+            call.reply.error(text: "WRONGTYPE wrong type of path value - expected \(type.rawValue) but found \(found.rawValue)")
+        }
+    }
+
     /// Replies with a result for each match of one type.
-    ///
-    /// - Parameter needsKey: whether an absent key is an error with a legacy path too.
     private static func inspect<Result>(
-        _ type: JSONType, needsKey: Bool = false, _ call: JSONCall, _ result: (JSONNode) throws(JSONError) -> Result,
+        _ inspection: Inspection, _ call: JSONCall, _ result: (JSONNode) throws(JSONError) -> Result,
         write: (Result) -> Void
     ) throws(JSONError) {
         let path: JSONPath = try call.path()
-        let ifAbsent: () -> Void = { if path.isLegacy && !needsKey { call.reply.null() } else { call.missingKey() } }
-        try withDocument(call, ifAbsent: ifAbsent) { document throws(JSONError) in
+        let type: JSONType = inspection.type
+        try withDocument(call, ifAbsent: { inspection.replyToAbsentKey(path, call) }) { document throws(JSONError) in
             let matches: [JSONNode] = try call.select(path, in: document)
             // Redis answers null here only for the commands on objects.
             if path.isLegacy && matches.isEmpty && type != .object { return call.missingPath(call.pathText()) }
-            if path.isLegacy, let found = matches.first?.type, found != type {
-                return call.reply.error(
-                    text: "WRONGTYPE wrong type of path value - expected \(type.rawValue) but found \(found.rawValue)")
-            }
+            if path.isLegacy, let found = matches.first?.type, found != type { return inspection.refuse(found, call) }
             var results: [Result?] = []
             for node in matches {
                 if node.isContainer { try call.context.chargeLookup(in: node) }
@@ -235,16 +276,17 @@ extension JSONCommands {
         }
     }
 
-    private static func length(of type: JSONType, _ call: JSONCall) throws(JSONError) {
+    private static func length(_ inspection: Inspection, _ call: JSONCall) throws(JSONError) {
         if !call.hasArguments(atMost: 3) { return }
-        try inspect(type, call, { (node: JSONNode) throws(JSONError) -> Int in node.count }, write: { call.reply.integer($0) })
+        try inspect(
+            inspection, call, { (node: JSONNode) throws(JSONError) -> Int in node.count }, write: { call.reply.integer($0) })
     }
 
-    private static func arrayLength(_ call: JSONCall) throws(JSONError) { try length(of: .array, call) }
+    private static func arrayLength(_ call: JSONCall) throws(JSONError) { try length(.arrayLength, call) }
 
-    private static func objectLength(_ call: JSONCall) throws(JSONError) { try length(of: .object, call) }
+    private static func objectLength(_ call: JSONCall) throws(JSONError) { try length(.objectLength, call) }
 
-    private static func stringLength(_ call: JSONCall) throws(JSONError) { try length(of: .string, call) }
+    private static func stringLength(_ call: JSONCall) throws(JSONError) { try length(.stringLength, call) }
 
     private static func objectKeys(_ call: JSONCall) throws(JSONError) {
         if !call.hasArguments(atMost: 3) { return }
@@ -252,7 +294,7 @@ extension JSONCommands {
             for member in object.children { try call.context.charge(bytes: member.name.count) }
             return object
         }
-        try inspect(.object, call, charged) { object in
+        try inspect(.objectKeys, call, charged) { object in
             call.reply.array(object.count)
             for member in object.children { member.name.withBytes { call.reply.bulk($0) } }
         }
@@ -267,7 +309,7 @@ extension JSONCommands {
         func position(in array: JSONNode) throws(JSONError) -> Int {
             try array.firstIndex(of: value.root, start: start, stop: stop, call.context) ?? -1
         }
-        try inspect(.array, needsKey: true, call, position) { call.reply.integer($0) }
+        try inspect(.arrayIndex, call, position) { call.reply.integer($0) }
     }
 }
 

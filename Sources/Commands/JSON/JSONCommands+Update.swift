@@ -18,7 +18,7 @@ extension JSONCommands {
             complexity: perMatch, summary: "Inserts values into arrays before an index, and returns their lengths.",
             version: .json, body: .writeJSON(arrayInsert, reply: .storedData)),
         CommandDefinition(
-            "json.arrpop", "key:k [path [index:i]]",
+            "json.arrpop", "key:k [FORMAT (STRINGS | EXPAND1 | EXPAND)] [path [index:i]]",
             arity: -2, [.write], [.json], keys: [.key(1, [.readWrite, .access, .delete])], group: .json, since: "1.0.0",
             complexity: perMatch, summary: "Removes and returns an element of arrays, by default the last.",
             version: .json, body: .writeJSON(arrayPop, reply: .storedData, pollArgumentsMin: 2)),
@@ -71,7 +71,7 @@ extension JSONCommands {
         guard let operand = withExtendedLifetime(value, { value.root.number }) else {
             throw .invalid(.text, "expected a number", offset: 0)
         }
-        let results: [JSONNumber?]? = try call.update(path, of: "a number", event: event) { document throws(JSONError) in
+        let results: [JSONNumber?]? = try call.update(path, of: .number, event: event) { document throws(JSONError) in
             try document.calculate(path, arithmetic, operand, call.context)
         }
         guard let results, !call.reply.discards else { return }
@@ -107,7 +107,7 @@ extension JSONCommands {
 
     private static func toggle(_ call: JSONCall) throws(JSONError) {
         let path: JSONPath = try call.path()
-        let results: [Bool?]? = try call.update(path, of: "a Boolean", event: "json.toggle") { document throws(JSONError) in
+        let results: [Bool?]? = try call.update(path, of: .boolean, event: "json.toggle") { document throws(JSONError) in
             try document.toggle(path, call.context)
         }
         guard let results else { return }
@@ -126,7 +126,11 @@ extension JSONCommands {
         let path: JSONPath = try JSONPath(text, call.context)
         let suffix: JSONDocument = try call.value(at: call.arguments.count - 1)
         defer { withExtendedLifetime(suffix) {} }
-        let lengths: [Int?]? = try call.update(path, text: text, of: "a string", event: "json.strappend") {
+        if call.hasRedisReplies && suffix.root.type != .string {
+            return call.reply.error(
+                text: "WRONGTYPE wrong type of path value - expected string but found \(suffix.root.type.rawValue)")
+        }
+        let lengths: [Int?]? = try call.update(path, text: text, of: .string, event: "json.strappend") {
             document throws(JSONError) in try document.appendString(path, suffix, call.context)
         }
         reply(withLengths: lengths, for: path, call)
@@ -149,7 +153,7 @@ extension JSONCommands {
     private static func insert(from first: Int, at index: Int?, event: StaticString, _ call: JSONCall) throws(JSONError) {
         let path: JSONPath = try call.path()
         guard let values = try call.values(from: first) else { return }
-        let lengths: [Int?]? = try call.update(path, of: "an array", event: event) { document throws(JSONError) in
+        let lengths: [Int?]? = try call.update(path, of: .array, event: event) { document throws(JSONError) in
             try document.insert(path, values, at: index, call.context)
         }
         reply(withLengths: lengths, for: path, call)
@@ -158,33 +162,42 @@ extension JSONCommands {
     private static func arrayTrim(_ call: JSONCall) throws(JSONError) {
         guard let start = call.execution.integerArgument(3), let stop = call.execution.integerArgument(4) else { return }
         let path: JSONPath = try call.path()
-        let lengths: [Int?]? = try call.update(path, of: "an array", event: "json.arrtrim") { document throws(JSONError) in
+        let lengths: [Int?]? = try call.update(path, of: .array, event: "json.arrtrim") { document throws(JSONError) in
             try document.trim(path, start: start, stop: stop, call.context)
         }
         reply(withLengths: lengths, for: path, call)
     }
 
     private static func arrayPop(_ call: JSONCall) throws(JSONError) {
-        guard call.hasArguments(atMost: 4), let index = call.integer(at: 3, default: -1) else { return }
-        let path: JSONPath = try call.path()
-        // Every replica writes the text, because its size decides whether the elements are popped.
+        let arguments: Arguments.Views = call.arguments
+        // Before an index, FORMAT is a legacy path.
+        let hasFormat: Bool =
+            call.hasRedisReplies && arguments.count > 3 && arguments[2].equalsIgnoringCase("format")
+            && parseInteger(arguments[3]) == nil
+        let first: Int = hasFormat ? 4 : 2
+        guard let format = hasFormat ? JSONReplyFormat(arguments[3], textName: "strings", call) : .text,
+            call.hasArguments(atMost: first + 2), let index = call.integer(at: first + 1, default: -1)
+        else { return }
+        let path: JSONPath = try call.path(at: first)
+        if path.isLegacy && format != .text { return call.reply.error("ERR Legacy paths are supported only with FORMAT STRINGS") }
+        // Every replica prepares the reply, because its size decides whether the elements are popped.
         let text: ByteBuffer = ByteBuffer()
-        /// The place of each element's text, which is empty for an empty array.
-        func pop(from document: inout JSONDocument) throws(JSONError) -> [Range<Int>?] {
-            var places: [Range<Int>?] = []
+        var expanded: [JSONDocument] = []
+        defer { withExtendedLifetime(expanded) {} }
+        func pop(from document: inout JSONDocument) throws(JSONError) -> [JSONReplyFormat.Value?] {
+            var values: [JSONReplyFormat.Value?] = []
             for popped in try document.pop(path, at: index, call.context) {
                 guard case .element(let element)? = popped else {
-                    places.append(popped.map { _ in 0..<0 })
+                    values.append(popped.map { _ in .absent })
                     continue
                 }
-                places.append(try call.append(.value(element.root), to: text))
-                withExtendedLifetime(element) {}
+                values.append(try format.prepare(element.root, text: text, call))
+                if format == .text { withExtendedLifetime(element) {} } else { expanded.append(element) }
             }
-            return places
+            return values
         }
-        guard let places = try call.update(path, of: "an array", event: "json.arrpop", isChange: { !$0.isEmpty }, pop) else {
-            return
-        }
-        call.reply(with: places, for: path) { call.reply.bulk($0.isEmpty ? nil : $0, in: text) }
+        let values: [JSONReplyFormat.Value?]? = try call.update(
+            path, text: call.pathText(at: first), of: .array, event: "json.arrpop", isChange: \.isPresent, pop)
+        if let values { call.reply(with: values, for: path) { $0.write(to: call.reply, text: text) } }
     }
 }

@@ -38,7 +38,7 @@ enum JSONCommands {
             complexity: "That of JSON.SET for each key", summary: "Sets values in several documents, all or none.",
             version: .json, body: .writeJSON(multiSet, reply: .short)),
         CommandDefinition(
-            "json.set", "key:k path value [NX | XX] [FPHA (FP16 | BF16 | FP32 | FP64)]",
+            "json.set", "key:k path value [NX | XX] [FORMAT (JSON | STRING)] [FPHA (FP16 | BF16 | FP32 | FP64)]",
             arity: -4, [.write, .denyOOM], [.json], keys: [.key(1, [.readWrite, .update])], group: .json, since: "1.0.0",
             complexity: "O(M) for a value of size M, and O(log N) for each match",
             summary: "Creates a document, replaces values, or adds a member.",
@@ -51,25 +51,48 @@ enum JSONCommands {
         var condition: JSONDocument.SetCondition = .always
         var format: JSONFloatFormat?
 
-        /// Nil for a syntax error.
-        init?(_ arguments: Arguments.Views) {
+        /// Returns nil after replying with an error.
+        init?(_ call: JSONCall) {
             var index: Int = 4
-            while index < arguments.count {
-                let word: ByteView = arguments[index]
+            while index < call.arguments.count {
+                let word: ByteView = call.arguments[index]
                 if condition == .always && (word.equalsIgnoringCase("nx") || word.equalsIgnoringCase("xx")) {
                     condition = word.equalsIgnoringCase("nx") ? .ifAbsent : .ifPresent
-                } else if format == nil && word.equalsIgnoringCase("fpha") && index + 1 < arguments.count {
                     index += 1
-                    let name: ByteView = arguments[index]
-                    format = JSONFloatFormat.allCases.first {
-                        $0.rawValue.utf8.elementsEqual(name.rawBuffer) { lowercased($0) == lowercased($1) }
-                    }
-                    if format == nil { return nil }
-                } else {
+                    continue
+                }
+                guard
+                    format == nil && word.equalsIgnoringCase("fpha") || call.hasRedisReplies && word.equalsIgnoringCase("format")
+                else {
+                    call.execution.syntaxError()
                     return nil
                 }
-                index += 1
+                guard index + 1 < call.arguments.count else {
+                    if call.hasRedisReplies { call.execution.wrongArgumentCount() } else { call.execution.syntaxError() }
+                    return nil
+                }
+                if !take(call.arguments[index + 1], isFloatFormat: word.equalsIgnoringCase("fpha"), call) { return nil }
+                index += 2
             }
+        }
+
+        /// Takes the value of FPHA or FORMAT. Returns false after replying with an error.
+        private mutating func take(_ name: ByteView, isFloatFormat: Bool, _ call: JSONCall) -> Bool {
+            if isFloatFormat {
+                format = JSONFloatFormat.allCases.first {
+                    $0.rawValue.utf8.elementsEqual(name.rawBuffer) { lowercased($0) == lowercased($1) }
+                }
+                if format != nil { return true }
+                if call.hasRedisReplies { call.reply.error("ERR invalid FPHA type") } else { call.execution.syntaxError() }
+            } else if name.equalsIgnoringCase("json") || name.equalsIgnoringCase("string") {
+                // Both mean JSON text.
+                return true
+            } else if name.equalsIgnoringCase("bson") {
+                call.reply.error("ERR FORMAT BSON is not supported; send JSON text")
+            } else {
+                call.reply.error("ERR wrong format")
+            }
+            return false
         }
     }
 
@@ -91,10 +114,12 @@ enum JSONCommands {
     }
 
     private static func set(_ call: JSONCall) throws(JSONError) {
-        guard let options = SetOptions(call.arguments) else { return call.execution.syntaxError() }
+        guard let options = SetOptions(call) else { return }
         let path: JSONPath = try call.path()
         var value: JSONDocument = try call.value(at: 3)
-        if let format = options.format { value = try value.roundingNumberArrays(to: format, call.context) }
+        if let format = options.format {
+            value = try value.roundingNumberArrays(to: format, shortens: call.hasRedisReplies, call.context)
+        }
         var document: JSONDocument?
         if !call.load(&document) { return }
         if let isSet = try document?.set(path, to: value, when: options.condition, call.context) {
@@ -131,7 +156,7 @@ enum JSONCommands {
             let name: [UInt8] = arguments[index].array
             var document: JSONDocument? = positions[name].map { changed[$0].document }
             if document == nil && !call.load(&document, at: index) { return }
-            if try document?.set(path, to: value, call.context) == false { return call.missingPath(arguments[index + 1]) }
+            if try document?.set(path, to: value, call.context) == false { return call.missingParent(of: arguments[index + 1]) }
             guard document != nil || create(&document, value, at: path, call), let document else { return }
             if let position = positions[name] {
                 changed[position].document = document

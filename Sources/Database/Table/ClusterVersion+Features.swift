@@ -187,6 +187,8 @@ extension ClusterVersion {
     @inlinable package static var savepoints: Self { eighth }
     /// A moving JSON document is not sent again when members change their position, or an array changes its length in several places.
     @inlinable package static var realignedSplices: Self { eighth }
+    /// The JSON commands have the option FORMAT, more of Redis's error texts, and short numbers with FPHA.
+    @inlinable package static var redisJSONReplies: Self { eighth }
     /// ACL LOAD keeps the ids, and so the connections, of the users that remain.
     @inlinable package static var stableUserIDs: Self { eighth }
     /// KV.ONCE ids from other shards displace no id or reply that is inside the window (`OnceLoan`).

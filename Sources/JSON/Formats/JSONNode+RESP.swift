@@ -23,4 +23,36 @@ extension JSONNode {
             }
         }
     }
+
+    /// Writes the value as FORMAT EXPAND returns it, in the types of RESP3.
+    package func writeExpanded(to reply: ReplyWriter) {
+        switch type {
+        case .null, .string, .integer, .number: writeRESP(to: reply)
+        case .boolean: reply.boolean(boolean == true)
+        case .array:
+            reply.array(count)
+            for element in children { element.value.writeExpanded(to: reply) }
+        case .object:
+            reply.map(count)
+            for member in children {
+                member.name.writeRESP(to: reply)
+                member.value.writeExpanded(to: reply)
+            }
+        }
+    }
+
+    /// Counts at least the bytes that `writeExpanded` writes as output, in either protocol.
+    package func countExpandedBytes(_ context: JSONContext) throws(JSONError) {
+        switch type {
+        case .null, .boolean: try context.count(outputBytes: 5)
+        case .integer, .number: try context.count(outputBytes: 32)
+        case .string: try context.count(outputBytes: 16 + count)
+        case .array, .object:
+            try context.count(outputBytes: 16)
+            for child in children {
+                if layout == .object { try child.name.countExpandedBytes(context) }
+                try child.value.countExpandedBytes(context)
+            }
+        }
+    }
 }

@@ -12,6 +12,20 @@ struct UTF8Validator {
         return validator.accepts(bytes) && validator.isComplete
     }
 
+    /// The offset of the first sequence that is invalid or incomplete.
+    static func firstError(in bytes: ByteView) -> Int? {
+        var validator: UTF8Validator = UTF8Validator()
+        var start: Int = 0
+        for offset in 0..<bytes.count {
+            if validator.isComplete {
+                if bytes[offset] < 0x80 { continue }
+                start = offset
+            }
+            if !validator.accepts(bytes.slice(offset, 1)) { return start }
+        }
+        return validator.isComplete ? nil : start
+    }
+
     var isComplete: Bool { missing == 0 }
 
     mutating func accepts(_ bytes: ByteView) -> Bool {

@@ -26,19 +26,18 @@ import Testing
             json.set k $ {"a": => -ERR invalid JSON at offset 5…
             json.set k $[ 1 => -ERR invalid JSON path at offset 2…
             json.set k $ 1 NX XX => -ERR syntax error
-            json.set k $ 1 FPHA FP8 => -ERR syntax error
+            json.set k $ 1 FPHA FP8 => -ERR invalid FPHA type
             json.set k $ [70000] FPHA fp16 => -ERR value out of range for FP16
             json.get k => $17|{"a":1,"b":[1.5]}
             json.get k $.a => $3|[1]
             json.get k $.z => $2|[]
             json.get k b NOESCAPE => $5|[1.5]
-            json.get k z => -ERR Path 'z' does not exist
+            json.get k z => -ERR Path does not exist
             json.get k a b a => $17|{"a":1,"b":[1.5]}
             json.get k z $.a => $18|{"z":[],"$.a":[1]}
             json.get k INDENT _ NEWLINE / SPACE ~ => $…|{/_"a":~1,/_"b":~[/__1.5/_]/}
             json.get k $.a $.a => $11|{"$.a":[1]}
             json.get k FORMAT STRING $.a => $3|[1]
-            json.get k FORMAT EXPAND1 $ => -ERR only FORMAT STRING is supported…
             json.get none => $-1
             json.set k $ [1,2049] FPHA FP16 XX => +OK
             json.get k => $12|[1.0,2048.0]
@@ -95,8 +94,8 @@ import Testing
             #"""
             json.arrlen d $..a => *2|:2|:0
             json.arrlen d ..a => :2
-            json.arrlen d z => -ERR Path 'z' does not exist
-            json.arrlen d => -WRONGTYPE wrong type of path value - expected array but found object
+            json.arrlen d z => -ERR Path does not exist
+            json.strlen d => -WRONGTYPE wrong type of path value - expected string but found object
             json.arrlen none => $-1
             json.arrlen none $ => -ERR could not perform…
             json.strlen d $..s => *2|:1|$-1
@@ -106,7 +105,7 @@ import Testing
             json.arrindex d $..a 2 => *2|:1|:-1
             json.arrindex d a 2 0 1 => :-1
             json.arrindex d a 2 x => -ERR value is not an integer or out of range
-            json.arrindex none . 2 => -ERR could not perform…
+            json.arrindex none . 2 => -ERR Path does not exist
             json.type d => $6|object
             json.type d $..n => *2|$7|integer|$6|number
             json.type d z => $-1
@@ -124,15 +123,15 @@ import Testing
             json.nummultby d ..n 2 => $3|5.0
             json.numpowby d n 2 => $2|36
             json.numpowby d n 0.5 => $3|6.0
-            json.numincrby d s 1 => -ERR Path 's' does not exist or is not a number
+            json.numincrby d s 1 => -ERR Path does not exist or does not contains a number
             json.numincrby d n "1" => -ERR invalid JSON at offset 0: expected a number
-            json.nummultby d $..n 1e308 => -ERR the result is not a finite number
+            json.nummultby d $..n 1e308 => -ERR result is not a number
             json.get d $..n => $9|[6.0,5.0]
             json.toggle d $['f','n'] => *2|:0|$-1
             json.toggle d f => $4|true
             json.strappend d $..s "é" => *2|:3|$-1
-            json.strappend d s 1 => -ERR invalid JSON at offset 0: expected a string
-            json.strappend d "x" => -ERR Path '.' does not exist or is not a string
+            json.strappend d s 1 => -WRONGTYPE wrong type of path value - expected string but found integer
+            json.strappend d "x" => -ERR Path does not exist or not a string
             json.arrappend d $..a 3 {} => *2|:4|:2
             json.arrinsert d $..a 3 0 => -ERR index out of bounds
             json.arrinsert d ..a -1 null => :3
@@ -140,7 +139,7 @@ import Testing
             json.arrtrim d $..a 2 -1 => *2|:2|:0
             json.arrpop d $..a 9 => *2|$4|null|$-1
             json.arrpop d o.a => $-1
-            json.arrpop d n => -ERR Path 'n' does not exist or is not an array
+            json.arrpop d n => -ERR Path does not exist or not an array
             json.arrappend none $ 1 => -ERR could not perform…
             json.get d a => $3|[3]
             """#)
@@ -259,7 +258,7 @@ import Testing
         let digest: String = machine.call("debug digest")
         machine.expect(
             """
-            json.set d $.n \(deep) => -ERR exceeded the limit of 128 nesting levels in a JSON document
+            json.set d $.n \(deep) => -ERR recursion limit exceeded: a JSON document may have 128 nesting levels
             json.get d \(String(repeating: ".a", count: 40_000)) => -ERR exceeded the limit of 65536 bytes in a JSON path
             json.del d \(patterns) => -ERR exceeded the limit of 10000 instructions in the regular expressions of a JSON path
             """)

@@ -26,7 +26,12 @@ extension Execution {
     private func found(_ entry: StoredKey?) -> Found<JSONDocument> {
         guard let entry else { return .absent }
         if let document = json(of: entry) { return .value(document) }
-        wrongType()
+        if clusterVersion >= .redisJSONReplies {
+            // Applications look for either sentence. Redis's module sends only the second, without a code.
+            reply.error("WRONGTYPE Operation against a key holding the wrong kind of value. Existing key has wrong Redis type")
+        } else {
+            wrongType()
+        }
         return .wrongType
     }
 
