@@ -88,7 +88,7 @@ package struct ImportPlan {
             add("JSON", "numbers", "Coracle would change numbers with too many digits in \(documents); \(advice)")
         }
         if let documents = ImportPlan.describe(sample.unreadable) {
-            add("JSON", "documents", "Coracle can't read \(documents), because of their nesting or an old encoding")
+            add("JSON", "documents", "Coracle can't read \(documents), because of deep nesting, invalid UTF-8 or an old encoding")
         }
     }
 

@@ -3,7 +3,7 @@
 // It imports and exports RDB files over a connection, and compares two states. The RDB format itself is in `Database`. It never
 // parses a command line.
 //
-// `LiveImport/` follows a running Redis.
+// `LiveImport/` follows a running Redis. `Documents/` compares JSON documents, and finds the numbers that a transfer changes.
 //
 // Start with `ImportCommand` and `ExportCommand`. `KeyspaceDifference` is independent of them.
 // `MirrorCommand` copies changed keys, to a running Redis or from one that allows no replicas.

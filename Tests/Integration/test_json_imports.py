@@ -89,6 +89,22 @@ def test_a_document_that_was_not_copied_before_a_crash_is_copied_afterwards(star
     assert migration.coracle.ask("JSON.GET", "b") == "[1]" and migration.coracle.ask("GET", "counter") == "1"
 
 
+def test_a_document_that_the_old_master_did_not_deliver_is_copied_from_the_new_one(start):
+    migration = start()
+    master = migration.redis()
+    replica = migration.redis("--replicaof", *master.address)
+    until("the replica is connected", lambda: replica.info()["master_link_status"] == "up")
+    importer = migration.follow(f"{master.endpoint},{replica.endpoint}").wait_for("caught up")
+    with master.connect() as connection:
+        connection.ask_all([line.split() for line in ["MULTI", "JSON.SET a $ [1]", "INCR counter", "CLIENT PAUSE 60000", "EXEC"]])
+        for server in (replica, migration.coracle):
+            until("the transaction has arrived", lambda server=server: server.ask("GET", "counter") == "1")
+    master.kill()
+    call(replica, "REPLICAOF NO ONE")
+    until("the document has arrived", lambda: migration.coracle.ask("JSON.GET", "a") == "[1]")
+    assert f"{replica.endpoint}: resumed at offset" in importer.output()
+
+
 def test_the_comparison_reports_a_last_digit_and_fails_for_more(start):
     migration = start()
     source = migration.redis()

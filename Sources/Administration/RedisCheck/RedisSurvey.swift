@@ -8,8 +8,9 @@ import Transfer
 package struct RedisSurvey {
     /// The number of keys per database whose type is read.
     static let sampleKeys: Int = 10_000
-    /// It stops reading the sampled JSON documents after this many bytes.
-    private static let documentBytesMax: Int = 16 << 20
+    /// It reads sampled JSON documents that take this much memory in all, and none that would block the server for long.
+    private static let documentBytesMax: Int64 = 64 << 20
+    private static let largeDocumentBytes: Int64 = 4 << 20
     private static let documentsPerRequest: Int = 20
     private static let timeout: Nanoseconds = .milliseconds(10_000)
 
@@ -24,7 +25,7 @@ package struct RedisSurvey {
     /// The commands that the server refused, with its errors.
     package var refusals: [(command: String, error: String)] = []
     package var methods: ImportMethods = ImportMethods()
-    private var documentBytes: Int = 0
+    private var documentBytes: Int64 = 0
 
     package init(info: String) { self.info = ServerInfo(info) }
 
@@ -80,17 +81,17 @@ package struct RedisSurvey {
     }
 
     /// The replies that are no errors, with their keys.
-    private mutating func ask(_ connection: Connection, _ command: String, ofEach keys: [[UInt8]]) throws(Failure) -> [(
+    private mutating func ask(_ connection: Connection, _ command: String..., ofEach keys: [[UInt8]]) throws(Failure) -> [(
         [UInt8], Reply
     )] {
         let writer: CommandWriter = CommandWriter(ByteBuffer())
-        for key in keys { writer.command([Array(command.utf8), key]) }
+        for key in keys { writer.command(command.map { Array($0.utf8) } + [key]) }
         let deadline: Instant = monotonicNow() + RedisSurvey.timeout
         if !keys.isEmpty { try connection.send(writer.buffer, deadline: deadline) }
         var replies: [([UInt8], Reply)] = []
         for key in keys {
             let reply: Reply = try connection.reply(deadline: deadline)
-            if accept(reply, to: command) != nil { replies.append((key, reply)) }
+            if accept(reply, to: command[0]) != nil { replies.append((key, reply)) }
         }
         return replies
     }
@@ -107,22 +108,31 @@ package struct RedisSurvey {
         for _ in 0..<RedisSurvey.sampleKeys / 500 {
             guard let parts = try ask(connection, "SCAN", cursor, "COUNT", "500"), parts.count == 2 else { return }
             let names: [[UInt8]] = (parts[1].elements ?? []).compactMap { if case .bulk(let name) = $0 { name } else { nil } }
-            var documents: ArraySlice<[UInt8]> = []
+            var documents: [[UInt8]] = []
             for (name, reply) in try ask(connection, "TYPE", ofEach: names) {
                 guard let type = reply.text else { continue }
                 sample.types[type, default: 0] += 1
                 if type == "\(ValueType.json.name)" { documents.append(name) }
             }
-            while !documents.isEmpty && documentBytes < RedisSurvey.documentBytesMax {
-                let some: [[UInt8]] = Array(documents.prefix(RedisSurvey.documentsPerRequest))
-                documents = documents.dropFirst(some.count)
-                for case (let name, .bulk(let payload)) in try ask(connection, "DUMP", ofEach: some) {
-                    sample.add(document: payload, key: name)
-                    documentBytes += payload.count
-                }
-            }
+            try readDocuments(documents, connection)
             cursor = parts[0].text ?? "0"
             if cursor == "0" { return }
+        }
+    }
+
+    private mutating func readDocuments(_ keys: [[UInt8]], _ connection: Connection) throws(Failure) {
+        var rest: ArraySlice<[UInt8]> = keys[...]
+        while !rest.isEmpty && documentBytes < RedisSurvey.documentBytesMax {
+            let names: [[UInt8]] = Array(rest.prefix(RedisSurvey.documentsPerRequest))
+            rest = rest.dropFirst(names.count)
+            var small: [[UInt8]] = []
+            for case (let name, .integer(let bytes)) in try ask(connection, "MEMORY", "USAGE", ofEach: names) {
+                documentBytes += max(0, min(bytes, RedisSurvey.largeDocumentBytes))
+                if bytes <= RedisSurvey.largeDocumentBytes { small.append(name) }
+            }
+            for case (let name, .bulk(let payload)) in try ask(connection, "DUMP", ofEach: small) {
+                sample.add(document: payload, key: name)
+            }
         }
     }
 }

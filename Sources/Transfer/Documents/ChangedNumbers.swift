@@ -47,7 +47,6 @@ final class ChangedNumbers {
 
     init(allowsShortened: Bool = false) { self.allowsShortened = allowsShortened }
 
-    var isEmpty: Bool { rounded.count + shortened.count == 0 }
     var lacksConsent: Bool { shortened.count > 0 && !allowsShortened }
 
     func note(_ comparison: JSONComparison, key: ByteView, database: Int) {

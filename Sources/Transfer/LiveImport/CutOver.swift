@@ -48,11 +48,13 @@ struct CutOver {
     }
 
     private func reduceLag() throws(Failure) {
+        // Waiting for a busy document's copy never gets faster, so the attempts measure only the stream.
+        try live.catchUp()
         var shortest: UInt64 = .max
         var attempts: Int = 0
         while shortest >= CutOver.smallLag.rawValue && attempts < CutOver.attemptsMax {
             let started: Instant = monotonicNow()
-            try live.catchUp()
+            try live.catchUp(awaitsCopies: false)
             let duration: UInt64 = (monotonicNow() - started).rawValue
             if duration < shortest { shortest = duration } else { attempts += 1 }
         }

@@ -26,7 +26,10 @@ final class LiveImport {
     private var nextHeartbeat: Instant = Instant(nanoseconds: 0)
     private var nextLayoutCheck: Instant = monotonicNow() + LiveImport.layoutInterval
 
-    init(_ request: LiveImportRequest, target: ImportTarget, progress: LiveImportProgress, stop: StopSignals) throws(Failure) {
+    init(
+        _ request: LiveImportRequest, target: ImportTarget, numbers: ChangedNumbers, progress: LiveImportProgress,
+        stop: StopSignals
+    ) throws(Failure) {
         let source: RedisSource = RedisSource(request.sources, access: request.sourceAccess, stop: stop)
         let stored: ImportTarget.Positions? = try target.inspect()
         let masters: [RedisSource.Master] = try source.masters()
@@ -41,7 +44,7 @@ final class LiveImport {
         links = masters.map { SourceLink($0, stored: stored, source, progress) }
         inspected = stored
         batch = ImportBatch(shardCount: target.shardCount)
-        numbers = ChangedNumbers(allowsShortened: request.allowsShortenedNumbers)
+        self.numbers = numbers
         self.target = target
         (self.source, self.progress, self.stop) = (source, progress, stop)
         for link in links where request.skipsUnsupported { link.skipped = SkippedKeys() }
@@ -133,10 +136,11 @@ final class LiveImport {
     }
 
     /// Follows until the cluster has everything that the masters had a moment ago.
-    func catchUp() throws(Failure) {
+    func catchUp(awaitsCopies: Bool = true) throws(Failure) {
         while true {
             repeat { try step() } while !target.hasBegun || !links.allSatisfy(\.isFollowing)
-            if let marks = marks(), try advance(to: marks), try copyStaleKeys() { return }
+            guard let marks = marks(), try advance(to: marks) else { continue }
+            if try awaitsCopies ? copyStaleKeys() : true { return }
         }
     }
 

@@ -30,14 +30,15 @@ package struct LiveImportRequest {
         defer { progress.clear() }
         let stop: StopSignals = StopSignals()
         let target: ImportTarget = try ImportTarget(self, progress: progress, stop: stop)
+        let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
         var awaitsComparison: Bool = compares
         do throws(Failure) {
-            let live: LiveImport = try LiveImport(self, target: target, progress: progress, stop: stop)
+            let live: LiveImport = try LiveImport(self, target: target, numbers: numbers, progress: progress, stop: stop)
             try live.catchUp()
             let check: SkippedKeyCheck = SkippedKeyCheck(live)
             try check.run()
             check.report()
-            progress.report(live.numbers)
+            if !compares { progress.report(numbers) }
             progress.note("caught up with the source", event: "caughtUp")
             if compares { try LiveComparison.run(live) }
             awaitsComparison = false
@@ -45,10 +46,10 @@ package struct LiveImportRequest {
                 let due: Instant = monotonicNow() + SkippedKeyCheck.interval
                 while monotonicNow() < due { try live.step() }
                 _ = try check.attempt()
-                progress.report(live.numbers)
             }
             try CutOver(live, allowsUnfencedReplicas: allowsUnfencedReplicas).run()
         } catch {
+            if !numbers.lacksConsent { progress.report(numbers) }
             let state: String = target.leave()
             // Exit code 0 means that the comparison found no difference, and after a cut-over that the applications can switch.
             if error == .stopped && cutsOver {
