@@ -126,7 +126,9 @@ def test_a_number_that_changes_needs_consent(start, method):
     words = words.get(method, ["--follow", source.endpoint, "--cut-over"])
     follower = migration.follow(source).wait_for("caught up") if method == "stream" else None
     lines = ["MULTI", f"JSON.SET wallet:1 $ [{BALANCE}]", f"JSON.SET wallet:2 $ [{BALANCE}]", "JSON.SET small $ [1.50]", "EXEC"]
-    source.connect().ask_all([line.split() for line in [*lines, "SAVE"]])
+    source.connect().ask_all([line.split() for line in lines])
+    if method == "file":
+        call(source, "SAVE")
     assert kvctl("check-redis", "--json", source.port, code=1).json()["server"]["importFlags"] == ["--allow-shortened-numbers"]
 
     named = ["in 2 JSON documents", f'"wallet:2": {BALANCE} -> 1.2345678901234569e23']

@@ -38,6 +38,15 @@ extension JSONComparison {
         expectEqual(JSONComparison(storing: payload(text)).kind, expected)
     }
 
+    @Test func halfFloatsThatRedisPrintsShorterAreReported() {
+        func stored(_ halves: [UInt8]) -> JSONComparison {
+            JSONComparison(
+                storing: Documents.payload([0xD8, 84, 0x40 + UInt8(halves.count)] + halves, id: 0x45E2_5238_DF91_2C04))
+        }
+        expectEqual(stored([0x00, 0x38]), .equal)
+        expectEqual(stored([0x00, 0x38, 0x66, 0x2E]), .rounded(.init(before: "0.1", after: "0.0999755859375")))
+    }
+
     @Test func eachDocumentCountsOnceAndOnlyShortenedNumbersNeedConsent() throws {
         let numbers = ChangedNumbers()
         numbers.note(JSONComparison(storing: payload("6.4000000000000004")), key: Array("sum".utf8), database: 2)

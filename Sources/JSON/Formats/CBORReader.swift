@@ -7,10 +7,14 @@ struct CBORReader {
 
     private var reader: ByteReader
     private let builder: DocumentBuilder
+    /// Gets each element of a typed array of floats.
+    private let observer: ((Double, JSONFloatFormat) -> Void)?
 
-    static func document(from bytes: ByteView, _ context: JSONContext) throws(JSONError) -> JSONDocument {
+    static func document(from bytes: ByteView, _ context: JSONContext, observer: ((Double, JSONFloatFormat) -> Void)? = nil)
+        throws(JSONError) -> JSONDocument
+    {
         try DocumentBuilder.build(context) { builder throws(JSONError) in
-            var cbor: CBORReader = CBORReader(reader: ByteReader(bytes), builder: builder)
+            var cbor: CBORReader = CBORReader(reader: ByteReader(bytes), builder: builder, observer: observer)
             try cbor.item()
             if cbor.reader.remaining > 0 { throw cbor.error("unexpected bytes after the value") }
         }
@@ -114,6 +118,7 @@ struct CBORReader {
             let bits: UInt64 = CBORReader.unsigned(numbers.slice(offset, width), isLittleEndian: isBrainFloat || tag & 4 != 0)
             if let format {
                 try add(float: bits, format)
+                observer?(format.value(bits: bits), format)
             } else {
                 let unused: Int = 64 - 8 * width
                 try builder.add(tag & 8 == 0 ? JSONNumber(bits) : .integer(Int64(bitPattern: bits << unused) >> unused))
@@ -126,4 +131,16 @@ struct CBORReader {
 extension JSONDocument {
     /// Reads the string of a Redis module value with encoding version 4.
     package init(cbor: ByteView, _ context: JSONContext) throws(JSONError) { self = try CBORReader.document(from: cbor, context) }
+
+    /// Redis prints an array of 16-bit or 32-bit floats with the fewest digits of that format, and a document prints their exact
+    /// values. Returns the first element for which that differs.
+    package static func firstNarrowFloat(inCBOR bytes: ByteView) -> (printed: Double, exact: Double)? {
+        // The tag of every typed array begins with one of these bytes.
+        if bytes.firstIndex(of: 0xD8) == nil && bytes.firstIndex(of: 0xDA) == nil { return nil }
+        var first: (printed: Double, exact: Double)?
+        _ = try? CBORReader.document(from: bytes, JSONContext(seed: 1)) { (value: Double, format: JSONFloatFormat) in
+            if first == nil, case let printed = format.shortened(value), printed != value { first = (printed, value) }
+        }
+        return first
+    }
 }

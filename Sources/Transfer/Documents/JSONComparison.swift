@@ -46,10 +46,15 @@ package enum JSONComparison: Equatable {
         let reader: RDBReader = RDBReader(value, expandedBytesMax: .max)
         defer { withExtendedLifetime(reader) {} }
         self = .equal
-        // The other encoding is binary, and has only numbers that Coracle keeps.
-        guard (try? reader.number()) == JSONModule.id | JSONModule.textVersion, (try? reader.number()) == JSONModule.stringOpcode,
-            let text = try? reader.string()
+        guard let version = (try? reader.number()).flatMap(JSONModule.version), JSONModule.versionsRead.contains(version),
+            (try? reader.number()) == JSONModule.stringOpcode, let text = try? reader.string()
         else { return }
+        if version != JSONModule.textVersion {
+            // Coracle keeps every number of the binary encoding, but may print more digits.
+            guard let (printed, exact) = JSONDocument.firstNarrowFloat(inCBOR: text) else { return }
+            self = .rounded(Change(before: JSONNumber.float(printed).text, after: JSONNumber.float(exact).text))
+            return
+        }
         var numbers: NumberLiterals = NumberLiterals(text)
         while let literal = numbers.next() {
             let result: JSONComparison = literal.stored
