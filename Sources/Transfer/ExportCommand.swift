@@ -14,15 +14,13 @@ package enum ExportCommand {
     static let scanCount = 512
     /// Bytes to buffer before writing to the file.
     static let writeBytes = 1 << 20
-    static let silenceMax: Nanoseconds = .milliseconds(60_000)
 
     /// Runs the export, prints a summary and returns the exit code. `tool` is stored in the file's header.
     package static func run(_ request: TransferRequest, version: UInt16, tool: String) throws(Failure) -> Int32 {
         let isJSON = request.isJSON
         let connection = try request.connect()
         // Handle signals, so that the partly written file is deleted.
-        connection.stop = StopSignals()
-        connection.silenceMax = silenceMax
+        let link: MirrorLink = MirrorLink("", connection, timeout: MirrorLink.dataTimeout, stop: StopSignals())
         let started = monotonicNow()
         var time = timespec()
         clock_gettime(CLOCK_REALTIME, &time)
@@ -31,7 +29,7 @@ package enum ExportCommand {
             ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(time.tv_sec)"), ("coracle-tool", tool),
         ]
         var run = ExportRun(
-            connection: connection, file: file, writer: RDBFileWriter(auxiliaryFields: fields, version: version),
+            link: link, file: file, writer: RDBFileWriter(auxiliaryFields: fields, version: version),
             version: version, bar: ProgressBar("exporting", isWanted: !isJSON))
         defer { run.bar.clear() }
         if request.database == nil { try run.exportLibraries() }
@@ -47,24 +45,23 @@ package enum ExportCommand {
         try run.finish()
         run.bar.clear()
         let seconds = Double((monotonicNow() - started).rawValue) / 1e9
-        Console.output(isJSON ? run.json(seconds) : run.text(seconds))
+        run.report(seconds).print(asJSON: isJSON)
         return 0
     }
 }
 
 /// The state of an export in progress.
 struct ExportRun {
-    let connection: Connection
+    private let connection: Connection
+    private let reader: KeyReader
     let file: NewFile
     var writer: RDBFileWriter
     /// The RDB version of the file.
     let version: UInt16
     var bar: ProgressBar
-    private var keys = 0
     private var account: KeyAccount = KeyAccount()
     /// The exported keys of the current database that have a TTL.
     private var expiringKeys: Int = 0
-    private var libraries = 0
     private var databases: [Int] = []
     /// Hashes whose field TTLs were dropped, because the exported RDB version can't store them.
     private var withoutFieldTTLs = 0
@@ -72,22 +69,22 @@ struct ExportRun {
     private var downgradedStreams: Int = 0
     private var jsonDocuments: Int = 0
     private var written = ExportDigest()
-    private let commands = ByteBuffer(capacity: 64 << 10)
-    /// The number of keys per pipelined batch, adapted to the size of their values.
-    private var batch = 16
 
-    /// The target reply size per batch. The next batch grows below it and shrinks above it.
-    private static let batchBytes = 1 << 20
     /// If DBSIZE and SCAN repeat their numbers so often, no writer causes the difference.
     private static let recountsMax: Int32 = 10
 
-    init(connection: Connection, file: NewFile, writer: RDBFileWriter, version: UInt16, bar: ProgressBar) {
-        self.connection = connection
+    init(link: MirrorLink, file: NewFile, writer: RDBFileWriter, version: UInt16, bar: ProgressBar) {
+        connection = link.connection
+        reader = KeyReader(MirrorSide(.coracle(isSharded: false), [link]))
+        reader.refusal = { .fatal("can't read key '\(String(decoding: $1, as: UTF8.self))': \($2.text ?? "error")") }
         self.file = file
         self.writer = writer
         self.version = version
         self.bar = bar
     }
+
+    private var keys: Int { written.keys }
+    private var libraries: Int { written.libraries }
 
     private func ask(_ arguments: [String]) throws(Failure) -> Reply {
         let reply = try connection.ask(arguments)
@@ -101,20 +98,15 @@ struct ExportRun {
         // The server predates functions.
         if reply.isError && reply.text?.hasPrefix("ERR unknown command") == true { return }
         guard case .bulk(let payload) = reply else { throw Failure("FUNCTION DUMP: \(reply.text ?? "not a payload")") }
-        let isValid = payload.withView { payload in
-            guard let (body, _) = DumpPayload.open(payload) else { return false }
-            let reader = RDBReader(body)
-            return withExtendedLifetime(reader) {
-                while reader.remaining > 0 {
-                    guard (try? reader.byte()) == RDBFormat.library, let source = try? reader.string() else { return false }
-                    writer.append(library: source)
-                    written.add(library: source)
-                    libraries += 1
-                }
-                return true
+        guard let sources = DumpedKey.libraries(in: payload) else {
+            throw Failure("FUNCTION DUMP: its payload is damaged, or has an unknown version")
+        }
+        for source in sources {
+            source.withView {
+                writer.append(library: $0)
+                written.add(library: $0)
             }
         }
-        if !isValid { throw Failure("FUNCTION DUMP: its payload is damaged, or has an unknown version") }
     }
 
     /// Writes all keys of a database. Returns false if the database does not exist.
@@ -135,8 +127,8 @@ struct ExportRun {
             let names: [[UInt8]] = try nextPage(of: &scan)
             var first = 0
             while first < names.count {
-                let last = min(first + batch, names.count)
-                try export(names[first..<last], database)
+                let last = min(first + reader.batchKeys, names.count)
+                do throws(MirrorError) { try export(names[first..<last], database) } catch { throw error.failure }
                 first = last
                 bar.show(listed + last, of: max(total, listed + last), keys: keys)
             }
@@ -204,121 +196,50 @@ struct ExportRun {
     }
 
     /// Writes one batch of keys.
-    private mutating func export(_ names: ArraySlice<[UInt8]>, _ database: Int) throws(Failure) {
-        try connection.stop?.check()
-        let requests = CommandWriter(commands)
-        for name in names {
-            requests.command([Array("DUMP".utf8), name])
-            requests.command([Array("PEXPIRETIME".utf8), name])
-        }
-        try connection.send(commands)
+    private mutating func export(_ names: ArraySlice<[UInt8]>, _ database: Int) throws(MirrorError) {
+        let reader: KeyReader = reader
         var bytes: Int = 0
-        var large: [[UInt8]] = []
-        for name in names {
-            let (value, expiry): (Reply, Reply) = (try connection.reply(), try connection.reply())
-            if PagedValue.isTooLarge(value) {
-                large.append(name)
-            } else {
-                bytes += try take(name, value, expiry, database)
-            }
+        func take(_ name: [UInt8], _ key: DumpedKey?) throws(MirrorError) {
+            // The key was deleted or expired after SCAN returned it.
+            guard let key else { return account.leaveOut(as: .deleted) }
+            bytes += key.payload.count
+            do throws(Failure) { try append(name, key, database) } catch { throw .fatal(error) }
         }
-        for name in large {
-            let value: Reply = try readUnchanged(name)
-            requests.command([Array("PEXPIRETIME".utf8), name])
-            try connection.send(commands)
-            bytes += try take(name, value, try connection.reply(), database)
+        for name in try reader.read(names, take) {
+            try take(name, try reader.alone(name, requiresOneVersion: true) { Console.error("warning: \($0)\n") })
         }
-        if bytes > ExportRun.batchBytes { batch = max(1, batch / 2) } else { batch = min(256, batch * 2) }
+        reader.adapt(toBytes: bytes)
     }
 
-    /// Reads a value that is too large for DUMP. WATCH proves that its pages belong together.
-    private func readUnchanged(_ name: [UInt8]) throws(Failure) -> Reply {
-        let send: ([[UInt8]]) throws(MirrorError) -> Reply = { [connection, commands] (command: [[UInt8]]) throws(MirrorError) in
-            CommandWriter(commands).command(command)
-            do throws(Failure) {
-                try connection.stop?.check()
-                try connection.send(commands)
-                return try connection.reply()
-            } catch { throw .fatal(error) }
+    private mutating func append(_ name: [UInt8], _ key: DumpedKey, _ database: Int) throws(Failure) {
+        var payload: [UInt8] = key.payload
+        if let older = key.downgradingStream(to: version) {
+            downgradedStreams += 1
+            payload = older.payload
+        } else if version < RDBFormat.versionWithFieldExpiries, let plain = key.splitFieldTTLs() {
+            withoutFieldTTLs += 1
+            payload = plain.payload
         }
-        let payload: [UInt8]?
-        do throws(MirrorError) {
-            // The other replies of its batch may have taken the memory.
-            let alone: Reply = try send([Array("DUMP".utf8), name])
-            if !PagedValue.isTooLarge(alone) { return alone }
-            let watched: Reply = try send([Array("WATCH".utf8), name])
-            if watched.isError { return watched }
-            payload = try PagedValue.payload(
-                of: name, on: "\(connection.address)", warn: { Console.error("warning: \($0)\n") }, send: send)
-        } catch { throw error.failure }
-        _ = try ask(["MULTI"])
-        if try ask(["EXEC"]).elements == nil {
-            throw Failure(
-                "key \(ReplyText.quoted(Array(name.prefix(200)))) is too large for DUMP, and changed while kvctl read it in pages. "
-                    + "Stop its writers, or use redis-cli --rdb")
-        }
-        return payload.map(Reply.bulk) ?? .null
-    }
-
-    /// Writes a key, given the replies to DUMP and PEXPIRETIME. Returns the size of its value.
-    private mutating func take(_ name: [UInt8], _ value: Reply, _ expiry: Reply, _ database: Int) throws(Failure) -> Int {
-        if let error = [value, expiry].first(where: { $0.isError }) {
-            throw Failure("can't read key '\(String(decoding: name, as: UTF8.self))': \(error.text ?? "error")")
-        }
-        // The key was deleted or expired after SCAN returned it.
-        if expiry == .integer(-2) || value == .null { account.leaveOut(as: .deleted) }
-        guard case .bulk(let payload) = value, case .integer(let time) = expiry, time != -2 else { return 0 }
-        if time >= 0 { expiringKeys += 1 }
-        try append(name, payload, deadline: time < 0 ? nil : time, database)
-        return payload.count
-    }
-
-    private mutating func append(_ name: [UInt8], _ payload: [UInt8], deadline: Int64?, _ database: Int) throws(Failure) {
-        var problem: String?
-        let older: DumpedKey? = DumpedKey(payload: payload, expiryTime: nil).downgradingStream(to: version)
-        if older != nil { downgradedStreams += 1 }
-        (older?.payload ?? payload).withView { payload in
-            guard let (body, needed) = DumpPayload.open(payload), !body.isEmpty else {
-                problem = "its payload is damaged, or has an unknown version"
-                return
+        let problem: String? = payload.withView { (payload: ByteView) -> String? in
+            guard let (value, needed) = DumpPayload.open(payload), !value.isEmpty else {
+                return "its payload is damaged, or has an unknown version"
             }
-            if needed > version, needed == RDBFormat.versionWithFieldExpiries, let value = ExportRun.withoutFieldTTLs(body) {
-                withoutFieldTTLs += 1
-                name.withView { append($0, value.view, deadline, database) }
-                return
+            if needed > version { return "its payload has RDB version \(needed), but the file has version \(version)" }
+            name.withView { (name: ByteView) in
+                writer.append(name, value: value, expiryTime: key.expiryTime, database: database)
+                written.add(name, type: UInt16(value[0]), value.dropFirst(1), deadline: key.expiryTime, database: database)
             }
-            if needed > version {
-                problem = "its payload has RDB version \(needed), but the file has version \(version)"
-                return
+            if value[0] == RDBType.module2.byte && RDBFileReader.moduleName(of: value.dropFirst(1)) == "\(ValueType.json.name)" {
+                jsonDocuments += 1
             }
-            name.withView { append($0, body, deadline, database) }
+            return nil
         }
         if let problem { throw Failure("can't export key '\(String(decoding: name, as: UTF8.self))': \(problem)") }
-        keys += 1
+        try written.requireLoadable(file.path)
+        if key.expiryTime != nil { expiringKeys += 1 }
         if writer.pendingBytes >= ExportCommand.writeBytes {
             let file = file
             try writer.take { (view) throws(Failure) in try file.write(view) }
-        }
-    }
-
-    private mutating func append(_ name: ByteView, _ value: ByteView, _ deadline: Int64?, _ database: Int) {
-        writer.append(name, value: value, expiryTime: deadline, database: database)
-        if value[0] == RDBType.module2.byte && RDBFileReader.moduleName(of: value.dropFirst(1)) == "\(ValueType.json.name)" {
-            jsonDocuments += 1
-        }
-        written.add(name, type: UInt16(value[0]), value.dropFirst(1), deadline: deadline, database: database)
-    }
-
-    /// Re-encodes a hash for older RDB versions, keeping the fields but dropping their TTLs.
-    private static func withoutFieldTTLs(_ body: ByteView) -> ByteBuffer? {
-        let reader = RDBReader(body)
-        return withExtendedLifetime(reader) {
-            guard case .collection(let value)? = try? DumpPayload.value(reader, seed: 0, limits: CollectionLimits()) else {
-                return nil
-            }
-            let buffer = ByteBuffer(capacity: body.count)
-            RDBEncoder(buffer, versionMax: RDBFormat.versionWritten).append(value)
-            return buffer
         }
     }
 
@@ -342,37 +263,28 @@ struct ExportRun {
         }
     }
 
-    func text(_ seconds: Double) -> String {
-        "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
+    func report(_ seconds: Double) -> Report {
+        var text: String =
+            "exported \(grouped(Double(keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
             + "RDB version \(version)) in \(fixed(seconds, 1)) s\n\(account.text)\n"
-            + (libraries == 0 ? "" : "the file includes \(counted(libraries, "function library", "function libraries"))\n")
-            + (withoutFieldTTLs == 0
-                ? ""
-                : "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL. "
-                    + "--rdb-version \(RDBFormat.versionWithFieldExpiries) keeps it\n")
-            + downgradeNote + jsonNote
-    }
-
-    private var jsonNote: String {
-        jsonDocuments == 0
-            ? "" : "the file has \(counted(jsonDocuments, "JSON document")), so Redis needs its JSON module to load it\n"
-    }
-
-    private var downgradeNote: String {
-        if downgradedStreams == 0 { return "" }
-        return
-            "\(counted(downgradedStreams, "stream")) had idempotent ids or released entries that this RDB version can't store. "
-            + "--rdb-version \(RDBFormat.versionWrittenMax) keeps them\n"
-    }
-
-    func json(_ seconds: Double) -> String {
-        JSON.object([
-            ("file", JSON.string(file.path)), ("version", "\(version)"), ("keys", "\(keys)"),
-            ("libraries", "\(libraries)"),
-            ("withoutFieldDeadlines", "\(withoutFieldTTLs)"), ("downgradedStreams", "\(downgradedStreams)"),
-            ("jsonDocuments", "\(jsonDocuments)"),
-            ("databases", "[" + databases.map { "\($0)" }.joined(separator: ",") + "]"), ("bytes", "\(file.bytesWritten)"),
-            ("seconds", fixed(seconds, 3)), account.field,
-        ]) + "\n"
+        if libraries > 0 { text += "the file includes \(counted(libraries, "function library", "function libraries"))\n" }
+        if withoutFieldTTLs > 0 {
+            text += "\(withoutFieldTTLs) hashes had fields with a TTL; the fields were exported without their TTL. "
+            text += "--rdb-version \(RDBFormat.versionWithFieldExpiries) keeps it\n"
+        }
+        if downgradedStreams > 0 {
+            text +=
+                "\(counted(downgradedStreams, "stream")) had idempotent ids or released entries that this RDB version can't store. "
+            text += "--rdb-version \(RDBFormat.versionWrittenMax) keeps them\n"
+        }
+        if jsonDocuments > 0 {
+            text += "the file has \(counted(jsonDocuments, "JSON document")), so Redis needs its JSON module to load it\n"
+        }
+        let fields: Fields = [
+            "file": file.path, "version": Int(version), "keys": keys, "libraries": libraries,
+            "withoutFieldDeadlines": withoutFieldTTLs, "downgradedStreams": downgradedStreams, "jsonDocuments": jsonDocuments,
+            "databases": databases, "bytes": file.bytesWritten, "seconds": decimal(seconds, 3),
+        ]
+        return Report(fields + account.fields, text: text)
     }
 }

@@ -1,4 +1,5 @@
 import Base
+import Client
 import Database
 
 /// A digest of an export's content. It is computed while writing and again from the finished file, so that an export never
@@ -6,6 +7,8 @@ import Database
 struct ExportDigest: Equatable {
     private(set) var keys = 0
     private(set) var libraries = 0
+    /// The first key that would keep Redis from loading the file.
+    private var tooDeep: String?
     private var digest: UInt64 = 0
 
     init() {}
@@ -31,6 +34,10 @@ struct ExportDigest: Equatable {
         }
     }
 
+    func requireLoadable(_ path: String) throws(Failure) {
+        if let tooDeep { throw Failure(JSONNesting.problem(of: tooDeep) + " or delete it; '\(path)' was not written") }
+    }
+
     /// Adds a function library.
     mutating func add(library source: ByteView) {
         libraries += 1
@@ -40,6 +47,9 @@ struct ExportDigest: Equatable {
     /// Adds a key. The order of keys affects the digest.
     mutating func add(_ name: ByteView, type: UInt16, _ value: ByteView, deadline: Int64?, database: Int) {
         keys += 1
+        if tooDeep == nil, let type = UInt8(exactly: type), JSONNesting.exceedsRedis(type: type, value) {
+            tooDeep = describe(key: name.array, in: database)
+        }
         let numbers = [Int64(type), deadline ?? -1, Int64(database), Int64(name.count)]
         digest = numbers.withUnsafeBytes { hash(ByteView($0), seed: digest) }
         digest = hash(name, seed: digest)

@@ -73,9 +73,7 @@ struct PagedValue {
 
     // MARK: commands
 
-    private func command(_ name: String, _ rest: String...) -> [[UInt8]] {
-        name.split(separator: " ").map { Array($0.utf8) } + [key] + rest.map { Array($0.utf8) }
-    }
+    private func command(_ name: String, _ rest: String...) -> Words { Words(name, key) + rest.map { Array($0.utf8) } }
 
     private func ask(_ command: [[UInt8]]) throws(MirrorError) -> Reply { try accept(try send(command), to: command) }
 
@@ -83,7 +81,7 @@ struct PagedValue {
     private func accept(_ reply: Reply, to command: [[UInt8]]) throws(MirrorError) -> Reply {
         guard reply.isError, let text = reply.text else { return reply }
         if text.hasPrefix("WRONGTYPE") || text == "ERR no such key" { return .null }
-        let what: String = "\(String(decoding: command[0], as: UTF8.self)) of key \(ReplyText.quoted(Array(key.prefix(200))))"
+        let what: String = "\(String(decoding: command[0], as: UTF8.self)) of \(describe(key: key))"
         throw MirrorError(refusal: reply, of: what, by: server)
     }
 
@@ -220,7 +218,7 @@ struct PagedValue {
             if let names = try ask(command("JSON.OBJKEYS", path)).elements?.first?.elements {
                 put("{")
                 for (index, name) in names.enumerated() {
-                    let quoted: String = JSON.string(String(decoding: name.content, as: UTF8.self))
+                    let quoted: String = String(decoding: name.content, as: UTF8.self).json.text
                     put((index == 0 ? "" : ",") + quoted + ":")
                     try appendJSON(at: "\(path)[\(quoted)]")
                 }
@@ -308,16 +306,9 @@ struct PagedValue {
     }
 
     private func id(_ reply: Reply?) throws(MirrorError) -> StreamID {
-        let parts: [UInt64] = (reply?.text ?? "").split(separator: "-").compactMap { UInt64($0) }
-        if parts.count != 2 { throw malformed("XINFO or XRANGE") }
-        return StreamID(milliseconds: parts[0], sequence: parts[1])
+        guard let id = StreamID(reply) else { throw malformed("XINFO or XRANGE") }
+        return id
     }
 
     private func malformed(_ command: String) -> MirrorError { .fatal("\(server) sent a malformed reply to \(command)") }
-}
-
-extension Reply {
-    fileprivate var content: [UInt8] { if case .bulk(let bytes) = self { bytes } else { [] } }
-    fileprivate var wholeNumber: Int64? { if case .integer(let number) = self { number } else { nil } }
-    fileprivate var byteCount: Int { elements?.reduce(0) { $0 + $1.byteCount } ?? content.count }
 }

@@ -39,6 +39,7 @@ package struct StateExport {
             do throws(RDBFileError) { found = try ExportDigest(reading: content) } catch {
                 throw Failure("'\(file.path)' failed verification: \(error.text)")
             }
+            try found.requireLoadable(file.path)
             account.written = found.keys
             try account.requireBalance("'\(file.path)' was not written")
         }

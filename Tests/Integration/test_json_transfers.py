@@ -6,8 +6,12 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
+import test_rollback
 from harness import kvctl, until
+from harness.faults import preloadable
 from test_rollback import export_once
+
+follow = test_rollback.follow
 
 RECORDS = {"n": 0, "items": [{"id": number, "name": f"é{number}", "score": number / 4, "none": None} for number in range(6000)]}
 
@@ -40,6 +44,44 @@ def test_documents_are_exported_imported_and_copied(new_cluster, tmp_path):
     target.ask("FLUSHALL")
     export_once(source, target)
     assert_copied()
+
+
+def test_a_document_that_redis_cant_load_fails_every_export(new_cluster, new_redis, tmp_path):
+    cluster, other = new_cluster(nodes=1).start(), new_cluster(nodes=1).start()[1]
+    node, file = cluster[1], tmp_path / "export.rdb"
+    store(node, "brackets", ['"' + "[" * 300])
+    node.ask("JSON.SET", "deep", "$", "[" * 127 + "]" * 127)
+    assert cluster.kvctl("--json", "export", tmp_path / "127.rdb").json()["keys"] == 2
+    node.ask("JSON.SET", "deep", "$", '{"a":' + "[" * 127 + "]" * 127 + "}")
+    cluster.kvctl("snapshot", "take", tmp_path / "backup")
+    for output in (
+        cluster.kvctl("export", file, code=1).output,
+        kvctl("snapshot", "export", tmp_path / "backup", file, code=1).output,
+        export_once(node, new_redis(), "--exclude", "brackets", code=1),
+    ):
+        assert 'key "deep": its JSON document has 128 levels' in output
+    assert not file.exists()
+    export_once(node, other)
+    assert read(other, "deep") == read(node, "deep")
+
+
+def test_the_way_back_reports_a_rounded_float_and_fails_on_other_differences(new_cluster, new_redis, follow, tmp_path):
+    node, redis = new_cluster(nodes=1).start()[1], new_redis("--loadmodule", preloadable("json_module", tmp_path))
+    store(node, "session", {"seen": 114.13428061603929})
+    for seen, code in (("114.13428061603928", 0), ("114.1342806160394", 1)):
+        export = follow(node, redis, "--replace")
+        redis.ask("RESTORE", "session", 0, dump(node, f'{{"seen":{seen}}}'), "REPLACE")
+        status = export.finish(code)
+        assert status["differences"] == code
+        if code == 0:
+            assert status["roundedNumbers"]["first"][0]["key"] == "session"
+            assert "except for the last digit of floats in 1 JSON document" in status["message"]
+
+
+def dump(node, text):
+    with node.connect() as connection:
+        commands = [["MULTI"], ["JSON.SET", "scratch", "$", text], ["DUMP", "scratch"], ["DEL", "scratch"], ["EXEC"]]
+        return connection.ask_all(commands)[-1][1]
 
 
 def test_version_6_imports_no_document(new_cluster, tmp_path):

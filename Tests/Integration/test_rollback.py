@@ -248,7 +248,7 @@ def test_export_of_an_empty_cluster_does_not_empty_redis(coracle, new_redis):
     assert call(redis, "EXISTS precious") == 1
 
 
-def test_export_needs_only_the_guides_permissions(coracle, new_redis, tmp_path):
+def test_export_needs_only_the_guides_permissions(coracle, new_redis, follow, tmp_path):
     redis, logins = new_redis(), []
     rules = block("rolling-back.md", "Permissions").splitlines()
     for server, line, prefix in zip((coracle, redis), rules, ("--", "--redis-"), strict=True):
@@ -257,7 +257,10 @@ def test_export_needs_only_the_guides_permissions(coracle, new_redis, tmp_path):
         call(server, line.replace("PASSWORD", f"secret{server.port}"))
         logins += [f"{prefix}user", "export", f"{prefix}password-file", file]
     call(coracle, "HSETEX fields EX 5000 FIELDS 1 field value")
-    export_once(coracle, redis, *logins)
+    coracle.ask("RPUSH", "large RPUSH", *(random.randbytes(100) for _ in range(500)))
+    export = follow(coracle, redis, *logins)
+    coracle.ask("RPUSH", "large RPUSH", "patched")
+    assert export.finish()["patched"] == 1
     assert_copied(coracle, redis)
     for server in (coracle, redis):
         assert not [entry for entry in map(pairs, call(server, "ACL LOG")) if entry["username"] == "export"]

@@ -43,17 +43,17 @@ package struct DumpedKey {
             && (settings == nil || settings == copied ?? [initial.seconds, initial.idsMax])
     }
 
-    /// The size with its strings decompressed, and whether it is a stream. Nil if that size is at most `bytes`.
-    func size(ifAbove bytes: Int) -> (bytes: Int, isStream: Bool)? {
+    /// The size with its strings decompressed, and its type. Nil if that size is at most `bytes`.
+    func size(ifAbove bytes: Int) -> (bytes: Int, type: ValueType?)? {
         // LZF turns 3 bytes into at most 264.
-        if payload.count * 88 <= bytes { return nil }
-        return payload.withView { (payload: ByteView) -> (bytes: Int, isStream: Bool)? in
+        if payload.count * 88 <= bytes || payload.count <= DumpPayload.footerBytes { return nil }
+        return payload.withView { (payload: ByteView) -> (bytes: Int, type: ValueType?)? in
             let version: UInt16 = payload.integer(at: payload.count - DumpPayload.footerBytes, as: UInt16.self)
             let type: RDBType? = RDBType(byte: payload[0], version: Int(version))
             let reader: RDBReader = RDBReader(payload.dropFirst(1), expandedBytesMax: .max)
             if let type { try? reader.skipValue(type) }
             let total: Int = payload.count + reader.decompressionGrowthBytes
-            return total > bytes ? (total, type?.valueType == .stream) : nil
+            return total > bytes ? (total, type?.valueType) : nil
         }
     }
 
@@ -110,14 +110,14 @@ package struct DumpedKey {
     }
 
     /// The sources of the libraries in a FUNCTION DUMP payload; nil if it can't be read.
-    package static func libraries(in payload: [UInt8]) -> Set<[UInt8]>? {
+    package static func libraries(in payload: [UInt8]) -> [[UInt8]]? {
         payload.withView { payload in
             guard let (body, _) = DumpPayload.open(payload) else { return nil }
             let reader = RDBReader(body)
-            var sources: Set<[UInt8]> = []
+            var sources: [[UInt8]] = []
             while reader.remaining > 0 {
                 guard (try? reader.byte()) == RDBFormat.library, let source = try? reader.string() else { return nil }
-                sources.insert(source.array)
+                sources.append(source.array)
             }
             return sources
         }

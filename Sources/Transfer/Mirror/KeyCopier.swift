@@ -2,21 +2,13 @@ import Base
 import Client
 import Database
 import RESP
+import Structures
 
 /// Makes keys and function libraries in the target equal to those in the source.
 final class KeyCopier {
     /// A key that was written to the target. It has 0 bytes if it was deleted.
     typealias Written = (name: [UInt8], bytes: Int)
 
-    private enum Reading {
-        /// Nil if there is no such key.
-        case key(DumpedKey?)
-        case tooLarge
-    }
-
-    /// The reply size that a batch aims for.
-    private static let batchBytes: Int = 1 << 20
-    private static let batchKeysMax: Int = 512
     /// A larger value is copied alone, and staged in Coracle, where one request may take only a part of the free memory.
     private static let largeBytes: Int = 4 << 20
     /// A larger value is staged in Redis too.
@@ -33,12 +25,16 @@ final class KeyCopier {
     private let hasFieldTTLs: Bool
     /// The latest RDB version whose streams the target can store.
     private let streamVersionMax: UInt16
-    /// False for a source without PEXPIRETIME, which came with Redis 7.0.
-    private let hasExpiryTimes: Bool
+    /// Whether the target has the limit of `JSONNesting`.
+    private let limitsNesting: Bool
+    private let sourceReader: KeyReader
+    private let targetReader: KeyReader
     private let progress: MirrorProgress
     private let failures: KeyFailures
     /// Is called between the steps of a large key.
     var keepAlive: () throws(MirrorError) -> Void = {}
+    /// Gets each key that is read from the source. Unless the session ends, the target then has that value.
+    var didRead: (_ name: [UInt8], DumpedKey?) -> Void = { _, _ in }
     private(set) var database: Int = 0
     /// The later of the two sides' clocks, and when it was read.
     private var clock: (milliseconds: Int64, at: Instant) = (0, monotonicNow())
@@ -46,8 +42,6 @@ final class KeyCopier {
     private var libraries: [UInt8]?
     /// False once a Redis source has refused FUNCTION DUMP.
     private(set) var copiesLibraries: Bool = true
-    /// The number of keys to pass to the next `copy`, adapted to the size of the values.
-    private(set) var batchKeys: Int = 16
     /// Whether the target may have been sent writes that it has not answered.
     private(set) var isWriting: Bool = false
     /// What became of the names that `copy` was given, by the replies. A key that the target already had counts as written.
@@ -60,16 +54,16 @@ final class KeyCopier {
     {
         (self.source, self.target, self.progress) = (source, target, progress)
         self.failures = failures
+        (sourceReader, targetReader) = (KeyReader(source), KeyReader(target))
         let link: MirrorLink = source.link(for: Array(unusedKey.utf8))
         // SCAN hides the keys that a user may not read, so the comparison would not miss them.
         link.writer.command(["EXISTS", unusedKey])
         try link.result(of: "a read, but kvctl must be able to read all keys")
         if source.isCoracle {
-            hasExpiryTimes = true
             hasFieldTTLs =
                 target.isCoracle ? true : try target.first.ask("COMMAND", "INFO", "HPEXPIREAT").elements?.first?.elements != nil
         } else {
-            hasExpiryTimes = try !link.attempt("PEXPIRETIME", unusedKey).isError
+            sourceReader.readsTTLs = try link.attempt("PEXPIRETIME", unusedKey).isError
             hasFieldTTLs = true
         }
         // Valkey has its own RDB types, and lacks XCFGSET.
@@ -78,9 +72,19 @@ final class KeyCopier {
         let isNewest: Bool = known == [true, true] || known.isEmpty && target.isCoracle
         let streamType: RDBType = isNewest ? .streamListpacks5 : known.first == true ? .streamListpacks4 : .streamListpacks2
         streamVersionMax = streamType.version
+        limitsNesting = target.isCoracle ? false : try RedisEnd.describe(target.first)["valkey_version"] == nil
+        for (reader, side) in [(sourceReader, source), (targetReader, target)] {
+            reader.refusal = { [unowned self] in side.link(for: $1).refusal(of: "\($0) of \(describe($1))", $2) }
+            reader.didLose = { [unowned self] in failures.suspect(Array($0), in: database) }
+        }
         // Keeps these reads from affecting eviction, if the user may.
         for link in source.links { try link.attempt("CLIENT", "NO-TOUCH", "ON") }
     }
+
+    /// The number of keys to pass to the next `copy`.
+    var batchKeys: Int { sourceReader.batchKeys }
+    /// Whether the target can store the idempotent ids of streams.
+    var keepsProducers: Bool { streamVersionMax >= RDBType.streamListpacks4.version }
 
     func readClocks() throws(MirrorError) {
         let started: Instant = monotonicNow()
@@ -114,7 +118,7 @@ final class KeyCopier {
             copiesLibraries = false
             return false
         }
-        guard case .bulk(let payload) = reply, let wanted = DumpedKey.libraries(in: payload) else {
+        guard case .bulk(let payload) = reply, let wanted = DumpedKey.libraries(in: payload).map(Set.init) else {
             throw .fatal("\(source.name) sent a FUNCTION DUMP payload that is damaged, or has an unknown version")
         }
         if payload == libraries && !readsTarget { return false }
@@ -135,7 +139,7 @@ final class KeyCopier {
                         + "and the export works only while Coracle has none")
                 continue
             }
-            if case .bulk(let present) = reply, DumpedKey.libraries(in: present) == wanted { continue }
+            if case .bulk(let present) = reply, DumpedKey.libraries(in: present).map(Set.init) == wanted { continue }
             isWriting = true
             link.writer.command([Array("FUNCTION".utf8), Array("RESTORE".utf8), payload, Array("FLUSH".utf8)])
             try link.result(of: "FUNCTION RESTORE")
@@ -162,68 +166,74 @@ final class KeyCopier {
     func copy(_ batch: ArraySlice<[UInt8]>, skipsEqual: Bool) throws(MirrorError) -> [Written] {
         var bytes: Int = 0
         var alone: [[UInt8]] = batch.filter { failures.isSuspect($0, in: database) }
-        var names: [[UInt8]] = batch.filter { !failures.isSuspect($0, in: database) }
+        var names: ArraySlice<[UInt8]> = batch.filter { !failures.isSuspect($0, in: database) }[...]
         // The comparison is a step of its own, because Coracle takes no writes from a client that has large replies to read.
-        if skipsEqual { names = try differing(names, alone: &alone, bytes: &bytes) }
-        try request(names, from: source)
+        if skipsEqual { names = try differing(names, alone: &alone, bytes: &bytes)[...] }
         var sent: [(name: [UInt8], bytes: Int, replies: Int)] = []
         var large: [(name: [UInt8], key: DumpedKey)] = []
-        for name in names {
-            guard case .key(let key) = try read(name, of: names, from: source) else {
-                alone.append(name)
-                continue
-            }
+        let tooLarge: [[UInt8]] = try sourceReader.read(names) { (name: [UInt8], read: DumpedKey?) throws(MirrorError) in
+            let key: DumpedKey? = try prepare(read, named: name)
             if !skipsEqual { bytes += key?.payload.count ?? 0 }
             if let key, key.size(ifAbove: KeyCopier.largeBytes) != nil {
                 let waitingBytes: Int = large.reduce(0) { $0 + $1.key.payload.count }
                 if waitingBytes < KeyCopier.waitingBytesMax { large.append((name, key)) } else { alone.append(name) }
-                continue
+                return
             }
             let link: MirrorLink = target.link(for: name)
             isWriting = true
             sent.append((name, key?.payload.count ?? 0, write(key, as: name, to: link)))
-            if link.writer.buffer.count >= KeyCopier.batchBytes { try link.send() }
+            if link.writer.buffer.count >= KeyReader.batchBytes { try link.send() }
         }
+        alone += tooLarge
         try target.send()
         for key in sent { try confirm(key.name, isDeletion: key.bytes == 0, replies: key.replies) }
         isWriting = false
-        let isFull: Bool = bytes > KeyCopier.batchBytes || !alone.isEmpty
-        batchKeys = isFull ? max(1, batchKeys / 2) : min(KeyCopier.batchKeysMax, batchKeys * 2)
+        sourceReader.adapt(toBytes: alone.isEmpty ? bytes : .max)
         var written: [Written] = sent.map { ($0.name, $0.bytes) }
         while let (name, key) = large.popLast() { written.append(try writeAlone(key, as: name)) }
         for name in alone {
-            let key: DumpedKey? = try readAlone(name, from: source)
-            let isDone: Bool = skipsEqual ? countIfEqual(key, try readAlone(name, from: target)) : false
+            let key: DumpedKey? = try prepare(try readAlone(name, with: sourceReader), named: name)
+            let isDone: Bool = skipsEqual ? countIfEqual(name, key, try readAlone(name, with: targetReader)) : false
             if !isDone { written.append(try writeAlone(key, as: name)) }
             failures.succeeded(name, in: database)
         }
         return written
     }
 
-    private func differing(_ names: [[UInt8]], alone: inout [[UInt8]], bytes: inout Int) throws(MirrorError) -> [[UInt8]] {
-        for side in [source, target] { try request(names, from: side) }
+    private func differing(_ names: ArraySlice<[UInt8]>, alone: inout [[UInt8]], bytes: inout Int) throws(MirrorError)
+        -> [[UInt8]]
+    {
+        for reader in [sourceReader, targetReader] { try reader.request(names) }
         var differing: [[UInt8]] = []
         for name in names {
-            let readings: (Reading, Reading) = (try read(name, of: names, from: source), try read(name, of: names, from: target))
-            guard case (.key(let key), .key(let present)) = readings else {
+            let first: KeyReader.Reading = try sourceReader.next(name, of: names)
+            let second: KeyReader.Reading = try targetReader.next(name, of: names)
+            guard case .key(let read) = first, case .key(let present) = second else {
                 alone.append(name)
                 continue
             }
+            let key: DumpedKey? = try prepare(read, named: name)
             bytes += key?.payload.count ?? 0
-            if !countIfEqual(key, present) { differing.append(name) }
+            if !countIfEqual(name, key, present) { differing.append(name) }
         }
         return differing
     }
 
     /// Whether the target's key equals the source's. If so, it enters the account.
-    private func countIfEqual(_ key: DumpedKey?, _ present: DumpedKey?) -> Bool {
+    private func countIfEqual(_ name: [UInt8], _ key: DumpedKey?, _ present: DumpedKey?) -> Bool {
         var key: DumpedKey? = key
-        if !hasExpiryTimes, let read = key, let time = read.expiryTime, let other = present?.expiryTime,
+        if sourceReader.readsTTLs, let read = key, let time = read.expiryTime, let other = present?.expiryTime,
             abs(time - other) <= KeyCopier.ttlErrorMilliseconds
         {
             key = DumpedKey(payload: read.payload, expiryTime: other)
         }
-        if !DumpedKey.areEqual(key, present, horizon: horizon, comparesFieldTTLs: hasFieldTTLs) { return false }
+        let isEqual: Bool = DumpedKey.areEqual(key, present, horizon: horizon, comparesFieldTTLs: hasFieldTTLs) {
+            // RedisJSON would round the floats of another copy too. Coracle parses them exactly.
+            guard case .rounded = $0, !target.isCoracle else { return $0 == .equal }
+            progress.numbers.note($0, key: name, database: database)
+            return true
+        }
+        if !isEqual { return false }
         if !hasFieldTTLs && key?.payload.first == RDBType.hashExpiries.byte { warnOfFieldTTLs() }
         if key?.expiryTime != nil { equalExpiringKeys += 1 }
         if key != nil && present != nil {
@@ -237,29 +247,19 @@ final class KeyCopier {
 
     // MARK: one key at a time
 
-    private func readAlone(_ name: [UInt8], from side: MirrorSide) throws(MirrorError) -> DumpedKey? {
+    private func readAlone(_ name: [UInt8], with reader: KeyReader) throws(MirrorError) -> DumpedKey? {
         try keepAlive()
         do throws(MirrorError) {
-            try request([name], from: side)
-            if case .key(let key) = try read(name, of: [], from: side) { return key }
-            let link: MirrorLink = side.first
-            let payload: [UInt8]? = try PagedValue.payload(of: name, on: link.name, warn: progress.warnOnce) {
-                (command: [[UInt8]]) throws(MirrorError) in
-                try self.keepAlive()
-                link.writer.command(command)
-                return try link.reply()
-            }
-            link.write("PEXPIRETIME", key: name)
-            return try readExpiry(of: name, value: payload.map(Reply.bulk) ?? .null, from: side)
+            return try reader.alone(name, warn: progress.warnOnce, keepAlive: keepAlive)
         } catch { throw failures.failed(name, in: database, description: describe(name), error) }
     }
 
     private func writeAlone(_ key: DumpedKey?, as name: [UInt8]) throws(MirrorError) -> Written {
-        let size: (bytes: Int, isStream: Bool)? = key?.size(ifAbove: KeyCopier.largeBytes)
+        let size: (bytes: Int, type: ValueType?)? = key?.size(ifAbove: KeyCopier.largeBytes)
         let bytesMax: Int = target.isCoracle ? KeyCopier.largeBytes : KeyCopier.redisRestoreBytesMax
         isWriting = true
         do throws(MirrorError) {
-            if let key, let size, size.bytes > (size.isStream ? failures.streamBytesMax : bytesMax) {
+            if let key, let size, size.bytes > (size.type == .stream ? failures.streamBytesMax : bytesMax) {
                 try stage(key, as: name)
             } else {
                 try confirm(name, isDeletion: key == nil, replies: write(key, as: name, to: target.link(for: name)))
@@ -269,7 +269,7 @@ final class KeyCopier {
             guard let size else { throw error }
             // A single lost connection is more likely a failover.
             let isBySize: Bool = error.failure.message.contains(": OOM ") || failures.isSuspect(name, in: database)
-            if size.isStream && isBySize { failures.streamFailed(bytes: size.bytes) }
+            if size.type == .stream && isBySize { failures.streamFailed(bytes: size.bytes) }
             throw failures.failed(name, in: database, description: "\(describe(name)) (\(byteSize(Int64(size.bytes))))", error)
         }
         isWriting = false
@@ -288,52 +288,20 @@ final class KeyCopier {
 
     // MARK: commands
 
-    func describe(_ name: [UInt8]) -> String {
-        "key \(ReplyText.quoted(Array(name.prefix(200))))" + (database == 0 ? "" : " in database \(database)")
-    }
+    func describe(_ name: [UInt8]) -> String { Transfer.describe(key: name, in: database) }
 
-    private func readsTTLs(of side: MirrorSide) -> Bool { !hasExpiryTimes && side === source }
-
-    private func request(_ names: [[UInt8]], from side: MirrorSide) throws(MirrorError) {
-        for name in names {
-            let link: MirrorLink = side.link(for: name)
-            link.write("DUMP", key: name)
-            link.write(readsTTLs(of: side) ? "PTTL" : "PEXPIRETIME", key: name)
-            if readsTTLs(of: side) { link.writer.command(["TIME"]) }
+    /// The source's key as the target can store it.
+    private func prepare(_ key: DumpedKey?, named name: [UInt8]) throws(MirrorError) -> DumpedKey? {
+        didRead(name, key)
+        guard let key, let type = key.payload.first else { return key }
+        if !source.isCoracle { progress.numbers.note(JSONComparison(storing: key.payload), key: name, database: database) }
+        if limitsNesting && key.payload.withView({ JSONNesting.exceedsRedis(type: type, $0.dropFirst(1)) }) {
+            throw .fatal(
+                JSONNesting.problem(of: describe(name))
+                    + ", or leave it out with --exclude. Then run the command again with --replace")
         }
-        try side.send()
-    }
-
-    /// Reads the replies to `request` for one name of a batch.
-    private func read(_ name: [UInt8], of batch: [[UInt8]], from side: MirrorSide) throws(MirrorError) -> Reading {
-        let link: MirrorLink = side.link(for: name)
-        let value: Reply
-        do throws(MirrorError) { value = try link.reply() } catch {
-            failures.suspect(batch, in: database)
-            throw error
-        }
-        if side.isCoracle && PagedValue.isTooLarge(value) {
-            _ = try link.reply()
-            return .tooLarge
-        }
-        if value.isError { throw link.refusal(of: "DUMP of \(describe(name))", value) }
-        return .key(try readExpiry(of: name, value: value, from: side))
-    }
-
-    private func readExpiry(of name: [UInt8], value: Reply, from side: MirrorSide) throws(MirrorError) -> DumpedKey? {
-        let link: MirrorLink = side.link(for: name)
-        let expiry: Reply = try link.result(of: "\(readsTTLs(of: side) ? "PTTL" : "PEXPIRETIME") of \(describe(name))")
-        let start: Int64 = readsTTLs(of: side) ? try link.timeReply() : 0
-        if value == .null || expiry == .integer(-2) { return nil }
-        guard case .bulk(let payload) = value, case .integer(let time) = expiry else {
-            throw .fatal("\(link.name) sent an unexpected reply for the value or the expiry time of \(describe(name))")
-        }
-        let key: DumpedKey = DumpedKey(payload: payload, expiryTime: time < 0 ? nil : min(time, .max - start) + start)
-        if side === source && !side.isCoracle {
-            progress.numbers.note(JSONComparison(storing: payload), key: name, database: database)
-        }
-        guard side === source, let older = key.downgradingStream(to: streamVersionMax) else { return key }
-        let lost: String = streamVersionMax < RDBType.streamListpacks4.version ? "idempotent ids are left out, and " : ""
+        guard let older = key.downgradingStream(to: streamVersionMax) else { return key }
+        let lost: String = keepsProducers ? "" : "idempotent ids are left out, and "
         progress.warnOnce(
             "\(target.name) can't store all state of streams: \(lost)entries released with XNACK get a consumer with an empty name"
         )

@@ -4,7 +4,7 @@ import Database
 import Glibc
 import RESP
 
-/// Keeps one side equal to the other by copying whole keys: `kvctl export --follow` (docs/guides/rolling-back.md) and
+/// Keeps one side equal to the other by copying the keys that change: `kvctl export --follow` (docs/guides/rolling-back.md) and
 /// `kvctl import --follow --scan` (docs/guides/migrating.md). `--follow` may also be another Coracle cluster
 /// (docs/guides/copying-a-cluster.md).
 ///
@@ -83,7 +83,7 @@ package struct MirrorCommand {
                 let session: MirrorSession = try connect()
                 hasConnected = true
                 unfinishedResyncs += 1
-                defer { leavesWrites = session.copier.isWriting }
+                defer { leavesWrites = session.isWriting }
                 let outcome: MirrorSession.Outcome = try follow(session)
                 return try report(outcome, session)
             } catch {

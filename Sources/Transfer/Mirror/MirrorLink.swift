@@ -50,7 +50,7 @@ final class MirrorLink {
     /// Long enough for a server to encode or decode the largest key.
     static let dataTimeout: Nanoseconds = .milliseconds(60_000)
 
-    /// "Coracle" or "Redis".
+    /// "Coracle" or "Redis"; empty if it is unknown.
     let kind: String
     /// Writes commands that the next `send` or `reply` sends.
     let writer: CommandWriter
@@ -60,10 +60,20 @@ final class MirrorLink {
     var isSubscriber: Bool = false
     /// How long the server may neither send nor take a byte.
     var timeout: Nanoseconds { didSet { connection.silenceMax = timeout } }
-    private let connection: Connection
+    /// The total time in `reply`, which is an upper bound of the server's work for this connection.
+    private(set) var waited: Nanoseconds = Nanoseconds(0)
+    let connection: Connection
 
-    init(_ kind: String, timeout: Nanoseconds, stop: StopSignals?, open: () throws(Failure) -> Connection) throws(MirrorError) {
+    convenience init(_ kind: String, timeout: Nanoseconds, stop: StopSignals?, open: () throws(Failure) -> Connection)
+        throws(MirrorError)
+    {
+        let connection: Connection
         do throws(Failure) { connection = try open() } catch { throw MirrorError(error) }
+        self.init(kind, connection, timeout: timeout, stop: stop)
+    }
+
+    init(_ kind: String, _ connection: Connection, timeout: Nanoseconds, stop: StopSignals?) {
+        self.connection = connection
         self.kind = kind
         writer = CommandWriter(ByteBuffer(capacity: 64 << 10))
         self.timeout = timeout
@@ -73,7 +83,7 @@ final class MirrorLink {
 
     var address: Address { connection.address }
     /// The server's name in messages.
-    var name: String { "\(kind) at \(address)" }
+    var name: String { kind.isEmpty ? "\(address)" : "\(kind) at \(address)" }
 
     func write(_ command: StaticString, key: [UInt8]) {
         writer.begin(2)
@@ -91,6 +101,8 @@ final class MirrorLink {
 
     /// The next reply, which may be an error.
     func reply() throws(MirrorError) -> Reply {
+        let started: Instant = monotonicNow()
+        defer { waited.rawValue += (monotonicNow() - started).rawValue }
         try send()
         do throws(Failure) {
             while true {

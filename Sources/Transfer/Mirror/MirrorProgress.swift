@@ -12,6 +12,8 @@ final class MirrorProgress {
     var copied: Int = 0
     var deleted: Int = 0
     var equal: Int = 0
+    /// Updates of a list or stream that sent only its changes.
+    var patched: Int = 0
     /// The number of keys in the source.
     var keys: Int = 0
     var scanned: (done: Int, total: Int) = (0, 0)
@@ -27,8 +29,9 @@ final class MirrorProgress {
     private var bar: ProgressBar
     private var state: State = .connecting
     private var resyncs: Int = 0
-    /// The target has every write that was acknowledged before this time.
+    /// The target has every write that was acknowledged before this time, apart from `backlog`.
     private var currentAsOf: Instant?
+    private var backlog: LargeKeys.Backlog = LargeKeys.Backlog()
     private var nextLine: Instant = .never
     private var warnings: Set<String> = []
     /// The reasons that were printed since the last connection. Each node has its own, and they recur with every attempt.
@@ -41,7 +44,11 @@ final class MirrorProgress {
         bar = ProgressBar(name, isWanted: hasBar)
     }
 
-    private var lagMilliseconds: UInt64? { currentAsOf.map { (monotonicNow() - $0).rawValue / 1_000_000 } }
+    private var lagMilliseconds: UInt64? { lag(since: backlog.oldest?.changedAt ?? .never) }
+    /// The lag of the small keys, and of the ends of lists and streams.
+    private var endsLagMilliseconds: UInt64? { lag(since: backlog.oldestAtEnds) }
+
+    private func lag(since time: Instant) -> UInt64? { currentAsOf.map { (monotonicNow() - min($0, time)).rawValue / 1_000_000 } }
 
     // MARK: events
 
@@ -56,7 +63,8 @@ final class MirrorProgress {
         enter(.resyncing, "\(resyncs == 1 ? "copying" : "resyncing") \(counted(keys, "key"))")
     }
 
-    func isCurrent(asOf time: Instant) {
+    func isCurrent(asOf time: Instant, except backlog: LargeKeys.Backlog) {
+        self.backlog = backlog
         currentAsOf = time
         if state == .resyncing {
             enter(
@@ -104,6 +112,7 @@ final class MirrorProgress {
 
     private var counts: String {
         "\(grouped(Double(copied))) copied, \(grouped(Double(deleted))) deleted, \(grouped(Double(equal))) already equal"
+            + (patched == 0 ? "" : ", \(grouped(Double(patched))) patched")
     }
 
     private var percent: Int? {
@@ -112,7 +121,14 @@ final class MirrorProgress {
 
     private var status: String {
         state.rawValue + (percent.map { " \($0) %" } ?? "") + (lagMilliseconds.map { ", lag \(grouped(Double($0))) ms" } ?? "")
-            + ": " + counts
+            + backlogNote + ": " + counts
+    }
+
+    private var backlogNote: String {
+        guard state == .following, let key = backlog.oldest?.key, let lag = endsLagMilliseconds else { return "" }
+        let others: String = backlog.keys == 1 ? "" : " and \(counted(backlog.keys - 1, "more large key"))"
+        return
+            " for \(describe(key: key.name, in: key.database))\(others), \(grouped(Double(lag))) ms for small keys and the ends of queues"
     }
 
     private func print(_ message: String?, _ more: Fields = [:]) {
@@ -121,7 +137,9 @@ final class MirrorProgress {
         if !isJSON { return Console.output((message ?? status) + "\n") }
         let fields: Fields = [
             "state": state.rawValue, "message": message, "lagMilliseconds": lagMilliseconds, "percent": percent, "keys": keys,
-            "copied": copied, "deleted": deleted, "equal": equal, "resyncs": resyncs,
+            "copied": copied, "deleted": deleted, "equal": equal, "resyncs": resyncs, "patched": patched,
+            "endsLagMilliseconds": endsLagMilliseconds, "waitingKeys": backlog.keys,
+            "slowestKey": backlog.oldest.map { String(decoding: $0.key.name.prefix(200), as: UTF8.self) },
         ]
         Console.output((fields + more).line)
     }

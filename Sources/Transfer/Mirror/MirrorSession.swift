@@ -34,6 +34,7 @@ final class MirrorSession {
 
     private let feed: ChangeFeed
     let copier: KeyCopier
+    private let largeKeys: LargeKeyCopier
     private let progress: MirrorProgress
     private var scan: ResyncScan?
     /// The databases in which either side has had keys. A changed name is copied in each of them.
@@ -54,9 +55,12 @@ final class MirrorSession {
 
     init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress) {
         (self.feed, self.copier, self.progress) = (feed, copier, progress)
+        largeKeys = LargeKeyCopier(copier, progress)
         copier.keepAlive = { [unowned self] () throws(MirrorError) in try keepAlive() }
     }
 
+    /// Whether the target may have been sent writes that it has not answered.
+    var isWriting: Bool { copier.isWriting || largeKeys.isWriting }
     var isResyncing: Bool { scan != nil || feed.changes.needsResync }
 
     /// Copies the keys that have changed, and continues a resync. Returns whether there was anything to do.
@@ -65,8 +69,8 @@ final class MirrorSession {
     @discardableResult func round(isThorough: Bool = false) throws(MirrorError) -> Bool {
         let started: Instant = monotonicNow()
         let source: DatabaseSizes = try feed.catchUp(with: copier.source)
-        let names: [[UInt8]] = feed.changes.take(since: roundStartedAt, now: isThorough ? .never : started)
-        roundStartedAt = started
+        let names: [[UInt8]] = feed.changes.take()
+        let changedAt: Instant = exchange(&roundStartedAt, with: started)
         databases.formUnion(source.keys)
         progress.keys = source.keyCount
         // A resync that is under way is finished first, so that frequent flushes can't keep it from the later keys.
@@ -82,18 +86,20 @@ final class MirrorSession {
         }
         for database in names.isEmpty ? [] : databases.sorted() {
             try copier.select(database)
-            try copy(names, skipsEqual: outcome != nil, areChanges: true)
+            // While the mirror finishes, each change is compared at once.
+            let due: [[UInt8]] = outcome == nil ? largeKeys.holdBack(names, in: database, changedAt: changedAt) : names
+            try copy(due, skipsEqual: outcome != nil, areChanges: true)
         }
+        if isThorough { try largeKeys.flush() }
+        let hasWorked: Bool = try largeKeys.work()
         if scan != nil {
             let now: Instant = monotonicNow()
             try continueResync(until: now + max(now - started, .milliseconds(50)))
             return true
         }
         try requireConsent()
-        if !isResyncing {
-            progress.isCurrent(asOf: feed.isTracking ? min(started, feed.changes.oldestHeldBack ?? .never) : scanStartedAt)
-        }
-        return !names.isEmpty
+        if !isResyncing { progress.isCurrent(asOf: feed.isTracking ? started : scanStartedAt, except: largeKeys.backlog) }
+        return hasWorked || !names.isEmpty
     }
 
     private func beginResync() throws(MirrorError) {
@@ -125,7 +131,7 @@ final class MirrorSession {
                 try requireConsent()
                 if !feed.isTracking && outcome == nil {
                     nextPass = monotonicNow() + MirrorSession.passPause
-                    progress.isCurrent(asOf: scanStartedAt)
+                    progress.isCurrent(asOf: scanStartedAt, except: largeKeys.backlog)
                 }
                 return
             }
@@ -149,10 +155,8 @@ final class MirrorSession {
             let batch: ArraySlice<[UInt8]> = rest.prefix(copier.batchKeys)
             rest = rest.dropFirst(batch.count)
             let written: [KeyCopier.Written] = try copier.copy(batch, skipsEqual: skipsEqual)
-            let now: Instant = monotonicNow()
             if !areChanges { progress.equal += batch.count - written.count }
             for key in written {
-                if areChanges { feed.changes.copied(key.name, bytes: key.bytes, now: now) }
                 if key.bytes == 0, try countAsEviction() { continue }
                 noteDifference(copier.describe(key.name), isChange: areChanges)
             }

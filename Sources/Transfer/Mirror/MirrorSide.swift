@@ -33,6 +33,7 @@ final class MirrorSide {
     }
 
     var first: MirrorLink { links[0] }
+    var waited: Nanoseconds { Nanoseconds(links.reduce(0) { $0 + $1.waited.rawValue }) }
     var isCoracle: Bool { if case .coracle = kind { true } else { false } }
     var name: String { links.count == 1 ? first.name : "the Redis Cluster at \(first.address)" }
 

@@ -87,21 +87,6 @@ import Transfer
         for _ in 0..<10 { changes.add([1]) }
         #expect(!changes.needsResync)
         for byte: UInt8 in 2...4 { changes.add([byte]) }
-        #expect(changes.needsResync && changes.take(since: .never, now: .never).isEmpty)
-    }
-
-    @Test(arguments: [false, true]) func aLargeKeyRestsButIsNotForgotten(isFinishing: Bool) {
-        func time(_ milliseconds: UInt64) -> Instant { Instant(nanoseconds: milliseconds * 1_000_000) }
-        var changes = PendingChanges()
-        changes.copied([1], bytes: 16 << 20, now: time(0))
-        changes.copied([2], bytes: 1 << 20, now: time(0))
-        for milliseconds: UInt64 in [100, 1999] {
-            changes.add([1])
-            changes.add([2])
-            expectEqual(changes.take(since: time(milliseconds - 10), now: time(milliseconds)), [[2]])
-            expectEqual(changes.oldestHeldBack, time(90))
-        }
-        expectEqual(changes.take(since: time(1999), now: isFinishing ? .never : time(2000)), [[1]])
-        #expect(changes.oldestHeldBack == nil)
+        #expect(changes.needsResync && changes.take().isEmpty)
     }
 }
