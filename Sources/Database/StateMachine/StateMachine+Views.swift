@@ -33,8 +33,8 @@ extension StateMachine {
         // The cleanup writes and needs the log's time, but the last command may have been a read, or there may have been none.
         execution.origin.beginEntry(appliedIndex, format: CommandBatch.version, time: time)
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
-        // A move must send the keys again that have just got elements back, and no entry ends to store their names.
-        execution.shard?.moves.saveChanges(execution)
+        // Some keys have just got elements back, and no entry ends.
+        saveShardChanges()
         sessions.removeAll { !isSenderOfMessages($0) }
         fragments = FragmentTable()
     }

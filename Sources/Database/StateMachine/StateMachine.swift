@@ -332,11 +332,7 @@ import RESP
         execution.trimHistory()
         execution.indexes.unconfirmedReplies.endEntry(execution)
         execution.trimOnceRecords()
-        if let shard = execution.shard {
-            shard.moves.saveChanges(execution)
-            if shard.isChangingRules { RuleChanger(execution).saveFailure() }
-            shard.strayKeys.endEntry(shard, execution)
-        }
+        saveShardChanges()
         var budget = StateMachine.freedPerEntry
         execution.lazyFreeQueue.free(budget: &budget)
         execution.services.compactor.step(in: execution, budget: &budget)
@@ -344,6 +340,15 @@ import RESP
         appliedIndex = entry.index
         appliedTerm = entry.term
         open = nil
+    }
+
+    /// A shard notes changed keys only in memory. Call this after the last change that a state file could have.
+    @inline(__always)
+    func saveShardChanges() {
+        guard let shard = execution.shard else { return }
+        shard.moves.saveChanges(execution)
+        if shard.isChangingRules { RuleChanger(execution).saveFailure() }
+        shard.strayKeys.endEntry(shard, execution)
     }
 
     /// Applies an entry without commands: a new leader's no-op, or a configuration change.

@@ -52,6 +52,16 @@ import Testing
         #expect(!isRefused())
     }
 
+    @Test func keyThatARestoreBringsBackIsCounted() throws {
+        pin("q:*", to: "a")
+        cluster[1].run("rpush q:{c} x")
+        cluster[1].run("blpop q:{c} 0", connection: 7)
+        #expect(!isRefused())
+        cluster[1].machine.resetSessions()
+        try cluster[1].reload()
+        #expect(isRefused())
+    }
+
     @Test func onlyTheRulesThatDecideOnThePatternCount() {
         for (pattern, tag) in [("q:*", "a"), ("q:x:*", "a"), ("r:*", "a")] { pin(pattern, to: tag) }
         cluster.run("set q:{c} 1")
