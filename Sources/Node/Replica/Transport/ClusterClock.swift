@@ -99,7 +99,8 @@ struct ClusterClock {
             let kept = max(agreed?.offsets.lowerBound ?? .min, ClusterClock.offset(base, at: since))
             let allowed = min(max(kept, earliest), latest)
             (agreed, replacement) = (Reading(offsets: allowed...allowed, takenAt: instant), allowed)
-        } else if let agreed, !agrees(agreed, with: offset, at: instant) {
+        } else if let agreed, !agrees(agreed, with: offset, at: replacement == nil ? instant : agreed.takenAt) {
+            // A reading widens with its age, but a long pause is no reason to trust a clock that was outvoted.
             replacement = agreed.offsets.lowerBound
         } else {
             replacement = nil

@@ -26,6 +26,19 @@ import Testing
         #expect(clock.time(now(20, wall: 50_020), log: log).milliseconds == 50_020 && clock.ahead == 0)
     }
 
+    /// All machines were suspended, so the leader stamps entries before it has new readings.
+    @Test func anOutvotedClockStaysOutvotedAfterALongPause() {
+        var clock = ClusterClock(tolerance: .milliseconds(100))
+        let log = WallTime(microseconds: 1)
+        let correct = ClusterClock.Reading(offsets: 50_000_000...50_000_000, takenAt: Instant(nanoseconds: 0))
+        _ = clock.time(now(0, wall: 250_000), log: log)
+        clock.compare(with: .init(others: [correct, correct], quorum: 2), at: correct.takenAt)
+        let later = now(6_000_000, wall: 6_250_000)
+        _ = clock.time(later, log: log)
+        clock.compare(with: .init(quorum: 2), at: later.instant)
+        expectEqual(clock.time(later, log: log).milliseconds, 6_050_000)
+    }
+
     /// While the clock lags the log's time, cluster time advances slightly slower until the clock catches up.
     @Test func timeNeverGoesBackOrStops() {
         var clock = ClusterClock(tolerance: .milliseconds(100))
