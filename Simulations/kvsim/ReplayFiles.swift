@@ -50,8 +50,8 @@ enum ReplayFiles {
     static func run(_ request: Request, _ values: Values) -> Int32? {
         if let path = values[ifGiven: compare] { return compare(in: path, seed: request.first) }
         guard let path = values[ifGiven: export] else {
-            if values[ifGiven: selection] == nil && values[ifGiven: mutant] == nil { return nil }
-            return fail("--export-entries and --export-mutant require --export-log", usageExitCode)
+            if values[ifGiven: selection] == nil && values[ifGiven: mutant] == nil && values[ifGiven: steps] == nil { return nil }
+            return fail("--export-entries, --export-mutant and --export-steps require --export-log", usageExitCode)
         }
         if request.count > 1 || request.directory != nil || request.procedure != nil || request.fault != nil {
             return fail("--export-log can't be combined with --count, --from, --procedure or --fault", usageExitCode)

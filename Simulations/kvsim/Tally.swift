@@ -14,6 +14,9 @@ struct Tally {
 
     /// Lists the events, rarest first.
     func summary(of names: [String]) -> String {
-        names.sorted { (runs[$0], $0) < (runs[$1], $1) }.map { "\($0) \(runs[$0])/\(times[$0])" }.joined(separator: ", ")
+        let ordered: [String] = names.sorted { (runs[$0], $0) < (runs[$1], $1) }
+        let seen: String = ordered.filter(contains).map { "\($0) \(runs[$0])/\(times[$0])" }.joined(separator: ", ")
+        let unseen: String = ordered.filter { !contains($0) }.joined(separator: ", ")
+        return (seen.isEmpty ? "none" : seen) + (unseen.isEmpty ? "" : "; never: " + unseen)
     }
 }

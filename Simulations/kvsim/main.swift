@@ -211,6 +211,12 @@ func start(_ request: Request, trace: Bool, isCatalogue: Bool, shrinks: Bool) ->
     if request.staysAtPreviousVersion && (request.directory != nil || request.procedure != nil) {
         return fail("--previous-version can't be combined with --from or --procedure", usageExitCode)
     }
+    if request.procedure != nil && (request.rareBranches != nil || request.without.contains("procedure")) {
+        return fail("--procedure can't be combined with --rare or --without procedure", usageExitCode)
+    }
+    if request.upgrades && request.without.contains("upgrades") {
+        return fail("--upgrade can't be combined with --without upgrades", usageExitCode)
+    }
     if request.isQuiet && (request.statefulClients || request.fault != nil || isCatalogue) {
         return fail("--quiet-cluster can't be combined with --stateful-clients, --fault or --catalogue", usageExitCode)
     }
