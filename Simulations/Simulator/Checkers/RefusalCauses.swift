@@ -87,9 +87,11 @@ final class RefusalCauses: Component {
         case "BUSY" where error.hasSuffix(" KILL."): return nil
         case "BUSY":
             guard let shard = Self.number(after: "shard", in: error) else {
-                return (.busyScript, node.held(.busy, since: sentAt))
+                if node.held(.busy, since: sentAt) { return (.busyScript, true) }
+                // The node that serves a forwarded read doesn't name its shard.
+                return (.busyShard, options.shards.contains { $0 != node.machine.shard && wasBusy($0.rawValue, requests) })
             }
-            return (.busyShard, shard < busyAt.count && isRecent(busyAt[shard], for: requests))
+            return (.busyShard, wasBusy(shard, requests))
         case "TRYAGAIN" where error.hasPrefix(World.justSharded): return (.justSharded, node.held(.unsharded, since: sentAt))
         case "OOM" where RollbackWorkload.isAskedFor(error, by: requests): return nil
         case "OOM" where options.enablesRareRefusals && RollbackWorkload.hasSent(requests): return (.rareRefusal, true)
@@ -131,8 +133,8 @@ final class RefusalCauses: Component {
     /// As `NodeConditions.wasWithoutLeader`, for a node of another shard, whose clock may be faster.
     private func hasGivenUpRead(_ shard: Int, _ requests: OpenRequests) -> Bool {
         guard shard < leaderlessAt.count, let last = leaderlessAt[shard], last >= requests.since else { return false }
-        let wasBusy: Bool = busyAt[shard].map { $0 >= requests.since } ?? false
-        return wasBusy || (last - requests.since).rawValue + world.skippedTime.rawValue >= requests.node.grace.rawValue / 10 * 9
+        if busyAt[shard].map({ $0 >= requests.since }) == true { return true }
+        return (last - requests.since).rawValue + world.skippedTime.rawValue >= requests.node.grace.rawValue / 10 * 9
     }
 
     private func cause(ofLimit error: String, _ requests: OpenRequests) -> Cause? {
@@ -200,6 +202,10 @@ final class RefusalCauses: Component {
     private func isRecent(_ last: Instant?, for requests: OpenRequests) -> Bool {
         guard let last else { return false }
         return requests.since <= max(last, requests.node.resumedAt) + Self.reportLifetime
+    }
+
+    private func wasBusy(_ shard: Int, _ requests: OpenRequests) -> Bool {
+        shard < busyAt.count && isRecent(busyAt[shard], for: requests)
     }
 
     /// Whether some shard has lacked the version while the node ran, and the node could not know better.

@@ -101,12 +101,19 @@ final class StateChecker: GroupComponent {
     }
 
     func compareFinalStates() throws(Violation) {
+        var corrupted: StateDigests = StateDigests()
+        let hasSpread: Bool = world.tolerates(
+            .corruptionSpread, if: group.contains(where: \.isUp) && group.compactMap(\.node).allSatisfy(divergence.isCorrupted))
         for machine in group {
             guard let node = machine.node else { continue }
             node.machine.checkAccounting()
             try modelAudit?.compare(node.machine, named: "node \(machine.id)")
-            let digest = node.machine.digest()
-            try digests.applied(machine.id, through: node.machine.appliedIndex, digest: digest.high ^ digest.low)
+            let (index, digest): (LogIndex, Digest) = (node.machine.appliedIndex, node.machine.digest())
+            if hasSpread {
+                try corrupted.applied(machine.id, through: index, digest: digest.high ^ digest.low)
+            } else {
+                try digests.applied(machine.id, through: index, digest: digest.high ^ digest.low)
+            }
         }
     }
 }

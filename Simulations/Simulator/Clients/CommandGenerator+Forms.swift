@@ -90,7 +90,9 @@ extension CommandGenerator {
             "GROUP g|g|h c1|c2|c3 COUNT $n CLAIM 0|30|100000 STREAMS $k >", "GROUP g c1|c2|c3 CLAIM 0|30 STREAMS $k,$k > >",
         ],
         "xack": ["$k g|g|h $id+"],
-        "xclaim": ["$k g|g|h c1|c2|c3 0 $id+ JUSTID|FORCE|"],
+        "xclaim": [
+            "$k g|g|h c1|c2|c3 0 $id+ JUSTID|FORCE|", "$k g c1|c2|c3 0 $id,$id,$id IDLE|TIME|RETRYCOUNT 0|90|200000 FORCE|",
+        ],
         "xautoclaim": ["$k g|g|h c1|c2|c3 0|30|100000 0 COUNT $n JUSTID|"],
         "xpending": ["$k g|g|h", "$k g|g|h - + $n", "$k g|g|h IDLE 1 - + $n c1|c2|c3"],
         "xrange": ["$k - + COUNT $n", "$k $id +"],

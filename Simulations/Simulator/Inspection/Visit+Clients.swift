@@ -92,7 +92,11 @@ extension Visit {
         guard !isFinal, !node.isRefusingCommands, node.hasSubscribers else { return }
         let wire: Wire = open(.cluster)
         let rows: [Fields] = clientList(wire).filter { $0["addr"].hasPrefix("client") }
-        let channels: [String] = ask(wire, "PUBSUB CHANNELS").items.map(\.plain)
+        let reply: Reply = ask(wire, "PUBSUB CHANNELS")
+        // The node has read its clock again, so its wait for a leader may have ended.
+        if world.tolerates(.voidVisit, if: node.isRefusingCommands && world.isRefusal(reply)) { return }
+        require(!reply.isError, "the reply is \(reply)")
+        let channels: [String] = reply.items.map(\.plain)
         guard channels.allSatisfy({ !$0.isEmpty && $0.utf8.allSatisfy { $0 > 0x20 && $0 < 0x7F } }) else { return }
         let counts: Fields = Fields(ask(wire, "PUBSUB NUMSUB \(channels.joined(separator: " "))"))
         for channel in channels { expect(counts, [channel: Between(1)]) }

@@ -314,6 +314,9 @@ final class NodeDriver: Component {
         if options.belongsToProcedure { machine.logLines += effects.log.map(\.message) }
         for line in effects.log where line.level >= .warning {
             if line.message.hasPrefix("a state file failed verification") { noteCorruptFile(machine) }
+            if line.message.hasPrefix("a state file could not be written") {
+                world.phases.noteRetry(at: time + options.stateFiles.retryDelay)
+            }
             if line.message.hasSuffix("overtaken the subscription")
                 || line.message.hasSuffix("changed while this node was lagging")
             {

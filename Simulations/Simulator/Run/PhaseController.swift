@@ -48,6 +48,9 @@ final class PhaseController: Component {
             if world.phases.hasStalled(for: Nanoseconds(options.stallBound.rawValue / 2), at: time) {
                 for group in checkers.groups { try group.members.stopOrphanedNodes() }
             }
+            if world.phases.hasLasted(Self.slowLinksMax, at: time) {
+                for client in clients { client.link?.delay = options.delay.lowerBound }
+            }
             workloads.composed.releaseBlockedClients()
             workloads.sharded.releaseBlockedClients()
         case .silent:
@@ -86,6 +89,9 @@ final class PhaseController: Component {
 
     /// The time that the nodes get to act on a jump of time without any request.
     private static let silenceMin: Nanoseconds = .milliseconds(300)
+
+    /// Then slow connections become fast. A subscriber's backlog could take longer than `phaseBound`.
+    private static let slowLinksMax: Nanoseconds = .milliseconds(20_000)
 
     /// A cluster that keeps committing without serving a client would otherwise take minutes of CPU time to reach `phaseBound`.
     private static let livelockEvents: Int = 1_000_000

@@ -7,14 +7,17 @@ import RESP
 final class FailureAudit: Component {
     private let state: StateMachine
     private let contents: KeyContents
+    private let waiters: WaiterAudit
     private var before: KeyContents.Snapshot?
+    private var unserved: [KeyContents.Key] = []
     /// Whether the request consists of several commands, so that an error alone does not mean that nothing was executed.
     private var isCompound: Bool = false
     private var isTransaction: Bool = false
     private var messages: Int = 0
 
-    init(_ world: World, _ state: StateMachine) {
+    init(_ world: World, _ state: StateMachine, waiters: WaiterAudit) {
         self.state = state
+        self.waiters = waiters
         contents = KeyContents(state)
         super.init(world)
     }
@@ -30,6 +33,7 @@ final class FailureAudit: Component {
         if isCompound {
             before = contents.ofAllKeys()
             messages = messageBytes
+            unserved = waiters.streamsWithUnservedReaders
         } else if let command, command.flags.contains(.write), let keys = command.keys(in: state.arguments) {
             before = contents.of(keys.map { state.arguments[$0.index].array }, in: state.current.database)
         }
@@ -43,7 +47,10 @@ final class FailureAudit: Component {
         let isRolledBack: Bool = error.has("was rolled back") || error.has("its writes were undone")
         guard !isCompound || isLostWatch || isRolledBack || error.hasPrefix("-EXECABORT") else { return }
         if isRolledBack { world.statistics.auditedRollbacks += 1 }
-        if let change = contents.difference(from: before) {
+        if let change = contents.difference(from: before),
+            !world.tolerates(
+                .rollbackWakesReader, if: isRolledBack && contents.difference(from: before.ignoring(unserved)) == nil)
+        {
             throw Violation(.transaction, "gets \(error), but changes \(change)")
         }
         // Expired keys that make room for the request raise events.

@@ -8,6 +8,11 @@ final class KeyContents {
     struct Key: Hashable {
         let database: Int
         let hash: UInt64
+
+        init(_ entry: StoredKey, in database: Int) {
+            self.database = database
+            hash = Base.hash(entry.key, seed: 0)
+        }
     }
 
     struct Snapshot {
@@ -17,6 +22,13 @@ final class KeyContents {
         fileprivate var readers: [[UInt8]] = []
         /// Nil for a key that any command may change, because it or one of its fields has expired.
         fileprivate var digests: [Key: Digest?] = [:]
+
+        /// The same, except that these keys may change.
+        func ignoring(_ keys: [Key]) -> Snapshot {
+            var snapshot: Snapshot = self
+            for key in keys { snapshot.digests[key] = .some(nil) }
+            return snapshot
+        }
     }
 
     private let state: StateMachine
@@ -59,7 +71,7 @@ final class KeyContents {
     }
 
     private func forEachEntry(in snapshot: Snapshot, _ body: (Key, StoredKey) -> Void) {
-        func visit(_ entry: StoredKey, _ database: Int) { body(Key(database: database, hash: hash(entry.key, seed: 0)), entry) }
+        func visit(_ entry: StoredKey, _ database: Int) { body(Key(entry, in: database), entry) }
         guard let scope = snapshot.scope else {
             for (database, keyspace) in state.execution.databases.enumerated() where keyspace.count > 0 {
                 keyspace.forEachEntry { visit($0, database) }

@@ -98,7 +98,9 @@ final class MemoryAudit: Component {
         let (request, budget): (Request, MemoryBudget) = (before.request, before.budget)
         let isAtMaxmemory: Bool = error.hasSuffix("used memory > 'maxmemory'.")
         if isAtMaxmemory || error.has("writes stop at 80 %") {
-            if (isAtMaxmemory ? budget.maxmemoryRemaining : budget.nodeRemaining) > 0 {
+            let remaining: Int = isAtMaxmemory ? budget.maxmemoryRemaining : budget.nodeRemaining
+            let isUsedUp: Bool = request.names.contains("geosearchstore") && remaining <= 2 * request.argumentBytes
+            if remaining > 0 && !world.tolerates(.argumentsUseUpBudget, if: isUsedUp) {
                 throw Violation(.memory, "gets \(error), but the budget is \(budget)")
             }
             if request.onlyDrains && state.clusterVersion >= .drainingAtMemoryLimit {

@@ -21,7 +21,7 @@ final class ShadowReplica: GroupComponent {
         return state
     }()
     private lazy var polls: PollAudit = PollAudit(world, state)
-    private lazy var failures: FailureAudit = FailureAudit(world, state)
+    private lazy var failures: FailureAudit = FailureAudit(world, state, waiters: waiters)
     private lazy var rollbacks: RollbackAudit = RollbackAudit(world, state)
     private lazy var waiters: WaiterAudit = WaiterAudit(world, state)
     private lazy var memory: MemoryAudit = MemoryAudit(world, state)

@@ -65,10 +65,6 @@ final class WaiterAudit: Component {
         }
         firstWakeTime = .max
         if state.waitingCommands == 0 { return rewound.removeAll() }
-        var waiters: [(command: Blocked?, timeout: Int64?)] = []
-        state.execution.forEachSystemKey(.waiter) { (_, record: ByteView, timeout: Int64?) in
-            waiters.append((Blocked(record), timeout))
-        }
         for (command, timeout) in waiters {
             guard let command else { throw Violation(.delivery, "a blocked command is malformed") }
             var wakeTime: Int64 = timeout ?? .max
@@ -82,6 +78,28 @@ final class WaiterAudit: Component {
             firstWakeTime = min(firstWakeTime, due.milliseconds)
             if state.nextUrgentExpiryTime(upTo: due) == nil || state.nextExpiryTime.map({ $0 > due }) ?? true {
                 throw Violation(.delivery, "\(command.text) is due at \(wakeTime), but no entry is planned by then")
+            }
+        }
+    }
+
+    private var waiters: [(command: Blocked?, timeout: Int64?)] {
+        var all: [(command: Blocked?, timeout: Int64?)] = []
+        state.execution.forEachSystemKey(.waiter) { (_, record: ByteView, timeout: Int64?) in
+            all.append((Blocked(record), timeout))
+        }
+        return all
+    }
+
+    /// The streams that have new entries for a blocked XREADGROUP, as they do after XGROUP SETID.
+    var streamsWithUnservedReaders: [KeyContents.Key] {
+        waiters.compactMap(\.command).flatMap { (command: Blocked) -> [KeyContents.Key] in
+            guard command.type == .stream, let name = command.option("group") else { return [] }
+            return command.words[command.keys].compactMap { (key: [UInt8]) in
+                guard let entry = key.withView({ state.entry(of: $0, command.database) }), entry.type == .stream,
+                    let stream = entry.collection as? StreamValue, let group = name.withView({ stream.group($0) }),
+                    stream.entries.lastID ?? .zero > group.lastID
+                else { return nil }
+                return KeyContents.Key(entry, in: command.database)
             }
         }
     }

@@ -1,6 +1,8 @@
 extension Tolerance {
     /// Blocking commands, queues and streams.
-    static let blocking: [Tolerance] = [redeliveryAfterStop, redeliveryAfterAbsence, rewoundGroupWakesNoReader]
+    static let blocking: [Tolerance] = [
+        redeliveryAfterStop, redeliveryAfterAbsence, rewoundGroupWakesNoReader, rollbackWakesReader,
+    ]
 
     static let redeliveryAfterStop: Tolerance = Tolerance(
         "redeliveryAfterStop", when: "an element was sent, and the log ends its node's incarnation before the confirmation",
@@ -13,4 +15,7 @@ extension Tolerance {
         "rewoundGroupWakesNoReader",
         when: "XREADGROUP stays blocked although it has data, and only the stream's groups have changed since its last write.",
         page: "internals/blocking.md", says: "XGROUP SETID wakes no client, as in Redis.")
+    static let rollbackWakesReader: Tolerance = Tolerance(
+        "rollbackWakesReader", when: "After a rollback, a stream has changed that already had entries for a blocked XREADGROUP.",
+        page: "internals/blocking.md", says: "or when a rollback restores the key")
 }

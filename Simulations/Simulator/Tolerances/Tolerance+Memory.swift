@@ -2,6 +2,7 @@ extension Tolerance {
     /// Memory limits and eviction.
     static let memory: [Tolerance] = [
         rareRefusal, newerCommandUnknown, memoryStepsInterrupted, evictedJobs, unansweredJobs, dataWithoutBudget,
+        argumentsUseUpBudget,
     ]
 
     static let rareRefusal: Tolerance = Tolerance(
@@ -23,4 +24,7 @@ extension Tolerance {
     static let dataWithoutBudget: Tolerance = Tolerance(
         "dataWithoutBudget", when: "A node exceeds its memory limit with data that it got below cluster version 4.",
         page: "internals/memory.md", says: "All of this applies from cluster version 4.")
+    static let argumentsUseUpBudget: Tolerance = Tolerance(
+        "argumentsUseUpBudget", when: "GEOSEARCHSTORE gets `OOM`, and no more is left than the charge for its arguments.",
+        page: "internals/memory.md", says: "GEOSEARCHSTORE is also refused if the charge for its arguments reaches a ceiling.")
 }

@@ -3,7 +3,7 @@ extension Tolerance {
     static let nodes: [Tolerance] = [
         failedReload, failedLogRead, killOutsideArchive, refusedSnapshot, missingPart, partialFinalSnapshot, extraStateFile,
         cutDuringLayoutChange, replacementDuringRuleChange, partialTransaction, noElectableQuorum, slowCopy,
-        lostNode, voidVisit,
+        lostNode, voidVisit, corruptionSpread,
     ]
 
     static let failedReload: Tolerance = Tolerance(
@@ -52,4 +52,7 @@ extension Tolerance {
     static let voidVisit: Tolerance = Tolerance(
         "voidVisit", when: "The inspector is refused, or gets no reply in the same turn. The rest of its visit is not checked.",
         page: "internals/access.md", says: "They wait, and then fail with `CLUSTERDOWN` or `LOADING` as reads do.")
+    static let corruptionSpread: Tolerance = Tolerance(
+        "corruptionSpread", when: "All nodes end with the key that the simulator has added to one. They must equal each other.",
+        page: "internals/divergence.md", says: "the two can outvote the correct one")
 }

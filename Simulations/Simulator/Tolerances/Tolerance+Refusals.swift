@@ -62,7 +62,7 @@ extension Tolerance {
         "busyScript", when: "BUSY: a script has been suspended on the node for `busy-reply-threshold`.", page: errors,
         says: "for longer than `busy-reply-threshold`")
     static let busyShard: Tolerance = Tolerance(
-        "busyShard", when: "BUSY: that has held for a node of the named shard within the last 5 s.",
+        "busyShard", when: "BUSY: that has held within the last 5 s in the named shard or, without a name, in another one.",
         page: "reference/shard-differences.md", says: "makes only its own shard and that shard's nodes `BUSY`")
     static let justSharded: Tolerance = Tolerance(
         "justSharded", when: "TRYAGAIN: the node was not sharded yet while the command was in flight.", page: errors,
