@@ -21,9 +21,5 @@ enum CommandText {
         return fields
     }
 
-    static func json(_ command: LoggedCommand, index: LogIndex, time: WallTime, shard: ShardID? = nil) -> String {
-        fields(command, index: index, time: time, shard: shard).json.text
-    }
-
     static func text(_ time: WallTime) -> String { Timestamp(milliseconds: time.milliseconds).argumentText }
 }

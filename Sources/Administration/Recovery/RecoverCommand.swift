@@ -37,12 +37,11 @@ enum RecoverCommand {
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let point = try point(values)
-        let isJSON = values[Tool.json]
         let sources = try open(values[directories], apartFrom: values[Tool.data])
         // Keep the source directories locked until the end, so that their nodes can't start meanwhile.
         defer { withExtendedLifetime(sources) {} }
-        let target = try RestoreTarget(values[Tool.data])
-        var bar = ProgressBar("reading", isWanted: !isJSON)
+        var cluster: RestoredCluster = try RestoredCluster(values)
+        var bar = ProgressBar("reading", isWanted: !values[Tool.json])
         defer { bar.clear() }
         var nodes: [StoppedNode] = []
         for source in sources {
@@ -52,23 +51,18 @@ enum RecoverCommand {
                 throw Failure("can't read the node directory '\(source.path)': \(error). Leave it out to recover from the others")
             }
         }
-        let clusterID: ClusterID = try ClusterUp.generateClusterID()
-        var cluster: ClusterFile?
         var shards: [RecoveryReportText.Shard] = []
         try recover(nodes, to: point, values) { recovery throws(Failure) in
             bar.clear()
-            let layout: ClusterFile = if let cluster { cluster } else { try newCluster(like: recovery, clusterID, values) }
-            cluster = layout
-            let bytes: Int = try target.writeShard(
-                recovery.machine, of: layout, clusterID: clusterID, stateBytes: recovery.machine.usedMemory, isQuiet: isJSON)
+            let machine: StateMachine = recovery.machine
+            let bytes: Int = try cluster.add(
+                machine, voters: recovery.voters.count, shardCount: machine.shard?.record.slots.shardCount ?? 1,
+                stateBytes: machine.usedMemory)
             let logPath: String = zip(nodes, sources).first { $0.0.identity.nodeID == recovery.mostUpToDate }?.1.path ?? ""
             shards.append(RecoveryReportText.Shard(recovery, bytes: bytes, logPath: logPath))
         }
-        guard let cluster else { unreachable("a cluster has at least one shard") }
-        try target.finish(cluster)
-        let result: RecoveryReportText = RecoveryReportText(
-            shards: shards, oldCluster: nodes[0].identity.clusterID, cluster: cluster, path: target.path, account: target.account)
-        result.report.print(values)
+        try cluster.finish()
+        RecoveryReportText(shards: shards, oldCluster: nodes[0].identity.clusterID, cluster: cluster).report.print(values)
         return 0
     }
 
@@ -138,17 +132,6 @@ enum RecoverCommand {
             return ShardedRecovery.Limit(
                 shard: try ShardChoice(number: shard, node: nil).shard(of: slots.shardCount), index: index)
         }
-    }
-
-    /// By default, every shard gets as many nodes as the first one had voters.
-    private static func newCluster(like recovery: PointInTimeRecovery, _ id: ClusterID, _ values: Values) throws(Failure)
-        -> ClusterFile
-    {
-        let request: ClusterFile.Request = ClusterFile.Request(
-            nodes: values[ifGiven: Tool.restoredNodes] ?? recovery.voters.count,
-            shards: recovery.machine.shard?.record.slots.shardCount, clientPort: values[ifGiven: Tool.clientPort],
-            peerPort: values[ifGiven: Tool.peerPort])
-        return try ClusterFile(request, clusterID: id)
     }
 
     private static func point(_ values: Values) throws(Failure) -> PointInTimeRecovery.Target {

@@ -10,9 +10,9 @@ import Transfer
 struct RecoveryReportText {
     /// What was recovered for one shard, or for an unsharded cluster. It does not keep the state.
     struct Shard {
-        fileprivate let keys: Int
+        private let keys: Int
         fileprivate let hasQuorum: Bool
-        fileprivate let bytes: Int
+        private let bytes: Int
         private let source: NodeID
         private let mostUpToDate: NodeID
         private let index: LogIndex
@@ -24,7 +24,7 @@ struct RecoveryReportText {
         ///   - bytes: the size of its new state files.
         ///   - logPath: the directory with the most up-to-date log.
         init(_ recovery: PointInTimeRecovery, bytes: Int, logPath: String) {
-            keys = (0..<Execution.databases).reduce(0) { $0 + recovery.machine.keyCount($1) }
+            keys = recovery.machine.keyCountOfAllDatabases
             (hasQuorum, source, mostUpToDate) = (recovery.hasQuorum, recovery.source, recovery.mostUpToDate)
             (index, time, excluded) = (recovery.machine.appliedIndex, recovery.machine.causalTime, recovery.excluded)
             (self.bytes, self.logPath) = (bytes, logPath)
@@ -68,32 +68,22 @@ struct RecoveryReportText {
 
     let shards: [Shard]
     let oldCluster: ClusterID
-    let cluster: ClusterFile
-    let path: String
-    let account: KeyAccount
+    let cluster: RestoredCluster
 
     var report: Report {
-        let keys: Int = shards.reduce(0) { $0 + $1.keys }
-        let bytes: Int = shards.reduce(0) { $0 + $1.bytes }
-        var fields: Fields = [
-            "directory": path, "cluster": cluster.clusterID, "nodes": cluster.nodes.count, "oldCluster": oldCluster,
-        ]
-        fields += account.fields
+        var fields: Fields = cluster.fields(replacing: oldCluster) + cluster.account.fields
         var text: String = "recovered cluster \(oldCluster)"
         if shards.count == 1 {
             fields += shards[0].fields
             text += " " + shards[0].text
         } else {
             let list: [Fields] = shards.enumerated().map { ["shard": $0] + $1.fields }
-            fields += ["shards": list, "keys": keys, "quorum": shards.allSatisfy(\.hasQuorum), "bytes": bytes]
-            text += ": \(counted(shards.count, "shard")), \(counted(keys, "key"))\n"
+            fields += ["shards": list, "keys": cluster.keys, "quorum": shards.allSatisfy(\.hasQuorum), "bytes": cluster.bytes]
+            text += ": \(counted(shards.count, "shard")), \(counted(cluster.keys, "key"))\n"
             for (number, shard) in shards.enumerated() {
                 text += "shard \(number): " + shard.text.split(separator: "\n").joined(separator: "\n  ") + "\n"
             }
         }
-        text += account.text + "\n"
-        text +=
-            "'\(path)' holds cluster \(cluster.clusterID) of \(counted(cluster.nodes.count, "node")), \(byteSize(Int64(bytes)))\n"
-        return Report(fields, text: text + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n")
+        return Report(fields, text: text + cluster.summary + cluster.startHint)
     }
 }

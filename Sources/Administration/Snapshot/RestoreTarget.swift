@@ -130,13 +130,11 @@ final class RestoreTarget {
         }
     }
 
-    /// The last lines of a restore's report.
-    var startHint: String {
-        let mayGoBack: Bool = version < .newest && Release.holdableVersions.contains(Int(version.rawValue))
-        let hold: String =
-            "The data has cluster version \(version). To keep a way back to its release, start every node with "
+    /// Empty unless the data could go back to an earlier release.
+    var holdHint: String {
+        guard version < .newest && Release.holdableVersions.contains(Int(version.rawValue)) else { return "" }
+        return "The data has cluster version \(version). To keep a way back to its release, start every node with "
             + "--hold-version \(version).\n"
-        return (mayGoBack ? hold : "") + "start it:  kvctl --data \(shellWord(path)) cluster up --detach\n"
     }
 
     /// Writes the member lists, the identities and `cluster.json`.
