@@ -15,12 +15,6 @@ extension KeyAccount {
         return ["keyAccount": ["read": read, "written": written, "leftOut": reasons] as Fields]
     }
 
-    /// The field of a JSON report.
-    package var field: (String, String) {
-        let reasons: String = JSON.object(leftOut.map { ($0.reason.rawValue, "\($0.count)") })
-        return ("keyAccount", JSON.object([("read", "\(read)"), ("written", "\(written)"), ("leftOut", reasons)]))
-    }
-
     /// - Parameter advice: what a mismatch means for the operator.
     package func requireBalance(_ advice: String) throws(Failure) {
         if unaccounted == 0 { return }
