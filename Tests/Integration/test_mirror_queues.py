@@ -149,6 +149,15 @@ def test_queues_stay_exact(new_cluster, new_redis, mirror, seed, shards, kind):
     assert_equal(contents(cluster[1]), contents(target))
 
 
+def test_a_scan_import_patches_too(new_cluster, new_redis, mirror, seed):
+    node, redis, draw = new_cluster(nodes=1).start()[1], new_redis(), random.Random(seed)
+    fill(redis, draw, 3000)
+    importer = mirror(node, "import", redis, "--scan")
+    write(redis, (anywhere(draw) for _ in range(300)))
+    assert importer.finish()["patched"] > 0
+    assert_equal(contents(redis), contents(node))
+
+
 def test_a_user_without_transactions_gets_patches(new_cluster, new_redis, mirror):
     node, redis, draw = new_cluster(nodes=1).start()[1], new_redis(), random.Random(1)
     fill(node, draw, 3000)
