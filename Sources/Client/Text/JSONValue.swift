@@ -57,8 +57,6 @@ package enum JSONValue: Equatable, Sendable {
     }
 
     private static func quoted(_ text: String) -> String {
-        // Few strings need escapes, and `log inspect` prints millions.
-        if text.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x22 && $0 != 0x5C }) { return "\"" + text + "\"" }
         var out: String = "\""
         for scalar in text.unicodeScalars {
             switch scalar {
