@@ -54,8 +54,10 @@ package struct ImportMethods {
     /// Each command goes alone, because in Redis Cluster a MOVED would abort the transaction.
     private static func readRefusal(unusedKey: String, by link: MirrorLink) throws(MirrorError) -> String? {
         let transaction: [[[UInt8]]] = StaleKeyCopier.commands(reading: [Array(unusedKey.utf8)])
+        link.writer.command(LiveComparison.listLibraries)
+        let libraries: [[[UInt8]]] = LiveComparison.lacksFunctions(try link.reply()) ? [] : [LiveComparison.listLibraries]
         let commands: [[[UInt8]]] =
-            KeyScan(database: 0).commands(count: 1) + [LiveComparison.listLibraries] + transaction.dropFirst().dropLast()
+            KeyScan(database: 0).commands(count: 1) + libraries + transaction.dropFirst().dropLast()
             + transaction.prefix(1) + transaction.suffix(1)
         for command in commands {
             if let refusal = try refusal(of: command.map { String(decoding: $0, as: UTF8.self) }, by: link) { return refusal }

@@ -511,6 +511,11 @@ def test_cut_over_fences_every_replica(migration):
         assert_refused(server, "SET lost 1", "NOREPLICAS")
 
 
+def test_cut_over_needs_no_function_command(migration):
+    source = migration.redis("--rename-command", "FUNCTION", "", keys=10)
+    assert "but no function libraries" in migration.cut_over(source).output()
+
+
 def test_import_reports_conflicts_and_differences(migration):
     source, coracle = migration.redis("--databases", 32, keys=100), migration.coracle
     importer = migration.follow(source).wait_for("caught up")

@@ -61,6 +61,12 @@ final class ChangedNumbers {
         key.withView { note(comparison, key: $0, database: database) }
     }
 
+    /// Call it before a pass that reads every document again.
+    func removeAll() {
+        rounded = Group()
+        shortened = Group()
+    }
+
     func requireConsent() throws(Failure) {
         if !lacksConsent { return }
         let title: String = "Coracle has only 64-bit integers and doubles, so it would change numbers in \(shortened.documents):"

@@ -26,6 +26,7 @@ struct LiveComparison {
     /// Keys that were stale when their turn came. They are overwritten with the source's value.
     private var stale: Int = 0
     private var total: Int = 0
+    private var comparesLibraries: Bool = true
 
     private init(_ live: LiveImport) { self.live = live }
 
@@ -39,10 +40,11 @@ struct LiveComparison {
         try require(noneOf: comparison.differences)
         try live.numbers.requireConsent()
         live.progress.report(live.numbers)
+        let libraries: String = comparison.comparesLibraries ? "and the function libraries" : "but no function libraries"
         let rest: String =
             comparison.stale == 0 ? "" : "; \(counted(comparison.stale, "key")) had just changed, and will be copied"
         live.progress.note(
-            "compared \(counted(comparison.compared, "key")) and the function libraries: no differences"
+            "compared \(counted(comparison.compared, "key")) \(libraries): no differences"
                 + live.numbers.exception + rest, event: "compared",
             ["keys": comparison.compared, "staleKeys": comparison.stale] + live.numbers.fields)
     }
@@ -146,8 +148,16 @@ struct LiveComparison {
         return true
     }
 
+    /// Whether a reply to `listLibraries` shows that the server has FUNCTION disabled, so that no library can change.
+    static func lacksFunctions(_ reply: Reply) -> Bool { reply.isError && reply.text?.hasPrefix("ERR unknown command") == true }
+
     private mutating func compareFunctions(_ link: SourceLink) throws(Failure) -> Bool {
         let list: [[UInt8]] = LiveComparison.listLibraries
+        guard let probe = ask(link, [list]) else { return false }
+        if LiveComparison.lacksFunctions(probe[0]) {
+            comparesLibraries = false
+            return true
+        }
         guard let (theirs, ours) = try read([list], in: 0, link, isAtomic: true) else { return false }
         func matches(_ copy: Reply) -> Bool {
             // The code is the last field of a library.

@@ -57,6 +57,7 @@ final class MirrorProgress {
         interruptions = []
         if isComparison {
             equal = 0
+            numbers.removeAll()
             return enter(.comparing, "comparing all keys")
         }
         resyncs += 1
