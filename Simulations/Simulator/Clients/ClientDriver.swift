@@ -233,9 +233,7 @@ final class ClientDriver: Component, ClientEndpoint {
         var isBusy: Bool { options.hasScripts && reply.isError("BUSY a ") }
         switch expectation {
         case .echo where isBusy: break
-        case .setup where isBusy:
-            if case .generator = client.role { workloads.expiry.mayHaveForeignKeys = true }
-            connections.disconnect(client)
+        case .setup where isBusy: connections.disconnect(client)
         case .operation(let number): try takeOperation(number, reply, client)
         case .echo(let token):
             if reply != .bulk(token) {

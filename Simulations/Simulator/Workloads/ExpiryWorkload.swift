@@ -7,8 +7,6 @@ final class ExpiryWorkload: Component {
     private(set) var expiries: ExpiryChecker
     /// When a node first had cluster version 4 or later. Every later read sees that version.
     private var upgradedAt: Instant = .never
-    /// A generator's SELECT was refused, so the rest of its pipeline may have set long TTLs in database 0.
-    var mayHaveForeignKeys: Bool = false
 
     override init(_ world: World) {
         expiries = world.startingPoint == nil ? ExpiryChecker() : ExpiryChecker(prefix: "expiring:\(world.options.seed):")
@@ -27,10 +25,7 @@ final class ExpiryWorkload: Component {
     var haveAllExpired: Bool { realTime >= expiries.lastEnd + .milliseconds(200) }
 
     /// Whether the state still has a key that must expire before the run ends.
-    func hasKeys(in state: StateMachine) -> Bool {
-        if !mayHaveForeignKeys { return state.expiringKeyCount(0) != 0 }
-        return (0..<expiries.count).contains { expiries.name($0).withView { state.execution.keyspaces[0].find($0) != nil } }
-    }
+    func hasKeys(in state: StateMachine) -> Bool { state.expiringKeyCount(0) != 0 }
 
     func sendExpiry(_ client: Client, _ buffer: ByteBuffer) {
         // After an outage, a write would advance the log's time before the read.

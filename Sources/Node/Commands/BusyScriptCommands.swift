@@ -39,6 +39,8 @@ final class BusyScriptCommands {
             return kill(connection, isFunction: command.kind == .functionKill)
         }
         if !isBusy(for: command) || isForOtherShard(command, arguments, connection) { return nil }
+        // If the script ends now, the commands that are pipelined behind a refused SELECT would change another database.
+        if command.kind == .select && connection.transaction == nil { return nil }
         let isSnapshot: Bool = connection.transaction == nil && context.traits.local(command) == .snapshotTake
         let advice: String = isSnapshot ? " A snapshot can't be taken while a script is running." : ""
         return transactions.refuse(command, arguments, of: connection, scripts.busyError + advice)

@@ -37,6 +37,22 @@ import Testing
             """)
     }
 
+    @Test func aWriteAfterTheScriptGoesToTheDatabaseThatWasSelectedDuringIt() throws {
+        try start("EVAL \(endless)")
+        console.cluster.confirmsLogins = true
+        console.expect(
+            """
+            5> SELECT 2 =>
+            wait 100
+            5> => +OK
+            5> SCRIPT KILL =>
+            wait 100
+            5> => +OK
+            5> SET k v => +OK
+            2> GET k => nil
+            """)
+    }
+
     @Test func readsThatWaitedForASlowReaderGetBusyInOrder() throws {
         console.expect("SETRANGE k 1000 x => :1001")
         console.cluster.deaf = [2]
