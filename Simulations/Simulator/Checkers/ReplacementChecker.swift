@@ -68,7 +68,9 @@ final class ReplacementChecker: Component {
         }
         let plan: ReplacementPlan
         do { plan = try ReplacementPlan(replacing: lost, healthy: descriptions, source: source) } catch {
-            let isChangingRules: Bool = lost != .first && states[0].shard?.isChangingRules == true
+            let changing: [StateMachine] = healthy.filter { $0.shard?.isChangingRules == true }
+            let newest: UInt64 = healthy.map(\.execution.rulesGeneration).max() ?? 0
+            let isChangingRules: Bool = changing.contains { $0 === states[0] || $0.execution.rulesGeneration < newest }
             if world.tolerates(.replacementDuringRuleChange, if: isChangingRules) { return nil }
             throw Violation(.restoration, error.reason)
         }

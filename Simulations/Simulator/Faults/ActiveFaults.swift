@@ -42,5 +42,9 @@ final class ActiveFaults: Component {
         disk.losesFilesOneIn = mayFail ? options.filesLostOneIn : 0
         disk.speed.lateReadsOneIn = mayFail ? options.disk.lateReadsOneIn : 0
         disk.speed.failedReadsOneIn = mayFail ? options.disk.failedReadsOneIn : 0
+        // A bare quorum needs every node, and a write that blocks one for an election timeout is a fault.
+        let stall: Nanoseconds = Nanoseconds(options.disk.write.upperBound.rawValue * options.disk.stallFactor)
+        let blocksNode: Bool = options.writesInline && stall > options.raft.electionTimeoutMin
+        disk.speed.stallsOneIn = livenessPhase != nil && blocksNode ? 0 : options.disk.stallsOneIn
     }
 }

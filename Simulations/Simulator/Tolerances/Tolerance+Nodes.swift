@@ -35,8 +35,9 @@ extension Tolerance {
         "cutDuringLayoutChange", when: "At a causal time, a shard does not know all shards. That cut is not checked.",
         page: "guides/undoing-a-mistake.md", says: "After a shard is added or replaced, no later point can be restored")
     static let replacementDuringRuleChange: Tolerance = Tolerance(
-        "replacementDuringRuleChange", when: "A replacement is refused while shard 0 is changing the placement rules.",
-        page: "internals/shard-replacement.md", says: "A replacement is refused while shard 0 is changing the rules.")
+        "replacementDuringRuleChange",
+        when: "A replacement is refused while shard 0 changes the rules, or a healthy shard awaits the new ones.",
+        page: "internals/shard-replacement.md", says: "is changing the rules, and until all healthy shards have the same rules.")
     static let partialTransaction: Tolerance = Tolerance(
         "partialTransaction", when: "The plan of a replacement lists unfinished transactions, so balances are not added up.",
         page: "reference/shard-differences.md", says: "Transactions with it may be partial.")
