@@ -244,3 +244,33 @@ def test_rolled_back_cluster_moves_all_backups_together(new_cluster, cleanup, tm
         schedule.source = [path]
         with schedule.restored(len(SHARDS), "--until", "latest") as copy:
             assert copy.up()[1].ask("MGET", *KEYS) == [value] * len(KEYS)
+
+
+def test_backups_from_before_an_empty_restart_can_be_restored(new_cluster, cleanup, tmp_path):
+    cluster = new_cluster(nodes=1, shards=len(SHARDS)).start()
+    schedule = Schedule(cluster, tmp_path, cleanup)
+    mark(cluster, schedule, "old")
+    schedule.stop()
+    cluster.kill()
+    for node in cluster:
+        shutil.rmtree(node.data)
+    cluster.start()
+    assert cluster[1].ask("MSET", *(word for key in KEYS for word in (key, "new"))) == "OK"
+    # It begins to archive the new logs before its first snapshot reveals the loss.
+    schedule = Schedule(cluster, tmp_path, cleanup)
+    schedule.process.wait_for("does not continue the earlier ones")
+    schedule.stop()
+    [earlier] = schedule.path.glob(".replaced-*")
+    schedule.source = [earlier]
+    with schedule.restored(len(SHARDS), "--until", "latest") as copy:
+        assert copy.up()[1].ask("MGET", *KEYS) == ["old"] * len(KEYS)
+    assert f"earlier backups are in '{earlier}'" in kvctl("snapshot", "verify", schedule.path, code=None).stderr
+
+
+def test_schedule_keeps_the_snapshots_of_another_cluster(new_cluster, cleanup, tmp_path):
+    first, second = (new_cluster(nodes=1).start() for _ in range(2))
+    Schedule(first, tmp_path, cleanup).stop()
+    [snapshot] = (tmp_path / "backups").glob("2*")
+    schedule = Schedule(second, tmp_path, cleanup, "--every", "1h", "--keep", 1)
+    schedule.process.wait_for(f"did not remove '{snapshot}': it is a backup of another cluster, {first.id}")
+    assert snapshot.exists()

@@ -97,6 +97,13 @@ struct ArchiveRestore {
         }
         if shard != nil { throw .usage("all shards are restored together; use --shard only with --until-index") }
         if case .time(let time) = point { return time }
+        for shard in backup.shards {
+            guard let last = try backup.archives(of: shard).last, try backup.newestRestorableArchive(of: shard) !== last else {
+                continue
+            }
+            Console.error(
+                "leaving out '\(last.path)': shard \(shard) began a new log there, which has no snapshot in this directory\n")
+        }
         let ends: [(shard: ShardID, time: WallTime)] = try backup.ends().sorted { $0.time < $1.time }
         let (first, last): (WallTime, WallTime) = (ends[0].time, ends[ends.count - 1].time)
         if last.microseconds - first.microseconds > spreadMax {
@@ -173,11 +180,7 @@ struct ArchiveRestore {
     private func mentionOtherHistories(at path: String, refuses: Bool) throws(Failure) {
         // Naming an archive is a choice.
         if path.split(separator: "/").last.flatMap({ ArchiveDirectory.Name.parsed(String($0)) }) != nil { return }
-        let setAside: String? = try BackupDirectory.lastSetAside(in: backup.path, of: backup.clusterID)
-        if let setAside {
-            Console.error(
-                "warning: the cluster has lost data, or started again empty. Its earlier backups are in '\(setAside)'\n")
-        }
+        let setAside: String? = try backup.mentionSetAside()
         let clusters: [ClusterBackup] = try ClusterBackup.all(at: path).filter { $0.clusterID != backup.clusterID }
         let others: [String] = [setAside].compactMap { $0 } + clusters.compactMap(\.archives.first?.path)
         guard refuses, !others.isEmpty, let own = backup.archives.first else { return }

@@ -175,6 +175,9 @@ final class BackupDirectory {
         let place = path(of: name)
         let foreignFiles = try directoryEntries(place).filter { !BackupDirectory.isSnapshotFile($0, includingTemporary: false) }
         if let foreignFile = foreignFiles.first { throw Failure("it contains '\(foreignFile)', which is not a snapshot file") }
+        if let other = try? SnapshotDirectory(place).clusterID, other != clusterID {
+            throw Failure("it is a backup of another cluster, \(other). Delete it when you no longer need it")
+        }
         let file = try MappedFile("\(place)/manifest")
         let manifest = try withExtendedLifetime(file) { () throws(Failure) in
             try SnapshotDirectory.manifest(in: file.view, file: file.path, clusterID: clusterID).manifest

@@ -59,6 +59,13 @@ struct ClusterBackup {
         return newest
     }
 
+    /// Warns if the schedule has moved an earlier history out of this directory, and returns where it is.
+    func mentionSetAside() throws(Failure) -> String? {
+        guard let earlier = try BackupDirectory.lastSetAside(in: path, of: clusterID) else { return nil }
+        Console.error("warning: the cluster has lost data, or started again empty. Its earlier backups are in '\(earlier)'\n")
+        return earlier
+    }
+
     /// Whether the cluster had several shards at some time.
     var isSharded: Bool { archives.contains { $0.shard != .first } || snapshots.contains { $0.shardCount > 1 } }
 
@@ -74,13 +81,26 @@ struct ClusterBackup {
         return zip(own, ends).sorted { $0.1 < $1.1 }.map(\.0)
     }
 
+    /// The archive that continues a shard's newest snapshot.
+    ///
+    /// A later one holds another log, which has no snapshot here: the shard was replaced, or the cluster started again empty.
+    func newestRestorableArchive(of shard: ShardID) throws(Failure) -> ArchiveDirectory? {
+        let own: [ArchiveDirectory] = try archives(of: shard)
+        guard let base = snapshots.compactMap({ $0.base(of: shard) }).first else { return own.last }
+        // The header of a part names no identity.
+        for archive in own.dropLast() {
+            if let end = try archive.endTime(), end >= base.time { return archive }
+        }
+        return own.last
+    }
+
     // MARK: times
 
-    /// For each of `shards`, the causal time at which its archive ends.
+    /// For each of `shards`, the causal time at which its restorable log ends.
     func ends() throws(Failure) -> [(shard: ShardID, time: WallTime)] {
         var ends: [(shard: ShardID, time: WallTime)] = []
         for shard in shards {
-            guard let time = try archives(of: shard).last?.endTime() else {
+            guard let time = try newestRestorableArchive(of: shard)?.endTime() else {
                 throw Failure("'\(path)' has no archived entry of shard \(shard); restore a snapshot without --until")
             }
             ends.append((shard, time))
