@@ -130,6 +130,7 @@ def test_a_number_that_changes_needs_consent(start, method):
     if method == "file":
         call(source, "SAVE")
     assert kvctl("check-redis", "--json", source.port, code=1).json()["server"]["importFlags"] == ["--allow-shortened-numbers"]
+    assert "loss of data with --allow-shortened-numbers" in kvctl("check-redis", source.port, code=1).stdout
 
     named = ["in 2 JSON documents", f'"wallet:2": {BALANCE} -> 1.2345678901234569e23']
     (follower or migration.start_import(*words)).exits(1, *named, "--allow-shortened-numbers")

@@ -58,7 +58,9 @@ enum RedisCheckCommand {
         let hours: String = fixed(Double(assessment.uptimeSeconds) / 3600, 1)
         text += "checked the commands that Redis has run since its start (\(hours) h ago) or CONFIG RESETSTAT: "
         text += "\(assessment.supportedCommands) supported\n"
-        text += "to move the data, use: \(assessment.plan.command)\n\n"
+        text += "to move the data, use: \(assessment.plan.command)\n"
+        let flags: String = assessment.plan.flags.joined(separator: " and ")
+        text += flags.isEmpty ? "\n" : "read the problems below first, because you accept a loss of data with \(flags)\n\n"
         let rows: [Fields] = assessment.findings.map {
             [
                 "level": Column("LEVEL", $0.isProblem ? "problem" : "note"), "topic": Column("TOPIC", $0.topic),
