@@ -13,6 +13,9 @@ package enum ImportCommand {
     /// The number of databases in a cluster.
     static let databases = 16
 
+    /// The report's name for the spell-check dictionaries of Redis's search module.
+    static let searchDictionaries: String = "data of module scdtype00"
+
     /// Imports a file, prints a report and returns the exit code.
     package static func run(_ request: TransferRequest, skipsUnsupported: Bool, allowsShortenedNumbers: Bool) throws(Failure)
         -> Int32
@@ -96,7 +99,10 @@ package enum ImportCommand {
             // Libraries belong to no database, so `--database` excludes them.
             case .function: if chosen == nil { report.libraries.count += 1 }
             // Redis Stack's search module writes its records even if it has no index.
-            case .moduleData(let name, let isEmpty): if !isEmpty { report.skip("data of module \(name)") }
+            case .moduleData(_, isEmpty: true): break
+            case .moduleData(let module, _):
+                let name: String = "data of module \(module)"
+                report.skip(name, label: name == searchDictionaries ? "spell-check dictionaries of the search module" : nil)
             case .slotImport: report.skip("the rest of slots that were being moved", label: "unfinished slot migrations")
             case .key(let key):
                 report.selection.read += 1

@@ -2,6 +2,7 @@
 
 import contextlib
 import random
+import signal
 import threading
 
 import pytest
@@ -19,11 +20,11 @@ WRITES = """JSON.NUMINCRBY A $ 1; JSON.NUMINCRBY A $ 1; JSON.NUMINCRBY A $ 1; JS
 
 @pytest.fixture
 def start(new_cluster, new_redis, tmp_path, cleanup):
-    def start(shards=1):
+    def start(shards=1, arguments=()):
         cluster = new_cluster(nodes=1, shards=shards).start()
         until("cluster version 7", lambda: all(int(node.info()["cluster_version"]) >= 7 for node in cluster.running()))
         module = preloadable("json_module", tmp_path)
-        return Migration(cluster, lambda *options: new_redis(*options, "--loadmodule", module), tmp_path, cleanup)
+        return Migration(cluster, lambda *options: new_redis(*options, "--loadmodule", module, *arguments), tmp_path, cleanup)
 
     return start
 
@@ -103,6 +104,54 @@ def test_a_document_that_the_old_master_did_not_deliver_is_copied_from_the_new_o
     call(replica, "REPLICAOF NO ONE")
     until("the document has arrived", lambda: migration.coracle.ask("JSON.GET", "a") == "[1]")
     assert f"{replica.endpoint}: resumed at offset" in importer.output()
+
+
+def test_an_import_that_stops_names_the_documents_that_it_has_not_copied(start):
+    migration = start()
+    source = migration.redis()
+    importer = migration.follow(source).wait_for("caught up")
+    with source.connect() as connection:
+        connection.ask_all([line.split() for line in ["MULTI", "JSON.SET a $ [1]", "INCR counter", "CLIENT PAUSE 60000", "EXEC"]])
+        until("the transaction has arrived", lambda: migration.coracle.ask("GET", "counter") == "1")
+    source.kill()
+    importer.send_signal(signal.SIGINT)
+    importer.exits(0, 'lacks the last changes of 1 key until the import resumes: key "a"')
+
+
+@pytest.mark.parametrize("limit", ["12mb", "3mb"])
+def test_large_documents_after_small_ones_are_read_in_small_pages(start, limit):
+    migration = start()
+    source = migration.redis("--client-output-buffer-limit", f"normal {limit} 0 0")
+    names, text = [f"large{number}" for number in range(60)], f'"{random.randbytes(150_000).hex()}"'
+    for name in names:
+        source.ask("JSON.SET", f"old-{name}", "$", text)
+    importer = migration.follow(source).wait_for("caught up")
+    for number in range(4):
+        call(source, f"JSON.SET small $ {number}")
+        until("the document has arrived", lambda number=number: migration.coracle.ask("JSON.GET", "small") == str(number))
+    # These commands are short, so they arrive together. A RENAME onto a changed document is copied, not replayed.
+    lines = [line for name in names for line in (f"JSON.SET {name} $ 0", f"RENAME old-{name} {name}")]
+    source.connect().ask_all([line.split() for line in ["MULTI", *lines, "EXEC"]])
+    until("the documents have arrived", lambda: migration.coracle.ask("EXISTS", *names) == len(names))
+    assert ("retrying" in importer.output()) == (limit == "3mb")
+
+
+def test_the_copy_waits_while_the_source_is_out_of_memory(start):
+    migration = start()
+    source = migration.redis()
+    importer = migration.follow(source).wait_for("caught up")
+    source.connect().ask_all([line.split() for line in ["MULTI", "JSON.SET a $ [1]", "CONFIG SET maxmemory 1", "EXEC"]])
+    # Not every version of Redis refuses a transaction that only reads.
+    until("the importer has tried", lambda: "OOM" in importer.output() or migration.coracle.ask("EXISTS", "a"))
+    call(source, "CONFIG SET maxmemory 0")
+    until("the document has arrived", lambda: migration.coracle.ask("JSON.GET", "a") == "[1]")
+
+
+def test_dictionaries_that_check_redis_cannot_see_are_named_and_left_out(start):
+    migration = start(arguments=["dictionary"])
+    source = migration.redis(keys=3)
+    assert kvctl("check-redis", "--json", source.port).json()["server"]["importFlags"] == []
+    migration.follow(source, "--cut-over").exits(0, "spell-check dictionaries of the search module (1); it is left out")
 
 
 def test_the_comparison_reports_a_last_digit_and_fails_for_more(start):

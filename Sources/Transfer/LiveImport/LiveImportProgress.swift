@@ -5,6 +5,8 @@ import Glibc
 /// The output of a live import: a line for each event, and a status. The status is redrawn on a terminal, and otherwise printed
 /// every few seconds. With `--json`, every line is an object.
 final class LiveImportProgress {
+    private static let namedMax: Int = 10
+
     /// Whether the reader of standard output has gone away. The import then stops at its next safe point.
     private(set) var isClosed: Bool = false
     private let isJSON: Bool
@@ -38,6 +40,19 @@ final class LiveImportProgress {
         if exchange(&reportedNumbers, with: lines) == lines { return }
         if isJSON { return note(lines.joined(separator: "\n"), event: "changedNumbers", numbers.fields) }
         for line in lines { note(line) }
+    }
+
+    /// Names the stale keys when the import stops. If the source is lost, the operator may keep what the cluster has.
+    func report(outdated keys: [StaleKeys]) {
+        let count: Int = keys.reduce(0) { $0 + $1.names.count }
+        if count == 0 { return }
+        let first: [StaleKeys.Name] = Array(keys.flatMap { $0.names.prefix(Self.namedMax) }.prefix(Self.namedMax))
+        let list: [Fields] = first.map { ["key": String(decoding: $0.key.prefix(200), as: UTF8.self), "database": $0.database] }
+        note(
+            "warning: Coracle lacks the last changes of \(counted(count, "key")) until the import resumes: "
+                + first.map { describe(key: $0.key, in: $0.database) }.joined(separator: ", ")
+                + (count > first.count ? " and \(grouped(Double(count - first.count))) more" : ""),
+            event: "outdatedKeys", ["count": count, "first": list])
     }
 
     /// Reports an error that the import will retry.

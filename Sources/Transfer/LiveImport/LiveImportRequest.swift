@@ -32,8 +32,10 @@ package struct LiveImportRequest {
         let target: ImportTarget = try ImportTarget(self, progress: progress, stop: stop)
         let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
         var awaitsComparison: Bool = compares
+        var links: [SourceLink] = []
         do throws(Failure) {
             let live: LiveImport = try LiveImport(self, target: target, numbers: numbers, progress: progress, stop: stop)
+            links = live.links
             try live.catchUp()
             let check: SkippedKeyCheck = SkippedKeyCheck(live)
             try check.run()
@@ -50,6 +52,7 @@ package struct LiveImportRequest {
             try CutOver(live, allowsUnfencedReplicas: allowsUnfencedReplicas).run()
         } catch {
             if !numbers.lacksConsent { progress.report(numbers) }
+            if error != .superseded { progress.report(outdated: links.map(\.stale)) }
             let state: String = target.leave()
             // Exit code 0 means that the comparison found no difference, and after a cut-over that the applications can switch.
             if error == .stopped && cutsOver {

@@ -28,7 +28,11 @@ struct RDBLoad {
         }
         for part in report.unsupported {
             let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
-            if link.skipped == nil { throw Failure("\(text). Remove it, or pass --skip-unsupported to leave it out") }
+            // They only serve search indexes, which need the flag. No command lists them, so `check-redis` couldn't ask for it.
+            let needsFlag: Bool = part.name != ImportCommand.searchDictionaries
+            if link.skipped == nil && needsFlag {
+                throw Failure("\(text). Remove it, or pass --skip-unsupported to leave it out")
+            }
             live.progress.note("\(text); it is left out")
         }
         try live.numbers.requireConsent()

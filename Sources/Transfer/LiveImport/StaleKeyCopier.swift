@@ -16,16 +16,20 @@ struct StaleKeyCopier {
     /// The page size adapts so that the values of a page have about this size.
     private static let pageBytes: Int = 4 << 20
     private static let pageKeysMax: Int = 1000
+    /// The sizes in one round say nothing about the next, whose documents may all be large.
+    private static let firstPageKeysMax: Int = 16
     /// The master serves no other client during a transaction.
     private static let transactionKeysMax: Int = 100
     /// After a larger value it pauses for `pauseFactor` times as long as the read took, so that a busy one can't occupy the master.
     private static let largeBytes: Int = 1 << 20
     private static let pauseFactor: UInt64 = 4
     private static let retryPause: Nanoseconds = .milliseconds(250)
+    /// Redis 7.0 refuses any transaction while it is above `maxmemory`, and a master that was just demoted may refuse reads.
+    private static let temporaryErrors: [String] = LiveComparison.temporaryErrors + ["ASK ", "TRYAGAIN ", "OOM ", "MASTERDOWN "]
 
     /// In the order of their offsets.
     private var copies: ArraySlice<Copy> = []
-    private var pageKeys: Int = 16
+    private var pageKeys: Int = StaleKeyCopier.firstPageKeysMax
     private var pauseEnd: Instant = Instant(nanoseconds: 0)
     private var retryTime: Instant = Instant(nanoseconds: 0)
 
@@ -45,8 +49,11 @@ struct StaleKeyCopier {
     /// Reads the next page. A temporary error is only reported.
     func reading(from link: SourceLink, _ live: LiveImport) throws(Failure) -> StaleKeyCopier {
         var next: StaleKeyCopier = self
-        let (names, started): ([StaleKeys.Name], Instant) = (link.stale.page(count: pageKeys), monotonicNow())
+        let count: Int = link.stale.isBetweenRounds ? min(pageKeys, StaleKeyCopier.firstPageKeysMax) : pageKeys
+        let (names, started): ([StaleKeys.Name], Instant) = (link.stale.page(count: count), monotonicNow())
         guard let read = try StaleKeyCopier.read(names, from: link, live) else {
+            // The reply may have exceeded the master's `client-output-buffer-limit`.
+            next.pageKeys = max(1, names.count / 2)
             next.retryTime = monotonicNow() + StaleKeyCopier.retryPause
             return next
         }
@@ -56,7 +63,7 @@ struct StaleKeyCopier {
         next.copies = read[...]
         let sizes: [Int] = read.map { $0.value?.payload.count ?? 0 }
         let fitting: Int = names.count * StaleKeyCopier.pageBytes / sizes.reduce(1, +)
-        next.pageKeys = max(1, min(2 * pageKeys, StaleKeyCopier.pageKeysMax, fitting))
+        next.pageKeys = max(1, min(2 * count, StaleKeyCopier.pageKeysMax, fitting))
         if sizes.contains(where: { $0 > StaleKeyCopier.largeBytes }) {
             let now: Instant = monotonicNow()
             next.pauseEnd = now + .milliseconds((now - started).rawValue * StaleKeyCopier.pauseFactor / 1_000_000)
@@ -104,7 +111,7 @@ struct StaleKeyCopier {
             let results: [Reply] = replies.prefix(request.count).last?.elements ?? []
             if let error = (replies.prefix(request.count) + results).first(where: \.isError)?.text {
                 let message: String = "can't copy the changed JSON documents of \(link.address): \(error)"
-                guard (LiveComparison.temporaryErrors + ["ASK ", "TRYAGAIN "]).contains(where: error.hasPrefix) else {
+                guard temporaryErrors.contains(where: error.hasPrefix) else {
                     throw Failure("\(message). kvctl needs SELECT, MULTI, EXEC, DUMP and PEXPIRETIME for that")
                 }
                 live.progress.problem(message)

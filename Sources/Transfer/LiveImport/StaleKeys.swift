@@ -33,6 +33,8 @@ final class StaleKeys {
     private var byteCount: Int = 0
 
     var isEmpty: Bool { origins.isEmpty }
+    var isBetweenRounds: Bool { round.isEmpty }
+    var names: some Collection<Name> { origins.keys }
 
     func contains(_ key: [UInt8], in database: Int) -> Bool { origins[Name(database: database, key: key)] != nil }
 
@@ -93,7 +95,8 @@ final class StaleKeys {
 
     // MARK: copying
 
-    /// The next names of this round, or the first of a new one. They stay the next until `advance`.
+    /// The next names of this round, or the first of a new one. They stay the next until `advance`. Their order is random, so the
+    /// sizes of one page predict those of the next.
     func page(count: Int) -> [Name] {
         if round.isEmpty {
             round = Array(origins.keys)[...]

@@ -1,7 +1,8 @@
 // A Redis module that stands in for a JSON module. It keeps a document's text as it is, and replicates writes verbatim.
 //
 // Its rules are nobody's, so that replaying a write gives other data: JSON.SET ignores its path, and JSON.NUMINCRBY stores how often
-// it was called. Like a search module without indexes, it writes the number 0 into every RDB file.
+// it was called. Like a search module without indexes, it writes the number 0 into every RDB file. With any argument, it also
+// writes a record like that of one spell-check dictionary.
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -39,6 +40,7 @@ static char *load(Handle file, int version) {
 static void save(Handle file, const char *text) { SaveStringBuffer(file, text, strlen(text)); }
 static int load_index_count(Handle file, int version, int when) { return LoadUnsigned(file) != 0; }
 static void save_index_count(Handle file, int when) { SaveUnsigned(file, 0); }
+static void save_dictionary_count(Handle file, int when) { SaveUnsigned(file, 1); }
 
 // Without text, it deletes the key.
 static int store(Handle context, Handle name, const char *text) {
@@ -66,7 +68,7 @@ static int get(Handle context, Handle *words, int count) {
     return 0;
 }
 
-int RedisModule_OnLoad(Handle context) {
+int RedisModule_OnLoad(Handle context, Handle *arguments, int count) {
     int (*find)(const char *, void *) = *(void **)context;
 #define FIND(name) find("RedisModule_" #name, &name)
     FIND(CreateCommand), FIND(CreateDataType), FIND(SetModuleAttribs), FIND(OpenKey), FIND(CloseKey), FIND(DeleteKey);
@@ -80,6 +82,8 @@ int RedisModule_OnLoad(Handle context) {
         int when;
     } methods = {2, load, save, NULL, NULL, NULL, free, load_index_count, save_index_count, before_keys};
     type = CreateDataType(context, "ReJSON-RL", 3, &methods);
+    methods.save_auxiliary = save_dictionary_count;
+    if (count > 0) CreateDataType(context, "scdtype00", 1, &methods);
     return CreateCommand(context, "json.set", set, "write", 1, 1, 1) || CreateCommand(context, "json.del", delete, "write", 1, 1, 1) ||
            CreateCommand(context, "json.numincrby", increment, "write", 1, 1, 1) ||
            CreateCommand(context, "json.get", get, "readonly", 1, 1, 1);
