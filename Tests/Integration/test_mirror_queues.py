@@ -168,6 +168,33 @@ def test_a_user_without_transactions_gets_patches(new_cluster, new_redis, mirror
     assert export.finish()["patched"] > 0
 
 
+def test_keys_that_the_comparison_evicts_fail_the_export(new_cluster, new_redis, mirror):
+    node, redis = new_cluster(nodes=1).start()[1], new_redis("--maxmemory-policy", "volatile-lru")
+    with node.connect() as connection:
+        connection.ask_all([["SET", number, random.randbytes(2000), "EX", 5000] for number in range(100)])
+        # This database is compared last, and the reply to its DUMP exceeds Redis's free memory.
+        connection.ask_all([["SELECT", 1], ["RPUSH", "jobs", *(random.randbytes(1000) for _ in range(3500))]])
+    export = mirror(node, "export", redis)
+    until("Redis has freed the buffer of RESTORE", lambda: int(redis.info("memory")["mem_clients_normal"]) < 500_000)
+    redis.ask("CONFIG", "SET", "maxmemory", int(redis.info("memory")["used_memory"]) + 1_000_000)
+    status = export.finish(code=1)
+    assert f"Redis has evicted {100 - call(redis, 'DBSIZE')} keys" in status["message"]
+    redis.ask("CONFIG", "SET", "maxmemory", 0)
+    mirror(node, "export", redis, "--replace").finish()
+    assert_equal(contents(node), contents(redis))
+
+
+def test_an_export_without_a_comparison_reports_evictions(new_cluster, new_redis, mirror):
+    node, redis = new_cluster(nodes=1).start()[1], new_redis("--maxmemory-policy", "volatile-lru")
+    node.ask("SET", "session", 1, "EX", 5000)
+    export = mirror(node, "export", redis, "--skip-comparison")
+    redis.ask("CONFIG", "SET", "maxmemory", 1)
+    until("the key is evicted", lambda: not redis.ask("EXISTS", "session"))
+    redis.ask("CONFIG", "SET", "maxmemory", 0)
+    export.wait_for("its copy is incomplete")
+    assert "Redis has evicted 1 key" in export.finish(code=1)["message"]
+
+
 def test_the_lag_names_the_key_that_waits(new_cluster, new_redis, mirror):
     node, redis = new_cluster(nodes=1).start()[1], new_redis()
     node.ask("SET", "report", random.randbytes(16 << 20))

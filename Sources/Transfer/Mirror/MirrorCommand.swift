@@ -194,7 +194,11 @@ package struct MirrorCommand {
             if outcome.differences == 0 { try session.account.requireBalance(advice) }
         } catch { throw .fatal(error) }
         var text: String
-        if let first = outcome.first {
+        if outcome.differences > 0 && !outcome.hasWriters && session.targetEvictions.total > 0 {
+            text =
+                "not finished: \(targetName) has evicted \(counted(session.targetEvictions.total, "key")). "
+                + "Raise its maxmemory, and \(again)"
+        } else if let first = outcome.first {
             text =
                 outcome.hasWriters
                 ? "not finished: clients still write to \(sourceName) (\(first)). Stop them, and \(again)"

@@ -52,6 +52,7 @@ final class MirrorSession {
     private var equalExpiringKeys: Int = 0
     /// Redis's count of evictions when the cut-over began.
     private var earlierEvictions: Int?
+    private(set) var targetEvictions: TargetEvictions = TargetEvictions()
 
     init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress) {
         (self.feed, self.copier, self.progress) = (feed, copier, progress)
@@ -78,6 +79,12 @@ final class MirrorSession {
         if isThorough || started >= nextPoll {
             nextPoll = started + MirrorSession.pollInterval
             try copier.readClocks()
+            try targetEvictions.update(from: copier.target)
+            if targetEvictions.unrepaired > 0 {
+                progress.warnOnce(
+                    "\(copier.target.name) has evicted keys, so its copy is incomplete whatever the lag. "
+                        + "Raise its maxmemory, and run the command again with --replace")
+            }
             // A single Redis that is the target refuses the next write if it has become a replica.
             for side in [copier.source, copier.target] where side === copier.source || side.kind != .redis {
                 try side.checkMasters()
@@ -112,6 +119,8 @@ final class MirrorSession {
         scanStartedAt = monotonicNow()
         account = KeyAccount()
         equalExpiringKeys = 0
+        try targetEvictions.update(from: copier.target)
+        targetEvictions.unrepaired = 0
         let target: DatabaseSizes = try copier.target.probedSizes(selected: copier.database)
         if let extra = target.keys.filter({ $0 >= ImportCommand.databases }).min() {
             throw .fatal("\(copier.target.name) has keys in database \(extra), which Coracle lacks; delete them first")
@@ -257,6 +266,9 @@ final class MirrorSession {
         if isResyncing && outcome?.hasWriters == false {
             noteDifference("a database was flushed or swapped, or slots have moved", isChange: true)
         }
+        // The replies to the comparison's own DUMPs can make a full Redis evict keys that were found equal.
+        try targetEvictions.update(from: copier.target)
+        if targetEvictions.unrepaired > 0 { noteDifference("evicted keys", isChange: false) }
         progress.keys = try copier.source.sizes(selected: copier.database).keyCount
         if outcome?.differences == 0 { try closeAccount(isCurrent: compares) }
         return outcome ?? Outcome()

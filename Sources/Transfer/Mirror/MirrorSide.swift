@@ -126,7 +126,7 @@ final class MirrorSide {
         return false
     }
 
-    /// The keys that Redis has evicted since its start; 0 if it doesn't say.
+    /// The keys that the servers have evicted since their start; 0 if they don't say. A Coracle node counts only its own shard.
     func evictionCount() throws(MirrorError) -> Int {
         var count: Int = 0
         for link in links { count += ServerInfo(try link.attempt("INFO", "stats").text ?? "").number("evicted_keys") }
