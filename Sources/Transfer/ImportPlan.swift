@@ -33,7 +33,8 @@ package struct ImportPlan {
         package mutating func add(document payload: [UInt8], key: [UInt8]) {
             guard payload.withView(JSONComparison.isDocument) else { return }
             if JSONComparison(source: payload, copy: payload) == nil { return unreadable.append(key) }
-            if case .shortened = JSONComparison(storing: payload) { shortened.append(key) }
+            guard case .shortened(let change) = JSONComparison(storing: payload) else { return }
+            shortened.insert(key, at: change.isOfInteger ? 0 : shortened.count)
         }
     }
 

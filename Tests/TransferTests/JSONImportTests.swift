@@ -47,6 +47,23 @@ extension JSONComparison {
         expectEqual(stored([0x00, 0x38, 0x66, 0x2E]), .rounded(.init(before: "0.1", after: "0.0999755859375")))
     }
 
+    @Test func changedIntegersAreNamedFirst() {
+        let numbers = ChangedNumbers()
+        func note(_ key: String, _ text: String) {
+            numbers.note(JSONComparison(storing: payload(text)), key: Array(key.utf8), database: 0)
+        }
+        for number in 0..<300 { note("event\(number)", "1799080499.123456789012") }
+        for key in ["account", "event1", "account"] { note(key, "[1799080499.123456789012,250000000000000000000001]") }
+        expectEqual(
+            numbers.lines.prefix(3),
+            [
+                "numbers lost digits in 301 JSON documents:", #"  "account": 250000000000000000000001 -> 2.5e23"#,
+                #"  "event1": 250000000000000000000001 -> 2.5e23"#,
+            ])
+        expectEqual(numbers.lines.dropFirst(3).prefix(2).map { $0.prefix(10) }, [#"  "event0""#, #"  "event2""#])
+        expectEqual(numbers.lines.last, "  and 291 more")
+    }
+
     @Test func eachDocumentCountsOnceAndOnlyShortenedNumbersNeedConsent() throws {
         let numbers = ChangedNumbers()
         numbers.note(JSONComparison(storing: payload("6.4000000000000004")), key: Array("sum".utf8), database: 2)

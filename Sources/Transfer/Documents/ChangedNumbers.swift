@@ -10,14 +10,23 @@ final class ChangedNumbers {
         private static let countedMax: Int = 4 << 20
 
         private var hashes: Set<UInt64> = []
+        /// Changed integers come first, so that many harmless floats can't hide them.
         private var first: [(key: [UInt8], database: Int, change: JSONComparison.Change)] = []
 
         var count: Int { hashes.count }
         var documents: String { (count == Group.countedMax ? "at least " : "") + counted(count, "JSON document") }
 
         mutating func add(_ key: ByteView, _ database: Int, _ change: JSONComparison.Change) {
-            guard count < Group.countedMax, hashes.insert(hash(key, seed: UInt64(database))).inserted else { return }
-            if first.count < Group.namedMax { first.append((key.slice(0, min(key.count, 200)).array, database, change)) }
+            let isNew: Bool = count < Group.countedMax && hashes.insert(hash(key, seed: UInt64(database))).inserted
+            let index: Int = change.isOfInteger ? first.count(where: { $0.change.isOfInteger }) : first.count
+            guard index < Group.namedMax, isNew || change.isOfInteger else { return }
+            let name: [UInt8] = key.slice(0, min(key.count, 200)).array
+            if !isNew, let named = first.firstIndex(where: { $0.key == name && $0.database == database }) {
+                if named < index { return }
+                first.remove(at: named)
+            }
+            first.insert((name, database, change), at: index)
+            if first.count > Group.namedMax { first.removeLast() }
         }
 
         func lines(_ title: String) -> [String] {

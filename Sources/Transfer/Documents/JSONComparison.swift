@@ -4,10 +4,13 @@ import JSON
 
 /// How a copy of a JSON document relates to its source. The order of members doesn't count, and 1 equals 1.0.
 package enum JSONComparison: Equatable {
-    /// The first number that differs, as text.
+    /// One number that differs, as text.
     package struct Change: Equatable {
         package let before: String
         package let after: String
+
+        /// An integer is more likely an id or an amount, in which every digit counts.
+        var isOfInteger: Bool { !before.contains { ".eE".contains($0) } }
     }
 
     case equal
@@ -59,10 +62,12 @@ package enum JSONComparison: Equatable {
         while let literal = numbers.next() {
             let result: JSONComparison = literal.stored
             if self == .equal { self = result }
-            if case .shortened = result {
+            guard case .shortened(let change) = result else { continue }
+            if change.isOfInteger {
                 self = result
                 return
             }
+            if case .rounded = self { self = result }
         }
     }
 
