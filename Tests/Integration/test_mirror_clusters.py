@@ -2,10 +2,13 @@
 
 import json
 import random
+import threading
+from types import SimpleNamespace
 
 import pytest
 import test_mirror
-from harness import Ports, block, kvctl, shell
+from harness import Ports, Proxy, block, kvctl, shell, until
+from harness.cluster import shard_of
 from test_mirror import Load, assert_copied, scan, without
 from test_rollback import export_once
 from transfers import assert_equal, call, contents, library, redis_tls
@@ -13,6 +16,7 @@ from transfers import assert_equal, call, contents, library, redis_tls
 pytestmark = pytest.mark.full
 
 mirror = test_mirror.mirror
+new_redis_cluster = test_mirror.new_redis_cluster
 
 
 @pytest.mark.parametrize("side", [0, 1], ids=["source", "target"])
@@ -150,6 +154,42 @@ def test_evictions_do_not_fail_the_cut_over(new_cluster, new_redis, mirror, miss
         status = importer.finish()
     assert status["evicted"] > 0
     assert set(call(redis, "KEYS *")) <= set(call(node, "KEYS *"))
+
+
+def test_cut_over_notices_an_eviction_in_another_shard(new_cluster, new_redis, mirror, cleanup):
+    node, redis, evicted = new_cluster(nodes=1, shards=2).start()[1], new_redis(), threading.Event()
+    assert shard_of("a", 2) != node.shard
+    node.ask("CONFIG", "SET", "maxmemory-policy", "volatile-lru")
+    redis.ask("SET", "a", 1, "EX", 5000)
+    with redis.connect() as connection:
+        connection.ask_all([["SELECT", 1], ["SET", "last", random.randbytes(200_000)]])
+
+    class EvictingProxy(Proxy):
+        def passed(self, count):
+            # The second DUMP of `last` belongs to the comparison, which has already passed `a`.
+            if count > 300_000 and not evicted.is_set():
+                node.ask("CONFIG", "SET", "maxmemory", 1)
+                until("the key is evicted", lambda: node.ask("DBSIZE") == 0)
+                node.ask("CONFIG", "SET", "maxmemory", 0)
+                evicted.set()
+
+    proxy = EvictingProxy(redis.address)
+    cleanup.callback(proxy.close)
+    importer = mirror(node, "import", SimpleNamespace(endpoint=f"127.0.0.1:{proxy.address[1]}"), "--scan")
+    assert not evicted.is_set()
+    importer.finish()
+    assert evicted.is_set()
+    assert call(node, "GET a") == "1"
+
+
+def test_export_notices_an_eviction_on_any_master(new_cluster, new_redis_cluster, mirror):
+    node, masters = new_cluster(nodes=1).start()[1], new_redis_cluster("--maxmemory-policy", "volatile-lru")
+    node.ask("SET", "c", 1, "EX", 5000)
+    export = mirror(node, "export", masters[0], "--skip-comparison")
+    masters[1].ask("CONFIG", "SET", "maxmemory", 1)
+    until("the key is evicted", lambda: not masters[1].ask("EXISTS", "c"))
+    masters[1].ask("CONFIG", "SET", "maxmemory", 0)
+    assert "Redis has evicted 1 key" in export.finish(code=1)["message"]
 
 
 def test_way_back_needs_function_only_for_libraries(new_cluster, new_redis):

@@ -115,15 +115,9 @@ final class CoracleEnd {
             return feed
         }
         let own: Int = try side.first.info("sharding").number("shard_id")
-        let known: [Address] = nodes()
         var (links, numbers): ([MirrorLink], Set<Int>) = ([], [])
         for (number, members) in try CoracleEnd.shardsWithSlots(side.first) {
-            let turn: Int = attempts % max(1, members.count)
-            // From this machine, a node may be reachable only at an address that the operator gave.
-            let candidates: [Address] =
-                (number == own ? [node] : []) + Array(members[turn...] + members[..<turn])
-                + known.filter { !members.contains($0) }
-            links.append(try track(shard: number, on: candidates, feed))
+            links.append(try track(shard: number, on: (number == own ? [node] : []) + candidates(among: members), feed))
             numbers.insert(number)
         }
         feed.follow(links, source: .coracle(shards: numbers))
@@ -145,18 +139,38 @@ final class CoracleEnd {
     }
 
     private func track(shard: Int, on candidates: [Address], _ feed: ChangeFeed) throws(MirrorError) -> MirrorLink {
+        try link(toShard: shard, on: candidates) { (link: MirrorLink) throws(MirrorError) in
+            feed.listen(to: link)
+            try link.ask("HELLO", "3")
+            let reply: Reply = try link.attempt("CLIENT", "TRACKING", "ON", "BCAST", "GROUPS")
+            if let text = reply.text, text == "ERR syntax error" || text.hasPrefix("ERR a sharded cluster does not support") {
+                throw .interrupted("\(link.name) runs a release that is too old for export --follow; upgrade it")
+            }
+            if reply.isError { throw link.refusal(of: "CLIENT TRACKING", reply) }
+        }
+    }
+
+    // MARK: a node of each shard
+
+    func link(toShard shard: Int, members: [Address]) throws(MirrorError) -> MirrorLink {
+        try link(toShard: shard, on: candidates(among: members)) { _ in }
+    }
+
+    private func candidates(among members: [Address]) -> [Address] {
+        let turn: Int = attempts % max(1, members.count)
+        // From this machine, a node may be reachable only at an address that the operator gave.
+        return Array(members[turn...] + members[..<turn]) + nodes().filter { !members.contains($0) }
+    }
+
+    private func link(toShard shard: Int, on candidates: [Address], prepare: (MirrorLink) throws(MirrorError) -> Void)
+        throws(MirrorError) -> MirrorLink
+    {
         var problem: String?
         for address in candidates {
             do throws(MirrorError) {
                 let (link, info): (MirrorLink, ServerInfo) = try link(to: address, timeout: MirrorLink.controlTimeout)
                 if info.number("shard_id") != shard { continue }
-                feed.listen(to: link)
-                try link.ask("HELLO", "3")
-                let reply: Reply = try link.attempt("CLIENT", "TRACKING", "ON", "BCAST", "GROUPS")
-                if let text = reply.text, text == "ERR syntax error" || text.hasPrefix("ERR a sharded cluster does not support") {
-                    throw .interrupted("\(link.name) runs a release that is too old for export --follow; upgrade it")
-                }
-                if reply.isError { throw link.refusal(of: "CLIENT TRACKING", reply) }
+                try prepare(link)
                 return link
             } catch {
                 guard case .interrupted(let reason) = error else { throw error }

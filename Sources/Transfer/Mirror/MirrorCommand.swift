@@ -130,7 +130,7 @@ package struct MirrorCommand {
         try take(target, of: to, source: source)
         connecting = nil
         let copier: KeyCopier = try copier(from: source, to: target)
-        return MirrorSession(try from.feed(of: source, filter), copier, progress)
+        return MirrorSession(try from.feed(of: source, filter), copier, progress, targetCluster: to)
     }
 
     private func connectExport() throws(MirrorError) -> MirrorSession {
@@ -139,7 +139,7 @@ package struct MirrorCommand {
         try MirrorTarget.checkRedis(target, mustBeEmpty: mustBeEmpty, progress)
         let copier: KeyCopier = try copier(from: source, to: target)
         for link in target.links { try claim.take(link) }
-        return MirrorSession(try coracle.feed(of: source, filter), copier, progress)
+        return MirrorSession(try coracle.feed(of: source, filter), copier, progress, targetCluster: nil)
     }
 
     private func connectImport() throws(MirrorError) -> MirrorSession {
@@ -151,7 +151,7 @@ package struct MirrorCommand {
         try take(target, of: coracle, source: source)
         for link in source.links { try claim.share(link) }
         let copier: KeyCopier = try copier(from: source, to: target)
-        return MirrorSession(try redis.feed(of: source, filter, progress), copier, progress)
+        return MirrorSession(try redis.feed(of: source, filter, progress), copier, progress, targetCluster: coracle)
     }
 
     private func take(_ target: MirrorSide, of cluster: CoracleEnd, source: MirrorSide) throws(MirrorError) {

@@ -52,10 +52,11 @@ final class MirrorSession {
     private var equalExpiringKeys: Int = 0
     /// Redis's count of evictions when the cut-over began.
     private var earlierEvictions: Int?
-    private(set) var targetEvictions: TargetEvictions = TargetEvictions()
+    private(set) var targetEvictions: TargetEvictions
 
-    init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress) {
+    init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress, targetCluster: CoracleEnd?) {
         (self.feed, self.copier, self.progress) = (feed, copier, progress)
+        targetEvictions = TargetEvictions(of: targetCluster)
         largeKeys = LargeKeyCopier(copier, progress)
         copier.keepAlive = { [unowned self] () throws(MirrorError) in try keepAlive() }
     }
@@ -267,7 +268,7 @@ final class MirrorSession {
             noteDifference("a database was flushed or swapped, or slots have moved", isChange: true)
         }
         // The replies to the comparison's own DUMPs can make a full Redis evict keys that were found equal.
-        try targetEvictions.update(from: copier.target)
+        try targetEvictions.update(from: copier.target, isExact: true)
         if targetEvictions.unrepaired > 0 { noteDifference("evicted keys", isChange: false) }
         progress.keys = try copier.source.sizes(selected: copier.database).keyCount
         if outcome?.differences == 0 { try closeAccount(isCurrent: compares) }

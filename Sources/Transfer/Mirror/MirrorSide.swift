@@ -126,10 +126,10 @@ final class MirrorSide {
         return false
     }
 
-    /// The keys that the servers have evicted since their start; 0 if they don't say. A Coracle node counts only its own shard.
+    /// The keys that all masters of Redis have evicted since their start.
     func evictionCount() throws(MirrorError) -> Int {
         var count: Int = 0
-        for link in links { count += ServerInfo(try link.attempt("INFO", "stats").text ?? "").number("evicted_keys") }
+        for link in links { count += try link.evictionCount() }
         return count
     }
 
