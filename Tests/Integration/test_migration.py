@@ -536,6 +536,49 @@ def test_import_reports_conflicts_and_differences(migration):
     migration.follow(coracle).exits(1, "is a Coracle node")
 
 
+@pytest.mark.parametrize("slower", [0, 1], ids=["first is slower", "second is slower"])
+@pytest.mark.parametrize("shards", [1, 2])
+def test_second_importer_takes_over_from_one_that_awaits_its_file(new_cluster, new_redis, tmp_path, cleanup, shards, slower):
+    migration = Migration(new_cluster(nodes=1, shards=shards).start(), new_redis, tmp_path, cleanup)
+    if shards == 1:
+        source = migration.redis()
+    else:
+        [source] = migration.redis_cluster((0, 16_383))
+    call(source, "MSET {a}1 1 {a}2 2")
+    call(source, "CONFIG SET repl-diskless-sync-delay 3600")
+    importers = [migration.follow(source, *flags).wait_for("waiting for the source") for flags in ([], ["--compare"])]
+    os.kill(importers[slower].pid, signal.SIGSTOP)
+    call(source, "CONFIG SET repl-diskless-sync-delay 0")
+    importers[1 - slower].wait_for("caught up")
+    os.kill(importers[slower].pid, signal.SIGCONT)
+    importers[1].wait_for("no differences")
+    importers[0].exits(0, "another kvctl has taken over")
+    call(source, "SET {a}3 3")
+    until("the second importer continues", lambda: call(migration.coracle, "EXISTS {a}3"))
+
+
+def test_refused_importer_does_not_end_the_other_ones_import(migration):
+    source = migration.redis("--repl-diskless-sync-delay", 3600, keys=10)
+    importer = migration.follow(source).wait_for("waiting for the source")
+    # Another importer has begun, and has yet to send its first batch.
+    call(migration.coracle, "KV.IMPORT BEGIN 7 0")
+    call(source, "CONFIG SET repl-diskless-sync-delay 0")
+    importer.exits(0, "another kvctl has taken over")
+    assert call(migration.coracle, "KV.IMPORT STATUS")[:4] == ["state", "active", "generation", 1]
+
+
+def test_key_that_another_shard_has_evicted_fails_the_cut_over(into_shards):
+    migration = into_shards()
+    source, coracle = migration.redis(keys=10), migration.coracle
+    assert shard_of("a") != coracle.shard
+    call(source, "SET a 1 EX 5000")
+    migration.follow(source).wait_for("caught up").close()
+    call(coracle, "CONFIG SET maxmemory-policy volatile-lru maxmemory 1")
+    until("the key is evicted", lambda: call(coracle, "DBSIZE") == 10)
+    call(coracle, "CONFIG SET maxmemory 0")
+    migration.follow(source, "--cut-over", "--skip-comparison").exits(1, "11 keys in the source, 10 here")
+
+
 def test_failed_start_leaves_expiry_on_and_a_running_import_alone(migration):
     refusing, unsupported = (migration.redis("--rename-command", "PSYNC", ""), migration.redis("--databases", 32))
     slow, source, coracle = (migration.redis("--repl-diskless-sync-delay", 3600), migration.redis(keys=100), migration.coracle)

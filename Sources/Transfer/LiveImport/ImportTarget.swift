@@ -49,6 +49,8 @@ final class ImportTarget {
     }
 
     var shardCount: Int { lanes.count }
+    /// Whether another importer has begun before this one.
+    var wasActive: Bool { earlier?.isActive == true }
 
     // MARK: KV.IMPORT
 
@@ -57,6 +59,7 @@ final class ImportTarget {
     /// - Returns: the stored positions; nil if the import is new, and so the cluster is empty.
     func inspect() throws(Failure) -> Positions? {
         var statuses: [Status] = [try status(of: lanes[0])]
+        lanes.removeLast(lanes.count - 1)
         for shard in 1..<min(max(1, statuses[0].reply.number(named: "shards") ?? 1), ShardID.countMax) {
             lanes.append(ImportLane(shard: shard, connection: nil, servers: lanes[0].servers, progress: progress, stop: stop))
             statuses.append(try status(of: lanes[shard]))
@@ -64,7 +67,10 @@ final class ImportTarget {
         earlier = statuses[0]
         earlier?.generation = statuses.map(\.generation).max() ?? 0
         if !statuses[0].isActive {
-            if try hasKeys() { throw refusal("the cluster has keys, and a live import needs an empty cluster") }
+            let isEmpty: Bool = try !hasKeys()
+            // Another importer may have begun, and loaded keys, since the first reply.
+            if try status(of: lanes[0]).generation != statuses[0].generation { return try inspect() }
+            if !isEmpty { throw refusal("the cluster has keys, and a live import needs an empty cluster") }
             return nil
         }
         var positions: Positions = []
@@ -77,14 +83,26 @@ final class ImportTarget {
 
     /// Starts the import, which suspends expiry, or takes it over from an earlier kvctl.
     ///
+    /// - Parameter earlierImporters: how many others may have begun since `inspect`, although they were started before this one.
     /// - Returns: the stored positions, which that kvctl may have advanced since `inspect`.
-    func begin() throws(Failure) -> Positions {
-        guard let earlier else { unreachable("the cluster is inspected before the import begins") }
+    func begin(after earlierImporters: Int) throws(Failure) -> Positions {
+        guard var generation = earlier?.generation else { unreachable("the cluster is inspected before the import begins") }
+        let generationMax: Int64 = generation &+ Int64(earlierImporters)
         hasBegun = true
         var positions: Positions = []
-        for lane in lanes {
-            let reply: Reply = try lane.begin(importer: importer, generation: earlier.generation)
-            if reply.isError && reply.text == "\(ImportState.supersededError)" { throw .superseded }
+        while positions.count < lanes.count {
+            let reply: Reply = try lanes[positions.count].begin(importer: importer, generation: generation)
+            if reply.isError && reply.text == "\(ImportState.supersededError)" {
+                if !positions.isEmpty { throw .superseded }
+                let current: Status = try status(of: lanes[0])
+                // This also keeps `leave` from withdrawing the other kvctl's import as its own.
+                earlier = current
+                guard current.isActive, current.generation > generation, current.generation <= generationMax else {
+                    throw .superseded
+                }
+                generation = current.generation
+                continue
+            }
             if reply.isError && reply.text == "\(ImportState.changingError)" { throw .layoutChanges }
             guard !reply.isError, let text = reply.text else { throw refusal(reply.text ?? "error") }
             positions.append(try ImportTarget.positions(in: text))
@@ -198,7 +216,7 @@ final class ImportTarget {
             "Run the command again to resume, or end the import with 'kvctl --server \(lanes[0].servers[0]) kv.import end'."
         if !hasBegun {
             let other: String = " An earlier import is still active, so keys in Coracle don't expire. \(advice)"
-            return "Nothing was changed in Coracle." + (earlier?.isActive == true ? other : "")
+            return "Nothing was changed in Coracle." + (wasActive ? other : "")
         }
         for lane in lanes { lane.abandon() }
         deadline = monotonicNow() + .milliseconds(5000)

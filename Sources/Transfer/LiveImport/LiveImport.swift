@@ -21,6 +21,8 @@ final class LiveImport {
     private let stop: StopSignals
     /// The positions that the links started from.
     private let inspected: ImportTarget.Positions?
+    /// The importers that were attached to the source before this one. Each may still begin, and must then give way.
+    private let earlierImporters: Int
     /// Each shard's position in the last batch.
     private var sentPositions: [String] = []
     private var nextHeartbeat: Instant = Instant(nanoseconds: 0)
@@ -33,16 +35,19 @@ final class LiveImport {
         let source: RedisSource = RedisSource(request.sources, access: request.sourceAccess, stop: stop)
         let stored: ImportTarget.Positions? = try target.inspect()
         let masters: [RedisSource.Master] = try source.masters()
+        var importers: Int = 0
         // Later, a refusal counts as temporary.
         for master in masters {
-            let reply: Reply = try source.connect(to: master.address).connection
-                .ask(RedisSource.greeting, deadline: RedisSource.deadline)
+            let (connection, info): (Connection, SourceInfo) = try source.connect(to: master.address)
+            importers = max(importers, info.importerCount)
+            let reply: Reply = try connection.ask(RedisSource.greeting, deadline: RedisSource.deadline)
             if reply.isError {
                 throw Failure("\(master.address) does not accept a replica: \(reply.text ?? "error"). \(RedisSource.scanAdvice)")
             }
         }
         links = masters.map { SourceLink($0, stored: stored, source, progress) }
         inspected = stored
+        earlierImporters = importers
         batch = ImportBatch(shardCount: target.shardCount)
         self.numbers = numbers
         self.target = target
@@ -93,7 +98,8 @@ final class LiveImport {
 
     /// An earlier kvctl applies the stream until this one takes over, so a link may have to resume at a later position.
     private func begin() throws(Failure) {
-        let stored: ImportTarget.Positions = try target.begin()
+        let stored: ImportTarget.Positions = try target.begin(after: earlierImporters)
+        if target.wasActive { for link in links { link.mayHaveKeys = true } }
         for link in links where stored.indices.contains(where: { stored[$0][link.name] != inspected?[$0][link.name] }) {
             link.start(from: stored)
             if link.isFollowing { connect(link, to: link.address) }

@@ -51,6 +51,9 @@ struct SourceInfo {
         }
     }
 
+    /// The attached replicas that announce no port, including those that wait for their RDB file.
+    var importerCount: Int { fields.number("connected_slaves") - replicas.count }
+
     /// The number of keys in a database, including expired ones that Redis has not removed yet.
     func keys(in database: Int) -> Int { fields.number("keys", in: "db\(database)") }
 }
