@@ -20,6 +20,9 @@ extension Databases {
     /// The commands on entries.
     mutating func stream(_ words: Words, writes: Bool) throws -> Answer {
         let key: String = words[1]
+        if words[0] == "XSETID", Stream.ID(words[2]) < words.streamID(after: "MAXDELETEDID") ?? Stream.ID() {
+            throw Failure(text: "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
+        }
         let found: Stream? = try stream(at: key, writes: writes)
         var stream: Stream = found ?? emptyStream
         switch words[0] {
@@ -40,8 +43,6 @@ extension Databases {
             if count > 0 { update(key, to: .stream(stream), "xdel") }
             return .integer(count)
         case "XDELEX", "XACKDEL": return deleteEntries(of: &stream, words, exists: found != nil)
-        case "XSETID" where Stream.ID(words[2]) < words.streamID(after: "MAXDELETEDID") ?? Stream.ID():
-            throw Failure(text: "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id")
         default:
             if found == nil { throw Failure(text: "ERR no such key") }
             if words[0] == "XSETID" { try setPosition(of: &stream, words) } else { try configureProducers(of: &stream, words) }

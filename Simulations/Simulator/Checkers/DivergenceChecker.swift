@@ -33,8 +33,6 @@ final class DivergenceChecker: GroupComponent {
         guard machine.node?.machine.corrupt(key: ByteView(Self.strayKey), database: Self.strayDatabase) == true
         else { return false }
         note("the state of node \(machine.id) is corrupted")
-        // The key has the version of the last change, and may have the address of a key that had it too.
-        machine.digestCache = nil
         world.statistics.corruptions += 1
         noteAffected(machine)
         return true

@@ -22,6 +22,10 @@ final class RefusalCauses: Component {
     private lazy var leaderlessAt: [Instant?] = options.shards.map { _ in nil }
     /// By the number of a cluster version: a leader has served with it.
     private var ledAt: [Instant?] = Array(repeating: nil, count: Int(ClusterVersion.newest.rawValue) + 1)
+    /// The newest cluster version that any node has had.
+    private var newestVersion: ClusterVersion = .first
+    /// By node: when a leader last declared it absent.
+    private var absentAt: [Int: Instant] = [:]
     /// The values of `cross-shard-timeout-ms`.
     private var timeouts: [(milliseconds: Int, at: Instant)] = []
 
@@ -34,6 +38,7 @@ final class RefusalCauses: Component {
         let (state, earlierVersion): (StateMachine, ClusterVersion) = (node.machine, own.clusterVersion)
         conditions[machine.index] = own
         own.observe(node, at: now, hasHistory: hasHistory)
+        newestVersion = max(newestVersion, state.clusterVersion)
         if own.held(.lowDisk, since: now) { lowDiskAt = time }
         if own.held(.busy, since: now) { busyAt[machine.shard.rawValue] = time }
         if own.held(.leaderless, since: now) { leaderlessAt[machine.shard.rawValue] = time }
@@ -179,13 +184,29 @@ final class RefusalCauses: Component {
             (.closeOfOverdueCommand, requests.age >= Self.waitMax),
             (.closeAfterFeedGap, node.contacts.wasDetached(since: sentAt)),
             (.closeOfOverdueCommand, options.isSharded && mayHaveTimedOut(requests, after: nil)),
-            (.closeAfterFeedGap, options.isSharded && hasSmallFeeds),
+            (.closeAfterFeedGap, options.isSharded && hasSmallFeeds), (.closeAfterRequeue, mayHaveLostElement(on: link)),
         ]
         if causes.contains(where: { world.tolerates($0.tolerance, if: $0.holds) }) { return }
         throw Violation(
             .droppedConnection,
             "node \(node.machine.id) closes connection \(link.number) for an unknown outcome, but nothing has happened since "
                 + "\(seconds(requests.since)) that could lose a reply")
+    }
+
+    func noteLogged(_ message: String) {
+        guard message.hasSuffix("its blocked clients are skipped"), let id = Self.number(after: "node", in: message) else {
+            return
+        }
+        absentAt[id] = time
+    }
+
+    /// Whether the node may close the connection because an element that it has popped was requeued.
+    func mayHaveLostElement(on link: Link) -> Bool {
+        guard case .client(let index) = link.ends[0], let requests = clients[index].openRequests else { return false }
+        let pops: Bool = requests.commands.joined().contains {
+            $0.count < 12 && String(decoding: $0, as: UTF8.self).lowercased().has("pop")
+        }
+        return pops && isRecent(absentAt[Int(requests.node.machine.id.rawValue)], for: requests)
     }
 
     /// Whether a write may have been refused for lack of memory or disk space.
@@ -210,6 +231,7 @@ final class RefusalCauses: Component {
 
     /// Whether some shard has lacked the version while the node ran, and the node could not know better.
     private func lacks(_ version: ClusterVersion, _ requests: OpenRequests) -> Bool {
+        if newestVersion < version { return true }
         let (contacts, sentAt): (ContactRecord, Instant) = (requests.node.contacts, requests.sentAt)
         guard let last = ledAt.prefix(Int(version.rawValue)).compactMap({ $0 }).max(), last >= requests.node.startedAt else {
             return false

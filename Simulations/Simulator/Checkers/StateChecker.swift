@@ -37,7 +37,8 @@ final class StateChecker: GroupComponent {
         let isNew: Bool = machine.digestCache?.machine !== node.machine
         let cache = machine.digestCache.flatMap { $0.machine === node.machine ? $0 : nil } ?? DigestCache(node.machine)
         machine.digestCache = cache
-        let digest = cache.digest()
+        // The added key shares its version with another key, and the cache would confuse them at the same address.
+        let digest: Digest = divergence.isCorrupted(node) ? node.machine.digest() : cache.digest()
         if node.machine.appliedIndex.rawValue % 64 == 0, digest != node.machine.digest() {
             throw Violation(.stateDigest, "a key of node \(machine.id) has changed, but its version has not")
         }

@@ -309,7 +309,10 @@ final class NodeDriver: Component {
         try checkers.holds.check(machine, logged: machine.effects.log)
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
-        for line in effects.log { observer.noteLogged(line.message, by: machine) }
+        for line in effects.log {
+            observer.noteLogged(line.message, by: machine)
+            checkers.refusals.noteLogged(line.message)
+        }
         machine.logLineCount += UInt64(effects.log.count)
         if options.belongsToProcedure { machine.logLines += effects.log.map(\.message) }
         for line in effects.log where line.level >= .warning {
@@ -522,13 +525,12 @@ final class NodeDriver: Component {
                 !isExplained && link.pipes[1].endsAt == nil && !link.closesAfterOutput
                 && machine.closedForUnknown == machine.node?.clientsClosedForUnknownOutcome
         } else if !isExplained {
-            guard machine.closedForUnknown < machine.node?.clientsClosedForUnknownOutcome ?? 0 else {
-                throw Violation(
-                    .droppedConnection,
-                    "node \(machine.id) closes connection \(link.number) without a valid reason")
+            if machine.closedForUnknown < machine.node?.clientsClosedForUnknownOutcome ?? 0 {
+                machine.closedForUnknown += 1
+                try checkers.refusals.checkUnknownOutcome(on: link)
+            } else if !world.tolerates(.closeAfterRequeue, if: checkers.refusals.mayHaveLostElement(on: link)) {
+                throw Violation(.droppedConnection, "node \(machine.id) closes connection \(link.number) without a valid reason")
             }
-            machine.closedForUnknown += 1
-            try checkers.refusals.checkUnknownOutcome(on: link)
         }
         link.closesAfterOutput = true
         if afterOutput { finishClosing(link, machine) } else { closeNow(link, machine) }

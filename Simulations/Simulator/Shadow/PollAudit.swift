@@ -41,9 +41,11 @@ final class PollAudit: Component {
         super.init(world)
     }
 
+    func skipItem() { (answered, exceptSeenTimes) = (nil, nil) }
+
     /// - Parameter logTime: the time of the state that a node would poll.
     func willExecute(_ words: [[UInt8]], logTime: WallTime) {
-        (answered, exceptSeenTimes) = (nil, nil)
+        skipItem()
         let item: StateMachine.Item = state.current
         var command: Command?
         if case .command(let found) = state.resolution { command = found }

@@ -29,6 +29,7 @@ final class ShadowReplica: GroupComponent {
     private let reply: ByteBuffer = ByteBuffer()
     /// The log's time before the current entry, until its first item has run.
     private var earlierTime: WallTime?
+    private var earlierChanges: UInt64 = 0
     /// The current item's arguments, if it is a client's.
     private var words: [[UInt8]]?
 
@@ -57,7 +58,7 @@ final class ShadowReplica: GroupComponent {
 
     /// Returns false if a script waits for a decision.
     private func apply(_ entry: Entry) throws(Violation) -> Bool {
-        if !state.isSuspended { earlierTime = state.time }
+        if !state.isSuspended { (earlierTime, earlierChanges) = (state.time, state.changes) }
         var violation: Violation?
         func finishItem() {
             guard !state.isSuspended, violation == nil else { return }
@@ -80,7 +81,9 @@ final class ShadowReplica: GroupComponent {
         let isClient: Bool = state.current.kind != .internalCommand
         words = isClient ? (0..<state.arguments.count).map { state.arguments[$0].array } : nil
         if let words {
-            polls.willExecute(words, logTime: earlierTime ?? state.time)
+            // An entry may begin with the cleanup after a restart. The first item then serves the clients that this has woken.
+            let followsCleanup: Bool = earlierTime != nil && state.changes != earlierChanges
+            if followsCleanup { polls.skipItem() } else { polls.willExecute(words, logTime: earlierTime ?? state.time) }
             failures.willExecute()
             memory.willExecute()
             rollbacks.willExecute()

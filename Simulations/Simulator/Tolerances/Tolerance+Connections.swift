@@ -3,7 +3,7 @@ extension Tolerance {
     static let connections: [Tolerance] = [
         unknownOutcome, unseenRefusal, closeInOutage, closeAfterStateFile, closeAfterFeedGap, closeOfOverdueCommand,
         closeOfWaiter, closeAfterAbsence, closeOfLaggingSubscriber, closeOfIdleClient, closeOfRemovedShard, staleLogin,
-        stalePermissions, earlyWait,
+        stalePermissions, earlyWait, closeAfterRequeue,
     ]
 
     static let unknownOutcome: Tolerance = Tolerance(
@@ -32,6 +32,10 @@ extension Tolerance {
     static let closeAfterAbsence: Tolerance = Tolerance(
         "closeAfterAbsence", when: "Only leaders fail, and the node has just noticed a link that was half-open for over 200 ms.",
         page: "internals/blocking.md", says: "The leader has had no link to the node for 200 ms")
+    static let closeAfterRequeue: Tolerance = Tolerance(
+        "closeAfterRequeue", when: "A client waits for a pop, and a leader has declared its node absent within the last 5 s.",
+        page: "internals/blocking.md",
+        says: "The leader has had no link to the node for 200 ms, and the node can't have applied the entry.")
     static let closeOfLaggingSubscriber: Tolerance = Tolerance(
         "closeOfLaggingSubscriber", when: "Only leaders fail, and the node has logged that a move has overtaken this subscriber.",
         page: "internals/pubsub.md", says: "if its node lags so far that the slot has moved again")

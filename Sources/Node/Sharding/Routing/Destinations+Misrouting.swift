@@ -11,7 +11,7 @@ extension Destinations {
             connection.tracking == nil, connection.listener != .cluster, request.watched.isEmpty,
             takesRareBranch("routedToWrongShard"), isRoutedByKeys(request)
         else { return destination }
-        return owners.first { $0 != owner }.map(Destination.shard) ?? destination
+        return ownersAfterMove.first { $0 != owner }.map(Destination.shard) ?? destination
     }
 
     /// A shard bounces a command only for its keys.

@@ -43,6 +43,12 @@ final class Destinations {
     var owners: [ShardID] { slots.owners }
     var mapChanges: UInt64 { context.topology.changes }
     var hasMovedSlots: Bool { slots.epoch > 0 }
+    /// The owners that are sure to know of a move. Any other may still execute commands without checking their slots.
+    var ownersAfterMove: [ShardID] {
+        guard let founders = replica.machine.shard?.record.initialCount else { return [] }
+        if founders == 0 { return owners.filter { $0 == own } }
+        return owners.filter { SlotMap(shardCount: founders).slots(of: $0) != slots.slots(of: $0) }
+    }
     /// The shards have removed the waiters and subscribers of a node that is stopping, and would keep a later one.
     var isStopping: Bool { context.lifecycle.hasEndedIncarnation }
     var table: CommandTable { replica.table }
