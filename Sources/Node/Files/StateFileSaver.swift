@@ -20,6 +20,8 @@ final class StateFileSaver: NodeComponent {
     /// Clients that wait in SAVE, and the entry that their file must cover.
     private var waitingClients: [ConnectionID] = []
     private var awaitedIndex: LogIndex = .zero
+    /// The log that was written but not applied when the last file began. It doesn't count towards the next file.
+    private var unappliedLogBytes: Int = 0
     /// Why the last file failed; nil if it succeeded.
     private(set) var failure: String?
     private(set) var history: SaveHistory = SaveHistory()
@@ -107,6 +109,7 @@ final class StateFileSaver: NodeComponent {
     func stateWasReplaced(error: String) {
         store.dropRequest()
         failure = nil
+        unappliedLogBytes = 0
         answerClients(error: error)
     }
 
@@ -146,6 +149,7 @@ final class StateFileSaver: NodeComponent {
             name: StateFileFormat.fileName(group: replica.id, index: record.appliedIndex), header: header,
             chunkBytes: context.options.stateFiles.chunkBytes)
         check(!store.toDiscard.contains(writer.name), "a new file never reuses the name of a file that awaits removal")
+        unappliedLogBytes = disk.log.bytes(after: record.appliedIndex, of: replica.id)
         budget.begin(stateBytes: machine.usedMemory)
         store.beginWriting(
             StateFileJob(record, writer, logMark: disk.log.writtenBytes, changes: machine.changes, began: context.now.instant))
@@ -252,7 +256,7 @@ final class StateFileSaver: NodeComponent {
     var leak: String? {
         if store.writing != nil || store.fetching != nil || !store.toDiscard.isEmpty { return "work on state files" }
         if store.isStateOnlyInMemory { return "a state that a restart would not recover" }
-        let logBytes: Int = disk.log.bytes(after: store.newestIndex, of: replica.id)
+        let logBytes: Int = disk.log.bytes(after: store.newestIndex, of: replica.id) - unappliedLogBytes
         return logBytes > 2 * store.logBytesMax + context.options.log.segmentBytes ? "a long log without a state file" : nil
     }
 }
