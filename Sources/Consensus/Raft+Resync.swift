@@ -135,14 +135,21 @@ extension Raft {
         }
     }
 
-    /// The leader reports that this member has finished resyncing.
+    /// The leader reports that this member has caught up. It keeps resyncing until `endResync`.
     mutating func receiveReadmission(_ index: LogIndex, from leader: NodeID) {
         check(role == .follower && self.leader == leader, "only messages from a leader reach this handler")
         guard isResyncing, index <= durableIndex, log.term(at: index) == term || index <= log.baseIndex else { return }
-        isResyncing = false
         if vote == nil { vote = leader }
-        markCoverage("readmitted")
         pending.isResyncComplete = true
+    }
+
+    /// Call when the end of the resync is durable. If peers counted on this member before that, and it crashed, it would restart
+    /// as resyncing. A quorum that needs it could then never readmit it.
+    package mutating func endResync(now: Now) {
+        check(isResyncing, "only a resync that has begun can end")
+        advance(now)
+        isResyncing = false
+        markCoverage("readmitted")
         for peer in progress { send(.resyncStatus(isResyncing: false), to: peer.peer) }
     }
 }

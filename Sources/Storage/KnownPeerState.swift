@@ -98,7 +98,7 @@ extension WriteAheadLog {
         let before: UInt64 = resyncFlags
         self.isResyncing = isResyncing
         appendResyncFlags(replacing: before)
-        if isResyncing { acknowledge(.resyncState) }
+        acknowledge(isResyncing ? .resyncState : .resyncEnd)
     }
 
     /// Appends whether this node's state has diverged and was not replaced yet.

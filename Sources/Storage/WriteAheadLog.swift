@@ -15,6 +15,8 @@ package final class WriteAheadLog {
         case incarnation(Incarnation)
         /// A peer state or data loss flag that must be durable before the node sends messages.
         case resyncState
+        /// The record that the node has finished resyncing.
+        case resyncEnd
     }
 
     /// The owner of the log.

@@ -310,6 +310,7 @@ final class Replica: NodeComponent {
     func skipTerms(_ count: UInt64) { raft.termsToSkip = count }
     func noteDataLoss(vote: (candidate: NodeID, term: Term)?) { raft.noteDataLoss(vote: vote, now: context.now) }
     func assumeForgottenPromise() { raft.assumeForgottenPromise(now: context.now) }
+    func endResync() { raft.endResync(now: context.now) }
     func endWithholding() { raft.endWithholding() }
     func restartElectionTimer(at start: Instant) { raft.restartElectionTimer(at: start) }
 

@@ -90,6 +90,7 @@ final class LogWriter: NodeComponent {
                 check(context.lifecycle.awaitedRecords > 0, "only an awaited record is reported")
                 context.lifecycle.awaitedRecords -= 1
                 if !rejoin.needsNewIncarnation && context.lifecycle.awaitedRecords == 0 { activate() }
+            case .resyncEnd: rejoin.resyncEndIsDurable()
             }
         }
         return true

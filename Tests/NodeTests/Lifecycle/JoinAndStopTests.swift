@@ -120,6 +120,7 @@ import Testing
                 isMember)
         }
         for _ in 0..<2 { expectEqual(appends(rejoin.resyncCompleted), true) }
+        rejoin.resyncEndIsDurable()
         expectEqual(rejoin.lossReason, "")
         expectEqual(bench.disk.log.knownState(of: NodeID(3)).knownIn, Incarnation(10))
     }

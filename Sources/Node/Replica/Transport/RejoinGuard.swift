@@ -226,8 +226,13 @@ final class RejoinGuard {
         disk.log.append(isResyncing: false)
         replica.endWithholding()
         disk.noteAppend()
-        lossReason = ""
         recovered = (HardState(term: replica.raft.term, vote: replica.raft.vote), replica.raft.durableIndex)
+    }
+
+    func resyncEndIsDurable() {
+        replica.endResync()
+        lossReason = ""
+        context.isTurnWanted = true
         context.log(.notice, "this node has its state back: it votes and serves clients again")
     }
 

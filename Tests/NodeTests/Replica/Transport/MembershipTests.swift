@@ -24,6 +24,28 @@ import Testing
         return machine
     }
 
+    /// A voter that restarts as resyncing can't be readmitted if the quorum needs it.
+    @Test func aSecondVoterThatCrashesAtTheEndOfItsResyncDoesNotStopTheCluster() throws {
+        let cluster = try MiniCluster(1)
+        let first = cluster.machines[cluster.elect()]
+        expectEqual(cluster.ask("KV.MEMBER ADD 10.0.0.2:7000", first), ":2\r\n")
+        let second = try cluster.join()
+        var hasResynced = false
+        cluster.holds = { machine, _ in
+            guard machine === second, let log = machine.node?.components.replication.disk.log else { return false }
+            if log.isResyncing { hasResynced = true }
+            return hasResynced && !log.isResyncing
+        }
+        cluster.run(milliseconds: 1_500)
+        try #require(hasResynced && !second.operations.isEmpty)
+        cluster.crash(1)
+        cluster.holds = { _, _ in false }
+        try cluster.start(second)
+        cluster.run(milliseconds: 3_000)
+        expectEqual(cluster.ask("INCR n", second), ":1\r\n")
+        expectEqual(voters(first), [1, 2])
+    }
+
     @Test func anAddressTooLongToStoreDoesNotStopAChange() throws {
         let host = String(repeating: "h", count: 255)
         let cluster = try MiniCluster(3) { $0.server.listeners.announced.peer = ClientAddress(host: host, port: 7000) }
