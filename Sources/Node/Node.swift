@@ -195,7 +195,9 @@ package final class Node {
     package var movableState: StateMachine? {
         components.replication.replica.resync == nil ? components.replication.replica.machine : nil
     }
-    package var wantsDiskMeasurement: Bool { components.snapshots.parts.wantsDiskMeasurement }
+    package var wantsDiskMeasurement: Bool {
+        components.snapshots.parts.wantsDiskMeasurement || components.replication.space.wantsMeasurement
+    }
 
     /// The driver's callback, if it can send busy keepalives (`BusyKeepalive`).
     package var beginBusyKeepalives: ((BusyKeepaliveRequest) -> Void)? {

@@ -166,11 +166,13 @@ final class NodeDriver: Component {
 
     /// Periodically reports free disk space and memory to the node, as `Server` does.
     private func reportResources(_ machine: Machine, _ node: Node, _ now: Now) {
-        if time < machine.nextResourceReportAt { return }
-        machine.nextResourceReportAt = time + .milliseconds(250)
+        let isDue: Bool = time >= machine.nextResourceReportAt
+        guard isDue || node.wantsDiskMeasurement else { return }
         let disk = machine.disk
         let free = disk.capacity == .max ? 1 << 40 : UInt64(max(disk.capacity - disk.usedBytes, 0))
         handle(.diskSpace(free: free, fileSystem: UInt64(machine.id.rawValue)), machine, node, now)
+        if !isDue { return }
+        machine.nextResourceReportAt = time + .milliseconds(250)
         reportMemory(machine, node, now)
     }
 

@@ -27,6 +27,8 @@ final class Keepalives: NodeComponent {
     private(set) var activeDeadline: Instant = .never
     /// Whether the node has had a peer since it last checked its cluster version as the only member.
     private var hadPeers: Bool = false
+    /// Whether the last round reported a shortage of disk space.
+    private var reportedShortage: Bool = false
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ files: FileComponents,
@@ -56,7 +58,11 @@ final class Keepalives: NodeComponent {
         }
         let now: Instant = context.now.instant
         if activeDeadline == .never { activeDeadline = now }
+        // Peers refuse writes only when they know of a shortage, and their writes could fill this disk before the next round.
+        let isShort: Bool = space.own.level != .sufficient
+        if isShort && !reportedShortage { activeDeadline = min(activeDeadline, now) }
         guard activeDeadline <= now else { return }
+        reportedShortage = isShort
         // If this node was paused, the silence on its links is not the peers' fault.
         let wasPaused: Bool = now - activeDeadline > Keepalives.interval
         activeDeadline = now + Keepalives.interval

@@ -33,6 +33,8 @@ final class DiskSpace: NodeComponent {
     private var checkAt: Instant?
     /// `WriteAheadLog.writtenBytes` at the last measurement.
     private var writtenAtMeasurement: Int = 0
+    /// The `WriteAheadLog.writtenBytes` at which the last measurement is out of date.
+    private var writtenAtExpiry: Int = .max
     /// `WriteAheadLog.diskBytes` at the last measurement.
     private var logBytesAtMeasurement: Int = 0
     /// `WriteAheadLog.writtenBytes` when the log ran out of segments; nil while it has one.
@@ -55,6 +57,9 @@ final class DiskSpace: NodeComponent {
 
     var deadline: Instant { checkAt ?? .never }
 
+    /// Whether the next periodic measurement would come too late: a burst of writes can fill a small disk before it.
+    var wantsMeasurement: Bool { disk.log.writtenBytes >= writtenAtExpiry }
+
     /// Takes the driver's measurement of free space. There are several per second.
     func measured(free: UInt64, fileSystem: UInt64) {
         (own.free, own.fileSystem) = (free + UInt64(archive.noteMeasurement()), fileSystem)
@@ -69,6 +74,7 @@ final class DiskSpace: NodeComponent {
             clamping: otherShards?.sum { $0.disk.fileSystem == fileSystem ? Int(clamping: $0.disk.needed) : 0 } ?? 0)
         if lacksSegment && free > own.needed + UInt64(segmentBytes) { checkAt = context.now.instant }
         dropSnapshotPartsForReserve()
+        writtenAtExpiry = disk.log.writtenBytes + max(Int(DiskSpace.reserveMin), spareBytes / 8)
         store.logAllowance = logAllowance
         store.logSpaceBytes = spareBytes + disk.log.diskBytes - replica.usedMemory
         evaluate()

@@ -27,6 +27,28 @@ import Testing
         }
     }
 
+    @Test func aShortageReachesThePeersBeforeTheNextKeepalive() throws {
+        let console = try Console(nodes: 3)
+        for machine in console.cluster.machines where machine !== console.machine {
+            let event: NodeEvent = .diskSpace(free: 900_000, fileSystem: UInt64(machine.id.rawValue))
+            machine.node?.handle(event, now: console.cluster.now, into: &machine.effects)
+        }
+        console.cluster.settle()
+        console.expect("SET k v => -DISKFULL node …")
+    }
+
+    @Test func aBurstOfWritesIsMeasuredBeforeItCanFillTheDisk() throws {
+        for (free, isWanted): (UInt64, Bool) in [(20 << 20, true), (1 << 30, false)] {
+            let console = try Console()
+            console.report(.diskSpace(free: free, fileSystem: 1))
+            expectEqual(console.node.wantsDiskMeasurement, false)
+            for key in 0..<50 { console.expect("SET \(key) \(String(repeating: "x", count: 60_000)) => +OK") }
+            expectEqual(console.node.wantsDiskMeasurement, isWanted)
+            console.report(.diskSpace(free: free, fileSystem: 1))
+            expectEqual(console.node.wantsDiskMeasurement, false)
+        }
+    }
+
     @Test func aRefusedSegmentIsRequestedAgainAsSoonAsThereIsSpace() throws {
         let bench = try Bench()
         let space: DiskSpace = bench.components.replication.space
