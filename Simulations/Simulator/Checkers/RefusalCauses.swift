@@ -131,6 +131,7 @@ final class RefusalCauses: Component {
         }
         if error.contains("limit") { return (.shardQueueFull, hasMemoryLimit) }
         guard let shard else { return (.noLeader, node.wasWithoutLeader(since: sentAt)) }
+        if error.contains("has a full disk") { return (.hostDiskFull, isRecent(lowDiskAt, for: requests)) }
         if error.contains("has lost its leadership") { return (.deposedHost, hasGivenUpRead(shard, requests)) }
         return (.shardWithoutLeader, node.contacts.wasOut(shard, since: sentAt))
     }

@@ -1,7 +1,7 @@
 extension Tolerance {
     /// Errors that say that a command was not executed. `RefusalCauses` judges them for all clients.
     static let refusals: [Tolerance] = [
-        noLeader, shardWithoutLeader, deposedHost, forwardingQueueFull, noClusterPort, stoppingNode, lockTimeout,
+        noLeader, shardWithoutLeader, deposedHost, hostDiskFull, forwardingQueueFull, noClusterPort, stoppingNode, lockTimeout,
         valueExpiredInTransit,
         onceLookupFailed, shardQueueFull, loading, ownDiskFull, disksFull, busyScript, busyShard, justSharded, maxmemory,
         nodeMemory, crossShardBytes, earlierVersion, earlierVersionAtStart, unconfirmedChange, discardedTransaction,
@@ -24,6 +24,9 @@ extension Tolerance {
         "deposedHost",
         when: "CLUSTERDOWN: a node of the named shard has no leader after a read has waited for the grace period or a script.",
         page: errors, says: namedCauses)
+    static let hostDiskFull: Tolerance = Tolerance(
+        "hostDiskFull", when: "CLUSTERDOWN for a node's full disk: some disk was full within the last 5 s.",
+        page: "guides/troubleshooting.md", says: "Reads that other shards send to it get `CLUSTERDOWN`")
     static let forwardingQueueFull: Tolerance = Tolerance(
         "forwardingQueueFull", when: "CLUSTERDOWN: the node lacks the named shard's leader, and more than its limit is waiting.",
         page: "reference/limits.md", says: "clients wait; if the shard has no leader, they get `CLUSTERDOWN`")

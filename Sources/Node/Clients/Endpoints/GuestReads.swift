@@ -195,10 +195,16 @@ final class GuestReads: NodeComponent {
         }
     }
 
-    /// A guest passes the error on, and its client must not conclude that the guest has no leader.
+    /// A guest passes the error on, and its client must not conclude that the fault is the guest's.
     private func refusal(_ error: String, for guest: NodeID) -> String {
-        if guest == context.id || error != ErrorText.noLeader { return error }
-        return ErrorText.noLeader(in: context.id.shard, reason: "node \(context.id) has lost its leadership")
+        if guest == context.id { return error }
+        let reason: String
+        switch error {
+        case ErrorText.noLeader, ErrorText.resyncing, ErrorText.diverged: reason = "has lost its leadership"
+        case ErrorText.ownDiskFull: reason = "has a full disk"
+        default: return error
+        }
+        return ErrorText.noLeader(in: context.id.shard, reason: "node \(context.id) \(reason)")
     }
 
     /// Answers a write, a script or a MULTI block if it changes nothing. Without a reply, the guest sends it through the log.
