@@ -7,6 +7,8 @@ struct Dialler {
     enum Phase: Equatable {
         case resolving(HostAndPort)
         case connecting
+        /// The dial has failed for this reason, which is reported at its deadline.
+        case pausing(String)
     }
 
     struct Dial {
@@ -54,7 +56,7 @@ struct Dialler {
 
     init(addresses: [NodeID: HostAndPort]) { self.addresses = addresses }
 
-    /// The earliest deadline of a pending DNS lookup. The backend tracks the deadlines of connects.
+    /// The earliest deadline of a DNS lookup or a pause. The backend tracks the deadlines of connects.
     var nextDeadline: Instant {
         var earliest = Instant.never
         for dial in dials.values where dial.phase != .connecting { earliest = min(earliest, dial.deadline) }
@@ -81,6 +83,10 @@ struct Dialler {
     /// Records a connect to one of the addresses.
     mutating func connecting(_ node: NodeID, _ attempts: Attempts, deadline: Instant) {
         dials[node] = Dial(phase: .connecting, deadline: deadline, attempts: attempts)
+    }
+
+    mutating func pause(_ node: NodeID, failure: String, until: Instant) {
+        dials[node] = Dial(phase: .pausing(failure), deadline: until)
     }
 
     /// Records that the connection is established.
@@ -118,9 +124,11 @@ struct Dialler {
         dials.filter { $0.value.phase == .resolving(name) }.map { ($0.key, $0.value.deadline) }
     }
 
-    /// Nodes whose DNS lookup has timed out.
-    func overdue(_ now: Instant) -> [NodeID] {
-        dials.filter { $0.value.phase != .connecting && $0.value.deadline <= now }.map(\.key).ordered()
+    /// The dials whose DNS lookup has timed out, or whose pause is over.
+    func overdue(_ now: Instant) -> [(node: NodeID, reason: String)] {
+        dials.filter { $0.value.phase != .connecting && $0.value.deadline <= now }.keys.ordered().map { node in
+            if case .pausing(let failure) = dials[node]?.phase { (node, failure) } else { (node, "the DNS lookup timed out") }
+        }
     }
 
     mutating func finish(_ node: NodeID) { dials[node] = nil }
@@ -132,6 +140,7 @@ extension Server {
         do { dialler.addresses[node] = try HostAndPort(address) } catch {
             logger.log(.warning, "the cluster's address for node \(node), '\(address)', is invalid: \(error)")
         }
+        secure?.knownNodeCount = dialler.addresses.count
     }
 
     func dial(_ node: NodeID) {
@@ -178,7 +187,7 @@ extension Server {
             let share = min(options.connectTime, Nanoseconds((deadline - now.instant).rawValue / UInt64(attempts.rest.count + 1)))
             do throws(PosixError) {
                 let socket = try backend.dial(address, deadline: now.instant + share)
-                secure?.expect(node, at: socket)
+                secure?.expect(node, at: socket, hasAlternative: !attempts.rest.isEmpty)
                 dialler.connecting(node, attempts, deadline: deadline)
                 setOwner(of: socket, .dial(node))
                 return nil
@@ -189,11 +198,15 @@ extension Server {
     }
 
     /// A connect failed: tries the next address.
-    func connectingEnded(_ node: NodeID, _ reason: String) {
+    func connectingEnded(_ node: NodeID, at socket: SocketID, _ reason: String) {
         guard let dial = dialler.dials[node] else { unreachable("a connecting socket belongs to a dial") }
         var attempts = dial.attempts
         attempts.failures.append((attempts.address, reason))
-        if let reason = connect(node, attempts, deadline: dial.deadline) { dialFailed(node, reason) }
+        // A handshake that stalls halfway outlasts the dial's deadline.
+        let deadline: Instant = now.instant < dial.deadline ? dial.deadline : now.instant + options.connectTime
+        guard let failure = connect(node, attempts, deadline: deadline) else { return }
+        guard let pause = secure?.pause(afterDial: socket) else { return dialFailed(node, failure) }
+        dialler.pause(node, failure: failure, until: now.instant + pause)
     }
 
     /// Handles the resolver's answers. A lookup may outlast the dial that started it, and then serves the next one.
@@ -214,7 +227,7 @@ extension Server {
 
     func expireDials() {
         if dialler.dials.isEmpty { return }
-        for node in dialler.overdue(now.instant) { dialFailed(node, "the DNS lookup timed out") }
+        for (node, reason) in dialler.overdue(now.instant) { dialFailed(node, reason) }
     }
 
     /// Reports a failed dial while events are being delivered.

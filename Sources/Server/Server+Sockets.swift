@@ -134,7 +134,7 @@ extension Server {
             peers[link.rawValue] = nil
             deliver(.peerClosed(link))
         case .web(let request): web[request] = nil
-        case .dial(let node): connectingEnded(node, reason ?? "the connection was closed")
+        case .dial(let node): connectingEnded(node, at: socket, reason ?? "the connection was closed")
         case .none: unreachable("a socket ends once")
         }
     }

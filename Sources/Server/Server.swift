@@ -129,6 +129,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         if let settings = effects.settings { apply(settings) }
         handler.beginBusyKeepalives = { [unowned self] in beginBusyKeepalives($0) }
         handler.endBusyKeepalives = { [unowned self] in endBusyKeepalives() }
+        secure?.knownNodeCount = dialler.addresses.count
         secure?.didRejectPeer = { [unowned self] in deferredEvents.append(.peerRejected(address: $0, reason: $1)) }
         try backend.watch(disk.descriptor, purpose: Purpose.disk)
         if let signals { try backend.watch(signals.descriptor, purpose: Purpose.signals) }
@@ -336,7 +337,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         nextTrim = now.instant
     }
 
-    /// Takes the periodic measurements and handles timeouts of closing clients, HTTP requests, DNS lookups and the shutdown.
+    /// Takes the periodic measurements and handles timeouts of closing clients, HTTP requests, dials and the shutdown.
     private func expire() {
         if now.instant >= nextProcessUpdate {
             ProcessInformation.update(statistics)

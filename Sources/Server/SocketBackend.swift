@@ -161,7 +161,8 @@ package final class SocketBackend: NetworkBackend {
                 endBroken(index, sink: sink)
             }
         }
-        if !timed.isEmpty { expire(SystemClock.instant(), sink: sink) }
+        // By the time before the poll: a connect may have succeeded while the events were handled.
+        if !timed.isEmpty { expire(now, sink: sink) }
         return count > 0 || !deferredEvents.isEmpty
     }
 

@@ -15,15 +15,20 @@ final class Handshake {
     let purpose: SocketPurpose
     let address: SocketAddress
     var origin: Origin
+    /// Grows in the order in which the TCP connections were established.
+    var number: UInt64 = 0
     /// `.never` while the TCP connection is being established.
-    var deadline = Instant.never
+    private(set) var deadline: Instant = .never
+    private(set) var timeLimit: Nanoseconds = Nanoseconds(0)
+    /// The dialled name has further addresses to try.
+    var hasAlternative: Bool = false
     /// Bytes from and to the socket.
     let input = ByteBuffer()
     let output = ByteBuffer()
     /// Once the handshake is done, the application bytes that followed it.
     let plaintext = ByteBuffer()
     var hasInputEnded = false
-    /// The handshake is queued until a turn has handshake time left (`SecurityOptions.turnHandshakeTime`).
+    /// The handshake is in a `HandshakeQueue`.
     var isQueued = false
     /// Reading from the socket is paused, to bound the buffered input.
     var isPaused = false
@@ -45,6 +50,20 @@ final class Handshake {
     /// The remote address without its port.
     private(set) lazy var host = address.text.split(separator: ":", omittingEmptySubsequences: false).dropLast().joined(
         separator: ":")
+
+    /// The input starts a TLS handshake, and no work has been done for it yet.
+    var beginsTLS: Bool { phase == .unknown && PeerAdmission.beginsTLS(input.view) == true }
+
+    func limit(to time: Nanoseconds, from start: Instant) {
+        timeLimit = time
+        deadline = start + time
+    }
+
+    /// Replaces the time limit with a longer one from the same start.
+    func extendLimit(to time: Nanoseconds) {
+        deadline = deadline + Nanoseconds(time.rawValue - timeLimit.rawValue)
+        timeLimit = time
+    }
 
     /// Advances as far as `input` allows.
     ///

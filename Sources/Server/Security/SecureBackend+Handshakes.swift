@@ -1,10 +1,19 @@
 import Base
+import Database
 import Node
 import Posix
 
 /// Connections whose handshake is in progress. They have not been reported to the owner yet.
 extension SecureBackend {
-    func expect(_ node: NodeID, at socket: SocketID) { handshakes[socket]?.origin = .dialled(node) }
+    func expect(_ node: NodeID, at socket: SocketID, hasAlternative: Bool) {
+        handshakes[socket]?.origin = .dialled(node)
+        handshakes[socket]?.hasAlternative = hasAlternative
+    }
+
+    func pause(afterDial socket: SocketID) -> Nanoseconds? {
+        guard let rejected, rejected.socket == socket, !dialsOwnShard(rejected) else { return nil }
+        return options.rejectionPause
+    }
 
     func authenticatedPeer(at socket: SocketID) -> (node: NodeID, by: PeerProof)? {
         guard let opening, opening.socket == socket, let node = opening.admission?.peer else { return nil }
@@ -13,52 +22,74 @@ extension SecureBackend {
 
     func handshakeCount(on purpose: SocketPurpose) -> Int { handshakeCounts[purpose.counted] ?? 0 }
 
+    var hasQueuedHandshakes: Bool { !clientQueue.isEmpty || !peerQueue.isEmpty }
+
     /// Starts the handshake on an established TCP connection.
     func begin<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
-        handshake.deadline = SystemClock.instant() + time(for: handshake)
-        nextDeadline = min(nextDeadline, handshake.deadline)
+        lastHandshakeNumber += 1
+        handshake.number = lastHandshakeNumber
+        limit(handshake, to: firstTimeLimit(of: handshake), from: SystemClock.instant())
         if handshake.isDialled { return advance(handshake, sink: sink) }
-        if handshake.purpose == Purpose.peers && handshakeCount(on: Purpose.peers) >= options.peerHandshakesMax {
-            evictOldestHandshake()
+        if handshake.purpose == Purpose.peers {
+            if handshakeCount(on: Purpose.peers) >= peerHandshakesMax { evictOldestHandshake() }
+            acceptedPeers[handshake.host, default: []].append(handshake)
         }
         handshakes[handshake.socket] = handshake
         handshakeCounts[handshake.purpose.counted, default: 0] += 1
     }
 
-    private func time(for handshake: Handshake) -> Nanoseconds {
+    /// Removes a handshake that has ended from its queue and from the counts.
+    func unlist(_ handshake: Handshake) {
+        withQueue(of: handshake) { $0.remove(handshake) }
+        if handshake.isDialled { return }
+        handshakeCounts[handshake.purpose.counted, default: 0] -= 1
+        if handshake.purpose != Purpose.peers { return }
+        acceptedPeers[handshake.host]?.removeAll { $0 === handshake }
+        if acceptedPeers[handshake.host]?.isEmpty == true { acceptedPeers[handshake.host] = nil }
+    }
+
+    private func firstTimeLimit(of handshake: Handshake) -> Nanoseconds {
         if handshake.isDialled { return options.dialledHandshakeTime }
         return handshake.purpose.isForClients ? options.clientHandshakeTime : options.handshakeTime
     }
 
+    private func limit(_ handshake: Handshake, to time: Nanoseconds, from start: Instant) {
+        handshake.limit(to: time, from: start)
+        nextDeadline = min(nextDeadline, handshake.deadline)
+    }
+
+    /// All nodes dial one that has restarted, and must not evict each other.
+    private var peerHandshakesMax: Int { options.peerHandshakesMax + knownNodeCount }
+
     /// Closes the oldest handshake of the host that has the most. Refusing the newest would let silent unauthenticated
     /// connections lock members out.
     private func evictOldestHandshake() {
-        let hosts = Dictionary(grouping: handshakes.values.filter { $0.purpose == Purpose.peers && !$0.isDialled }, by: \.host)
-        let most = hosts.values.map(\.count).max()
-        guard let oldest = hosts.values.filter({ $0.count == most }).joined().min(by: { $0.deadline < $1.deadline }) else {
-            return
-        }
+        let busiest: [Handshake]? = acceptedPeers.values.max { ($0.count, $1[0].number) < ($1.count, $0[0].number) }
+        guard let oldest = busiest?.first else { return }
         close(oldest.socket)
-        note(oldest, "the limit of \(options.peerHandshakesMax) concurrent handshakes is reached")
+        note(oldest, "the limit of \(peerHandshakesMax) concurrent handshakes is reached")
     }
 
-    /// Handles new input now, or in a turn that has handshake time left. Peers never wait for clients.
+    private func dialsOwnShard(_ handshake: Handshake) -> Bool {
+        if case .dialled(let node) = handshake.origin { node?.shard == options.node.shard } else { false }
+    }
+
+    private func withQueue<Result>(of handshake: Handshake, _ body: (inout HandshakeQueue) -> Result) -> Result {
+        handshake.purpose == Purpose.peers ? body(&peerQueue) : body(&clientQueue)
+    }
+
+    /// Handles new input now, or in a turn that has handshake time left. Only TLS takes long enough to be queued.
     func schedule<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
-        let isPlain = handshake.session == nil && PeerAdmission.beginsTLS(handshake.input.view) != true
-        if handshake.purpose == Purpose.peers || isPlain || (queued.isEmpty && hasTime) { return advance(handshake, sink: sink) }
-        if !handshake.isQueued { queued.append(handshake.socket) }
-        handshake.isQueued = true
+        let isPlain: Bool = handshake.session == nil && !handshake.beginsTLS
+        if isPlain || dialsOwnShard(handshake) || withQueue(of: handshake, { $0.isEmpty && $0.hasTime }) {
+            return advance(handshake, sink: sink)
+        }
+        withQueue(of: handshake) { $0.add(handshake) }
         if handshake.input.count > tlsRecordBytesMax { setPaused(handshake, true) }
     }
 
-    private var hasTime: Bool { turnHandshakeNanoseconds < options.turnHandshakeTime.rawValue }
-
     func advanceQueued<Sink: NetworkSink>(sink: Sink) {
-        while hasTime, let socket = queued.popFirst() {
-            guard let handshake = handshakes[socket] else { continue }
-            handshake.isQueued = false
-            advance(handshake, sink: sink)
-        }
+        while let handshake = peerQueue.takeNext() ?? clientQueue.takeNext() { advance(handshake, sink: sink) }
     }
 
     private func setPaused(_ handshake: Handshake, _ isPaused: Bool) {
@@ -69,13 +100,26 @@ extension SecureBackend {
 
     private func advance<Sink: NetworkSink>(_ handshake: Handshake, sink: Sink) {
         let start = SystemClock.instant()
-        defer { if handshake.purpose != Purpose.peers { turnHandshakeNanoseconds += (SystemClock.instant() - start).rawValue } }
+        defer { withQueue(of: handshake) { $0.spend(SystemClock.instant() - start) } }
+        // Answering connections that gave up while they waited would make the later ones give up too.
+        if handshake.beginsTLS && lower.hasEnded(handshake.socket) {
+            lower.close(handshake.socket)
+            return ended(handshake, reason: nil, sink: sink)
+        }
+        let unsentBytes: Int = handshake.output.count
         do throws(SecurityError) { try handshake.advance(options, credentials) } catch {
             switch lower.send(handshake.socket, from: handshake.output) {
             case .broken: break
             case .sent, .blocked: lower.closeGracefully(handshake.socket, deadline: start + .milliseconds(250))
             }
-            return failed(handshake, error.description, sink: sink)
+            rejected = handshake
+            failed(handshake, error.description, sink: sink)
+            rejected = nil
+            return
+        }
+        // A handshake has only a few answered steps, so trickling bytes does not prolong it.
+        if handshake.purpose == Purpose.peers && !handshake.isSilent && handshake.output.count > unsentBytes {
+            limit(handshake, to: options.handshakeTime, from: SystemClock.instant())
         }
         switch lower.send(handshake.socket, from: handshake.output) {
         case .broken(let reason): ended(handshake, reason: reason, sink: sink)
@@ -110,20 +154,31 @@ extension SecureBackend {
         if handshake.hasInputEnded || handshake.session?.hasInputEnded == true { reportInputEnd(socket, sink: sink) }
     }
 
-    func expireHandshakes<Sink: NetworkSink>(sink: Sink) {
-        let now = SystemClock.instant()
-        if now < nextDeadline { return }
+    /// - Parameter now: a time before the last poll. After a long turn, answers that arrived in time may still be unread.
+    func expireHandshakes<Sink: NetworkSink>(polledAfter now: Instant, sink: Sink) {
         for handshake in handshakes.values.filter({ $0.deadline <= now }) {
+            // The other node has done its part, and waits for this one.
+            if handshake.isQueued && handshake.purpose == Purpose.peers { continue }
+            if awaitsBusyNode(handshake) {
+                handshake.extendLimit(to: options.handshakeTime)
+                continue
+            }
             // Connection pools connect long before their first command, whereas a TLS client sends immediately.
             if handshake.isSilent && handshake.purpose.isForClients && options.clientTLS == .optional {
                 open(handshake, sink: sink)
                 continue
             }
             lower.close(handshake.socket)
-            failed(handshake, "the handshake took more than \(time(for: handshake).rawValue / 1_000_000) ms", sink: sink)
+            failed(handshake, "the handshake took more than \(handshake.timeLimit.rawValue / 1_000_000) ms", sink: sink)
         }
         // This scans all handshakes, so run it at most every 50 ms.
         nextDeadline = max(handshakes.values.map(\.deadline).min() ?? .never, now + .milliseconds(50))
+    }
+
+    /// Whether the first message of a dial has reached the other machine. A new connection would only queue behind this one.
+    private func awaitsBusyNode(_ handshake: Handshake) -> Bool {
+        handshake.isDialled && handshake.timeLimit < options.handshakeTime && !handshake.hasAlternative
+            && lower.hasArrived(handshake.socket, except: 0)
     }
 
     /// The socket closed although neither side rejected the handshake.

@@ -8,8 +8,12 @@ protocol SecureNetwork: AnyObject {
     var isActive: Bool { get }
     /// Called with the address and the reason when the handshake of an accepted peer fails.
     var didRejectPeer: (String, String) -> Void { get set }
-    /// Sets the node that a socket must authenticate as. Called right after `dial`.
-    func expect(_ node: NodeID, at socket: SocketID)
+    /// The number of other nodes, each of which may have a handshake on the peer port.
+    var knownNodeCount: Int { get set }
+    /// Sets the node that a socket must authenticate as, and whether it has other addresses. Called right after `dial`.
+    func expect(_ node: NodeID, at socket: SocketID, hasAlternative: Bool)
+    /// How long a failed dial should last before the node learns of it. Available only while its end is being reported.
+    func pause(afterDial socket: SocketID) -> Nanoseconds?
     /// The authenticated identity of the remote end. Available only while its connection is being reported.
     func authenticatedPeer(at socket: SocketID) -> (node: NodeID, by: PeerProof)?
     /// Connections that are accepted and not reported yet.
@@ -34,13 +38,19 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
 
     var handshakes: [SocketID: Handshake] = [:]
     var handshakeCounts: [SocketPurpose: Int] = [:]
+    /// The handshakes on the peer port by host, oldest first.
+    var acceptedPeers: [String: [Handshake]] = [:]
+    var knownNodeCount: Int = 0
+    var lastHandshakeNumber: UInt64 = 0
     /// A lower bound on the deadlines of all handshakes.
     var nextDeadline = Instant.never
-    /// Handshakes with pending input that wait because the turn's handshake time budget is used up.
-    var queued = RingBuffer<SocketID>()
-    var turnHandshakeNanoseconds: UInt64 = 0
+    /// Separate, so that neither clients nor nodes wait for the others.
+    var clientQueue: HandshakeQueue
+    var peerQueue: HandshakeQueue
     /// The handshake whose connection is being reported.
     var opening: Handshake?
+    /// The handshake whose rejection is being reported.
+    var rejected: Handshake?
     var failureLog = FailureLog()
     var didRejectPeer: (String, String) -> Void = { _, _ in }
 
@@ -60,6 +70,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         self.credentials = credentials
         self.logger = logger
         self.statistics = statistics
+        clientQueue = HandshakeQueue(turnTime: options.turnHandshakeTime)
+        peerQueue = HandshakeQueue(turnTime: options.turnHandshakeTime)
         isActive = options.authenticatesPeers || options.clientTLS != .off || options.webTLS != .off
         statistics.certificateExpiry = credentials.expiry
         statistics.authorityExpiry = credentials.authorityExpiry
@@ -97,9 +109,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     func forget(_ socket: SocketID) {
         if !isActive { return }
         if stream(of: socket) != nil { streams[Int(socket.index)] = nil }
-        if let handshake = handshakes.removeValue(forKey: socket), !handshake.isDialled {
-            handshakeCounts[handshake.purpose.counted, default: 0] -= 1
-        }
+        if let handshake = handshakes.removeValue(forKey: socket) { unlist(handshake) }
     }
 
     // MARK: NetworkBackend
@@ -241,19 +251,20 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     }
 
     package func deferPolling(for span: Nanoseconds, wakingFor sockets: some Sequence<SocketID>) {
-        if unfinished.isEmpty && queued.isEmpty { lower.deferPolling(for: span, wakingFor: sockets) }
+        if unfinished.isEmpty && !hasQueuedHandshakes { lower.deferPolling(for: span, wakingFor: sockets) }
     }
 
     package func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool {
         if !isActive { return try lower.wait(until: deadline, now: now, sink: sink) }
         let deferredEvents = unfinished
         unfinished = []
-        turnHandshakeNanoseconds = 0
-        let hasWork = !deferredEvents.isEmpty || !queued.isEmpty
+        clientQueue.beginTurn()
+        peerQueue.beginTurn()
+        let hasWork = !deferredEvents.isEmpty || hasQueuedHandshakes
         let hasEvents = try lower.wait(until: hasWork ? now : min(deadline, nextDeadline), now: now, sink: SecureSink(self, sink))
         for socket in deferredEvents { if let stream = stream(of: socket) { writable(stream, socket, sink: sink) } }
         advanceQueued(sink: sink)
-        if nextDeadline != .never { expireHandshakes(sink: sink) }
+        if nextDeadline <= now { expireHandshakes(polledAfter: now, sink: sink) }
         return hasEvents || hasWork
     }
 

@@ -53,7 +53,7 @@ final class SecureSink<Lower: NetworkBackend, Sink: NetworkSink>: NetworkSink {
         guard let handshake = layer.handshakes[socket] else { return sink.inputEnded(socket) }
         // The queued input may hold the end of the handshake, followed by commands.
         handshake.hasInputEnded = true
-        return handshake.isQueued
+        return handshake.isQueued && !handshake.beginsTLS
     }
 
     func writable(_ socket: SocketID) {

@@ -27,15 +27,18 @@ package struct SecurityOptions: Sendable {
 
     /// Handshake timeout for clients. It is long because, when thousands connect at once, the last one waits for all the others.
     var clientHandshakeTime = Nanoseconds.milliseconds(60_000)
-    /// Handshake timeout on the HTTP and peer ports.
+    /// Timeout of a handshake on the HTTP port, and of each step of one between nodes.
     var handshakeTime = Nanoseconds.milliseconds(5_000)
-    /// Handshake timeout for outgoing connections. It leaves part of `ServerOptions.dialTime` for a name's other addresses.
+    /// How long a dialling node waits for the first answer, if its own message has not arrived or the name has other addresses.
     var dialledHandshakeTime = Nanoseconds.milliseconds(1_000)
+    /// How long a rejected dial to another shard lasts. Hundreds of nodes with a bad certificate would otherwise take all CPU time.
+    var rejectionPause: Nanoseconds = .milliseconds(1_000)
     /// The most bytes received before a handshake completes.
     var handshakeBytesMax = 64 << 10
-    /// The most concurrent handshakes on the peer port. On other ports they count as connections.
+    /// The most concurrent handshakes on the peer port, besides one for each known node. On other ports they count as connections.
     var peerHandshakesMax = 32
-    /// Approximate time per turn for client handshakes. A thousand at once must not delay the leader's heartbeats.
+    /// Approximate time per turn for the TLS handshakes of clients, and again for those of nodes. A thousand at once must not
+    /// delay the leader's heartbeats.
     var turnHandshakeTime = Nanoseconds.milliseconds(2)
     /// The most bytes encrypted for one connection in one turn, for the same reason.
     var sendBytesMax = 1 << 20
