@@ -18,7 +18,7 @@ protocol PeerTransportDelegate: AnyObject {
 /// There is one link per pair of nodes, and the node with the larger id dials.
 final class PeerTransport: NodeComponent {
     private static let helloTimeout: Nanoseconds = .milliseconds(5_000)
-    /// The most links that may be in their handshake at once. Further connections are refused.
+    /// The most links that may be in their handshake at once, besides one for each node of other shards. Further ones are refused.
     private static let handshakesMax: Int = 64
     /// The most input capacity that is allocated for a frame before its bytes arrive.
     private static let reservedBytesMax: Int = 6 << 20
@@ -32,9 +32,12 @@ final class PeerTransport: NodeComponent {
     private(set) var peers: [Peer] = []
     private(set) var links: NumberMap<PeerLink> = NumberMap()
     private var rejectionLoggedAt: [String: Instant] = [:]
+    /// Nil for the links within a shard, which are few and never wait.
+    private let pacer: DialPacer?
 
-    init(_ context: NodeContext) {
+    init(_ context: NodeContext, pacer: DialPacer? = nil) {
         self.context = context
+        self.pacer = pacer
     }
 
     // MARK: peers
@@ -74,13 +77,18 @@ final class PeerTransport: NodeComponent {
 
     func beforeProposing() {
         if context.lifecycle.isStopping { return }
-        for peer in peers where dialDue(peer) <= context.now.instant {
-            peer.isDialling = true
-            context.effects.dial.append(peer.id)
-        }
+        if let pacer { return pacer.choose(from: peers, due: dialDue, now: context.now.instant).forEach(dial) }
+        for peer in peers where dialDue(peer) <= context.now.instant { dial(peer) }
     }
 
-    var activeDeadline: Instant { context.lifecycle.isStopping ? .never : peers.reduce(.never) { min($0, dialDue($1)) } }
+    private func dial(_ peer: Peer) {
+        peer.isDialling = true
+        context.effects.dial.append(peer.id)
+    }
+
+    var activeDeadline: Instant {
+        context.lifecycle.isStopping ? .never : pacer?.deadline ?? peers.reduce(.never) { min($0, dialDue($1)) }
+    }
 
     /// Registers a connection that this node has dialled. Returns nil, and closes it, if the peer already has a link.
     func dialled(_ id: PeerLinkID, to node: NodeID, address: String) -> PeerLink? {
@@ -108,13 +116,13 @@ final class PeerTransport: NodeComponent {
     }
 
     private func backOff(_ peer: Peer) {
-        peer.dialAt = context.now.instant + peer.retryDelay
+        peer.dialAt = context.now.instant + (pacer?.jittered(peer.retryDelay) ?? peer.retryDelay)
         peer.retryDelay = min(Nanoseconds(peer.retryDelay.rawValue * 2), context.options.dialRetryMax)
     }
 
     func accepted(_ id: PeerLinkID, address: String) {
         let pending: Int = links.values.count { !$0.isOpen && !$0.isClosing }
-        if pending >= PeerTransport.handshakesMax {
+        if pending >= PeerTransport.handshakesMax + context.options.otherShards.count {
             context.log(
                 .warning, "refused a peer connection from \(address): \(pending) other connections are still in their handshake")
             return context.effects.closePeers.append(id)

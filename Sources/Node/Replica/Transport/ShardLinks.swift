@@ -123,7 +123,7 @@ final class ShardLinks: NodeComponent {
 
     init(_ context: NodeContext, _ replica: Replica) {
         (self.context, self.replica) = (context, replica)
-        transport = PeerTransport(context)
+        transport = PeerTransport(context, pacer: DialPacer(context.id, context.incarnation))
         hasChannelsWithEarlierReleases = context.topology.slots.shardCount <= SnapshotOptions.earlierParticipantsMax
         followTopology()
     }
