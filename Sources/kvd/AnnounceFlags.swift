@@ -51,15 +51,31 @@ struct AnnounceFlags: Sendable {
         "The address at which other nodes reach --peer-listen. Once a node has been connected to this one, it prefers this "
             + "address to the one in its --peers.")
 
-    static let all: [any Declaration] = [client, cluster, sentinel, http, peer]
+    private static func name(_ name: String, _ help: String) -> Option<String> {
+        Option(
+            name, placeholder: "name", help: help,
+            problem: {
+                NodeLocation.isValid(name: $0)
+                    ? nil : "a name of up to \(NodeLocation.nameBytesMax) letters, digits and . - _ : %"
+            })
+    }
+
+    private static let machine: Option<String> = name(
+        "machine", "The name of this node's machine, the same for all nodes that run on it. By default it is the announced host.")
+    private static let zone: Option<String> = name("zone", "The name of the machine's zone, such as a data centre or a rack.")
+
+    static let all: [any Declaration] = [client, cluster, sentinel, http, peer, machine, zone]
 
     private let client: AnnouncedAddress?
     private let cluster: AnnouncedAddress?
     private let sentinel: AnnouncedAddress?
     private let http: AnnouncedAddress?
     private let peer: AnnouncedAddress?
+    /// Its machine is empty without `--machine`.
+    let location: NodeLocation
 
     init(_ values: Values) {
+        location = NodeLocation(machine: values[ifGiven: Self.machine] ?? "", zone: values[ifGiven: Self.zone] ?? "")
         client = values[ifGiven: Self.client]
         cluster = values[ifGiven: Self.cluster]
         sentinel = values[ifGiven: Self.sentinel]

@@ -207,7 +207,9 @@ struct Startup {
             http: address(options.webAddress, web))
         listeners.announced = flags.announce.addresses(
             of: listeners, clientPort: options.node.server.clientPort, peerPort: peers.address.port)
+        listeners.location = flags.announce.location
         options.node.server.listeners = listeners
+        options.node.server.listeners.location = options.node.announcedLocation
         options.node.server.plainAddresses = plain.compactMap { ClientAddress(text: $0.address.text) }
     }
 

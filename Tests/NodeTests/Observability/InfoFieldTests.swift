@@ -251,6 +251,8 @@ import Testing
         # Coracle
         node_id:0
         incarnation:0
+        machine:
+        zone:
         cluster_id:0
         cluster_version:0
         held_cluster_version:0

@@ -40,6 +40,11 @@ struct AddressBook {
         )
     }
 
+    /// What a node has said about its location. It is empty if this node has not been connected to it yet.
+    func statedLocation(of node: NodeID) -> NodeLocation {
+        (node == context.id ? server.listeners : transport[node]?.listeners)?.location ?? NodeLocation()
+    }
+
     /// The host name by which the other nodes know this one; empty if there is none.
     private var nameAmongPeers: String {
         let address: String = server.listeners.announced.peer?.text ?? context.options.peerAddress(of: context.id)

@@ -21,8 +21,8 @@ package struct AnnouncedAddresses: Equatable, Sendable {
     }
 }
 
-/// The addresses of a node's optional listeners, and those that it announces. A node that has any sends them to its peers after
-/// its hello.
+/// The addresses of a node's optional listeners, those that it announces, and its location. A node that has any sends them to its
+/// peers after its hello.
 package struct ListenerAddresses: Equatable, Sendable {
     /// Leaves room for the listeners of later releases.
     private static let bytesMax: Int = 4096
@@ -32,11 +32,15 @@ package struct ListenerAddresses: Equatable, Sendable {
         ("announced-cluster", \.announced.cluster), ("announced-sentinel", \.announced.sentinel),
         ("announced-http", \.announced.http), ("announced-peer", \.announced.peer),
     ]
+    private static let names: [(name: String, path: WritableKeyPath<ListenerAddresses, String> & Sendable)] = [
+        ("machine", \.location.machine), ("zone", \.location.zone),
+    ]
 
     package var cluster: ClientAddress?
     package var sentinel: ClientAddress?
     package var http: ClientAddress?
     package var announced: AnnouncedAddresses = AnnouncedAddresses()
+    package var location: NodeLocation = NodeLocation()
 
     package init(cluster: ClientAddress? = nil, sentinel: ClientAddress? = nil, http: ClientAddress? = nil) {
         self.cluster = cluster
@@ -49,17 +53,24 @@ package struct ListenerAddresses: Equatable, Sendable {
         if payload.count > ListenerAddresses.bytesMax { return }
         for field in payload.text.split(separator: ",") {
             let sides: [Substring] = field.split(separator: "=", maxSplits: 1)
-            guard sides.count == 2, let address = ClientAddress(text: String(sides[1])),
-                let known = ListenerAddresses.fields.first(where: { $0.name == sides[0] })
-            else { continue }
-            self[keyPath: known.path] = address
+            if sides.count != 2 { continue }
+            if let known = ListenerAddresses.names.first(where: { $0.name == sides[0] }) {
+                if NodeLocation.isValid(name: sides[1]) { self[keyPath: known.path] = String(sides[1]) }
+            } else if let known = ListenerAddresses.fields.first(where: { $0.name == sides[0] }) {
+                if let address = ClientAddress(text: String(sides[1])) { self[keyPath: known.path] = address }
+            }
         }
     }
 
-    /// The wire format: "cluster=host:port,sentinel=host:port,announced-client=host:port".
+    /// The wire format: "cluster=host:port,sentinel=host:port,announced-client=host:port,machine=name".
     package var text: String {
-        ListenerAddresses.fields.compactMap { field in self[keyPath: field.path].map { "\(field.name)=\($0.text)" } }
-            .joined(separator: ",")
+        let addresses: [String] = ListenerAddresses.fields.compactMap { field in
+            self[keyPath: field.path].map { "\(field.name)=\($0.text)" }
+        }
+        let names: [String] = ListenerAddresses.names.compactMap { field in
+            self[keyPath: field.path].isEmpty ? nil : "\(field.name)=\(self[keyPath: field.path])"
+        }
+        return (addresses + names).joined(separator: ",")
     }
 
     var isEmpty: Bool { self == ListenerAddresses() }

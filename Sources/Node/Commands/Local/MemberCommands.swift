@@ -32,7 +32,8 @@ struct MemberCommands: LocalCommandFamily {
             let client: ClientAddress? = node.addresses.address(of: member, on: .ordinary, for: connection)
             let progress = raft.peers.first { $0.peer == member }
             let matched = member == node.id ? raft.durableIndex : progress?.matchIndex
-            writer.map(9)
+            let location: [(name: String, value: String)] = node.addresses.statedLocation(of: member).replyFields
+            writer.map(9 + location.count)
             write("id", Int64(member.rawValue), writer)
             write("state", Self.state(of: member, certain, newest, isResyncing: progress?.isResyncing ?? false), writer)
             write("address", node.membership.address(of: member), writer)
@@ -45,6 +46,7 @@ struct MemberCommands: LocalCommandFamily {
             // Only the leader knows a member's lag.
             let lag = matched.map { Int64(raft.lastIndex.rawValue - min(raft.lastIndex, $0).rawValue) }
             write("lacks", raft.role == .leader ? lag ?? -1 : -1, writer)
+            for (name, value) in location { write(name, value, writer) }
         }
     }
 

@@ -28,7 +28,8 @@ struct ShardCommands {
     }
 
     private func write(_ member: ShardSummary.Member, _ addresses: AddressBook, to writer: ReplyWriter) {
-        writer.map(4)
+        let location: [(name: String, value: String)] = addresses.statedLocation(of: member.id).replyFields
+        writer.map(4 + location.count)
         writer.bulk("id")
         writer.integer(Int64(member.id.rawValue))
         writer.bulk("address")
@@ -37,5 +38,9 @@ struct ShardCommands {
         writer.bulk(text: addresses.address(of: member.id, on: .ordinary, for: call.connection)?.text ?? "")
         writer.bulk("linked")
         writer.integer(member.isLinked ? 1 : 0)
+        for (name, value) in location {
+            writer.bulk(text: name)
+            writer.bulk(text: value)
+        }
     }
 }

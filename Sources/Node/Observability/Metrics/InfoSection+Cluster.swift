@@ -117,6 +117,10 @@ extension InfoSection {
             .gauge("incarnation", "Number that identifies this node process; it changes on every restart.") {
                 Int(clamping: $0.node.context.incarnation.rawValue)
             },
+            .text("machine", "The node's machine: `--machine`, or else the host that it announces.") {
+                $0.node.options.server.listeners.location.machine
+            },
+            .text("zone", "The node's `--zone`, if it has one.") { $0.node.options.location.zone },
             .text("cluster_id", "Cluster ID, in hexadecimal.") { "\($0.node.options.clusterID)" },
             .gauge(
                 "cluster_version", "Active cluster version: the highest that all nodes of this shard support, unless it is held."

@@ -19,7 +19,7 @@ struct MetricReply: Sendable {
         "log-bytes": "log_bytes", "connected-clients": "connected_clients", "keys": "keys", "used-memory": "used_memory",
         "uptime-seconds": "uptime_in_seconds", "proposals-waiting-bytes": "proposals_waiting_bytes", "standing": "standing",
         "standing-reason": "standing_reason", "peer-*": "peer", "warning": "storage_warning", "access-warning": "access_warning",
-        "memory-warning": "memory_warning", "state-file-fetch": "state_file_fetch",
+        "memory-warning": "memory_warning", "state-file-fetch": "state_file_fetch", "machine": "machine", "zone": "zone",
     ])
 
     static let memory = MetricReply([

@@ -99,7 +99,7 @@ import Testing
     @Test func listenerAddressesSurviveTheWireAndDamagedInput() {
         let text: String =
             "cluster=*:1,sentinel=[::]:2,http=a:3,announced-client=b:4,announced-cluster=c:5,announced-sentinel=d:6,"
-            + "announced-http=e:7,announced-peer=[fd00::1]:8"
+            + "announced-http=e:7,announced-peer=[fd00::1]:8,machine=db-1,zone=a"
         expectEqual(Array(text.utf8).withView { ListenerAddresses($0).text }, text)
         for position in 0..<text.utf8.count {
             for byte in ",=:[] \n0".utf8 {
