@@ -15,9 +15,11 @@ private func connect(to address: Address, deadline: Instant) throws(Failure) -> 
         let reasons = refusals.map { refusal in
             (refusals.count == 1 ? "" : refusal.address + " ") + errorText(refusal.code).lowercased()
         }
-        throw Failure("can't connect to \(address): \(reasons.joined(separator: ", "))")
+        throw Failure("can't connect to \(address): \(reasons.joined(separator: ", "))", cause: cause(by: deadline))
     }
 }
+
+private func cause(by deadline: Instant) -> Failure.Cause? { monotonicNow() >= deadline ? .connectTimeout : nil }
 
 /// A blocking connection to a Redis server.
 package final class Connection {
@@ -45,7 +47,9 @@ package final class Connection {
         if let context = access.tls {
             do throws(SecurityError) {
                 try stream.beginTLS(context, as: access.tlsRole(for: address), input: input, deadline: deadline)
-            } catch { throw Failure("TLS with \(address) failed: \(error)\(access.advice(for: error))") }
+            } catch {
+                throw Failure("TLS with \(address) failed: \(error)\(access.advice(for: error))", cause: cause(by: deadline))
+            }
         }
         guard let (user, passwords) = access.login else { return }
         for (number, password) in zip(1..., passwords) {

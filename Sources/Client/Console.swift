@@ -3,13 +3,15 @@ import Glibc
 
 /// An error for the operator: what happened, and what to do next.
 package struct Failure: Error, Equatable, Sendable {
-    /// The failures of a request to a shard that callers treat differently.
+    /// The failures of a request that callers treat differently.
     package enum Cause: Sendable {
         /// The shard's release or cluster version lacks the command.
         case unsupported
         /// Any other reply with the code `ERR`.
         case refused
         case noLeader
+        /// Connecting timed out, so no request was sent.
+        case connectTimeout
     }
 
     /// One or more sentences; the first begins in lower case or with a name.
@@ -29,6 +31,9 @@ package struct Failure: Error, Equatable, Sendable {
         self.isTimeout = isTimeout
         self.cause = cause
     }
+
+    /// Whether another request to this server would probably wait for its whole timeout too.
+    package var isSilence: Bool { isTimeout || cause == .connectTimeout }
 
     /// A usage error.
     package static func usage(_ message: String) -> Failure { Failure(message, exitCode: usageExitCode) }

@@ -4,7 +4,7 @@ import Glibc
 
 /// Handles SIGINT, SIGTERM and SIGHUP for long-running commands, by blocking them and polling at safe points. A signal that was
 /// ignored at startup stays ignored, so `nohup kvctl cluster up` outlives its terminal.
-package struct StopSignals {
+package struct StopSignals: Sendable {
     private let numbers: [Int32]
     private var signals = sigset_t()
 

@@ -12,7 +12,7 @@ package struct HealthAssessment: Sendable {
     static let backupGraceSeconds: Int = 600
     static let causalLeadMillisecondsMax: Int = 1000
 
-    package let shards: [ShardHealth]
+    package private(set) var shards: [ShardHealth]
     /// In the order of `FindingKind.all`.
     package private(set) var findings: [HealthFinding] = []
 
@@ -25,7 +25,7 @@ package struct HealthAssessment: Sendable {
     package var backup: NodeReport.Backup? { shards[0].best.flatMap { $0.backup.intervalSeconds > 0 ? $0.backup : nil } }
 
     /// - Parameter observations: the nodes that the observer knows. The reports add the members and shards that it has missed.
-    package init(_ observations: [NodeObservation]) {
+    package init(_ observations: [NodeObservation], failedRead: FailedRead? = nil) {
         var losses: [Int: String] = [:]
         for report in observations.compactMap(\.report) {
             for shard in report.lostShards where losses[shard] == nil { losses[shard] = report.lossReason }
@@ -52,6 +52,7 @@ package struct HealthAssessment: Sendable {
                 shard, observed: observations.filter { $0.shard == shard }, witnesses: witnesses(of: shard).compactMap(\.report),
                 loss: losses[shard])
         }
+        if failedRead != nil { blameShardsWithoutQuorum() }
         for shard in shards {
             assessAvailability(of: shard)
             if shard.state == .available { assessLinks(to: shard, from: witnesses(of: shard.id)) }
@@ -64,6 +65,11 @@ package struct HealthAssessment: Sendable {
         assessHold()
         if let report = shards[0].current, !report.isPartial { assessBackups(report.backup, now: report.time) }
         assessSymptoms()
+        if let failedRead, !findings.contains(where: { Self.readObstacles.contains($0.kind) }) {
+            add(
+                .requestsStuck, nil, failedRead.nodes,
+                "a read of all shards failed on \(Self.names(failedRead.nodes)): \(failedRead.reason)")
+        }
         findings = orderedFindings
     }
 
@@ -79,9 +85,21 @@ package struct HealthAssessment: Sendable {
 
     // MARK: shards
 
+    /// A read of all shards has failed, so the word of the other shards, or of a lone leader, no longer counts for a quorum.
+    private mutating func blameShardsWithoutQuorum() {
+        if nodes.contains(where: { $0.report?.busyScriptSeconds ?? 0 > 0 }) { return }
+        let unconfirmed: [ShardHealth] = shards.filter { $0.best != nil && !$0.hasSeenQuorum }
+        let leaderless: [ShardHealth] = unconfirmed.filter { $0.leader == nil }
+        for shard in leaderless.isEmpty ? unconfirmed : leaderless { shards[shard.id].markUnavailable() }
+    }
+
     private mutating func assessAvailability(of shard: ShardHealth) {
         if let loss = shard.loss { return add(.shardLost, shard, [], loss.isEmpty ? "\(name(shard)) has lost data" : loss) }
-        if shard.state == .unavailable { return add(.noQuorum, shard, [], "\(name(shard)) has no leader") }
+        if shard.state == .unavailable {
+            return add(
+                .noQuorum, shard, [],
+                shard.leader == nil ? "\(name(shard)) has no leader" : "no quorum of \(name(shard)) responds")
+        }
         if shard.nodes.isEmpty { return add(.notVisible, shard, [], "the nodes of \(name(shard)) are not known") }
         if assessWriteQuorum(of: shard) { return }
         let runsScript: Bool = shard.nodes.contains { $0.report?.busyScriptSeconds ?? 0 > 0 }
@@ -231,6 +249,8 @@ package struct HealthAssessment: Sendable {
     private static let nodeCauses: [FindingKind] = [
         .shardLinkDown, .diskStalled, .nodeNotServing, .linkDown, .nodeLagging, .clientLimit,
     ]
+
+    private static let readObstacles: [FindingKind] = [.shardLost, .noQuorum, .shardLinkDown, .scriptBusy, .requestsStuck]
 
     /// These are findings whether or not another one explains them, so that an unforeseen cause is never healthy.
     private mutating func assessSymptoms() {

@@ -21,6 +21,17 @@ package struct NodeObservation: Sendable {
     }
 }
 
+/// The observer has tried a read of all shards on these nodes, and none has answered it.
+package struct FailedRead: Sendable {
+    package let nodes: [Int]
+    package let reason: String
+
+    package init(nodes: [Int], reason: String) {
+        self.nodes = nodes
+        self.reason = reason
+    }
+}
+
 /// The state of one shard and its nodes. An unsharded cluster has one.
 package struct ShardHealth: Sendable {
     package enum State: String, Sendable {
@@ -61,6 +72,8 @@ package struct ShardHealth: Sendable {
     package let best: NodeReport?
     /// Why the other shards refuse this one; nil if they don't.
     let loss: String?
+    /// Whether a quorum of its nodes has reported.
+    let hasSeenQuorum: Bool
 
     /// `best`, unless its node has no leader. The replicated state of such a node only looks older and older.
     var current: NodeReport? { best.flatMap { ShardHealth.hasWorkingLeader($0) ? $0 : nil } }
@@ -77,7 +90,7 @@ package struct ShardHealth: Sendable {
         let reports: [NodeReport] = observed.compactMap(\.report)
         best = reports.max { ($0.isLeader ? 1 : 0, $0.term) < ($1.isLeader ? 1 : 0, $1.term) }
         leader = reports.filter(ShardHealth.hasWorkingLeader).max { $0.term < $1.term }?.leader
-        let hasSeenQuorum: Bool = reports.count > (best?.voters.count ?? 0) / 2
+        hasSeenQuorum = reports.count > (best?.voters.count ?? 0) / 2
         if loss != nil {
             state = .unavailable
         } else if leader != nil || !hasSeenQuorum && witnesses.contains(where: { !$0.unreachableShards.contains(id) }) {
@@ -91,6 +104,9 @@ package struct ShardHealth: Sendable {
         }
         nodes = all.ordered { $0.id < $1.id }.map { node($0, peers: reports) }
     }
+
+    /// For an observer that knows better than the reports, which take an election timeout to show a lost quorum.
+    mutating func markUnavailable() { state = .unavailable }
 
     /// A node names its leader for a moment after losing the link to it, and a leader after losing its quorum.
     private static func hasWorkingLeader(_ report: NodeReport) -> Bool {

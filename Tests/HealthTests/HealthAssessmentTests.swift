@@ -25,6 +25,8 @@ import Testing
             return NodeObservation(id: id, shard: id / 10000, report: report)
         }
 
+        var failedRead: FailedRead?
+
         mutating func change(_ ids: [Int], _ body: (inout NodeReport) -> Void) {
             for index in nodes.indices where ids.contains(nodes[index].id) {
                 guard var report = nodes[index].report else { continue }
@@ -63,7 +65,7 @@ import Testing
     private func check(_ expected: String, at location: SourceLocation = #_sourceLocation, _ situation: (inout Cluster) -> Void) {
         var cluster: Cluster = Cluster()
         situation(&cluster)
-        let assessment: HealthAssessment = HealthAssessment(cluster.nodes)
+        let assessment: HealthAssessment = HealthAssessment(cluster.nodes, failedRead: cluster.failedRead)
         let findings: [String] = assessment.findings.map { finding in
             let nodes: String = finding.nodes.map { String($0) }.joined(separator: ",")
             return finding.kind.name + (nodes.isEmpty ? finding.shard.map { "/\($0)" } ?? "" : "@\(nodes)")
@@ -139,6 +141,27 @@ import Testing
             $0.nodes.removeSubrange(1...2)
             $0.set([1], \.voters, [1])
         }
+    }
+
+    @Test func aFailedReadOfAllShardsBlamesOnlyTheShardWithoutAQuorum() {
+        func fail(_ expected: String, at location: SourceLocation = #_sourceLocation, _ situation: (inout Cluster) -> Void) {
+            check(expected, at: location) {
+                $0.failedRead = FailedRead(nodes: [1, 2], reason: "timeout")
+                situation(&$0)
+            }
+        }
+        fail("critical no-quorum/1 node-down@10002 node-down@10003") { $0.kill([10002, 10003]) }
+        // Their links have not timed out yet.
+        fail("critical no-quorum/1 not-visible@10002 not-visible@10003") { $0.hide([10002, 10003]) }
+        fail("critical no-quorum/1 node-down@10002 node-down@10003 not-visible@2 not-visible@3") {
+            $0.kill([10002, 10003])
+            $0.hide([2, 3])
+        }
+        fail("critical script-busy@10001 not-visible@2 not-visible@3") {
+            $0.set([10001], \.busyScriptSeconds, 9)
+            $0.hide([2, 3])
+        }
+        fail("critical requests-stuck@1,2") { _ in }
     }
 
     @Test func whatCannotBeSeenIsNeverHealthy() {

@@ -1,6 +1,57 @@
 """The cluster knows its machines, and kvctl works while one of them is down."""
 
-from harness import run, until
+import contextlib
+import selectors
+import socket
+import threading
+
+import pytest
+from harness import Process, kvctl, run, until
+
+# Elections are slow, so that the nodes notice a lost quorum later than kvctl does.
+SLOW_ELECTIONS = ["--election-timeout-ms", "3000..6000"]
+
+
+def machine(cluster, number):
+    """Node N of each shard runs on machine N."""
+    return [node for node in cluster if node.id % 10000 == number]
+
+
+class SilentPorts:
+    """Accepts connections in place of dead nodes, and never answers.
+
+    `waits` counts the periods with an open connection: the timeouts that a client has sat out one after the other.
+    """
+
+    def __init__(self, nodes):
+        self.selector = selectors.DefaultSelector()
+        self.waits, self.open, self.is_stopping = 0, 0, False
+        for node in nodes:
+            listener = socket.create_server(node.address)
+            self.selector.register(listener, selectors.EVENT_READ, "listener")
+        self.thread = threading.Thread(target=self.serve)
+        self.thread.start()
+
+    def serve(self):
+        while not self.is_stopping:
+            # A close comes before the connection that follows it.
+            events = self.selector.select(0.05)
+            for key, _ in sorted(events, key=lambda event: event[0].data):
+                if key.data == "listener":
+                    client = key.fileobj.accept()[0]
+                    self.selector.register(client, selectors.EVENT_READ, "client")
+                    self.waits += self.open == 0
+                    self.open += 1
+                elif not key.fileobj.recv(4096):
+                    self.selector.unregister(key.fileobj).fileobj.close()
+                    self.open -= 1
+
+    def close(self):
+        self.is_stopping = True
+        self.thread.join()
+        for key in list(self.selector.get_map().values()):
+            key.fileobj.close()
+        self.selector.close()
 
 
 def pairs(reply):
@@ -36,3 +87,66 @@ def test_every_node_learns_the_machine_and_zone_of_the_others(new_cluster):
 def test_a_name_with_a_separator_is_refused(new_cluster):
     node = new_cluster(nodes=1)[1]
     assert "letters, digits" in run(*node.command("--zone", "a,b"), code=64).output
+
+
+def test_a_silent_machine_costs_each_command_one_timeout(new_cluster, cleanup):
+    cluster = new_cluster(shards=5).start()
+    # Node 1 stays, so that the silent nodes are the first of every other shard.
+    dead = machine(cluster, 1)[1:]
+    cluster.kill(dead)
+    cluster.wait_until_ready()
+    ports = cleanup.enter_context(contextlib.closing(SilentPorts(dead)))
+    commands = {
+        "status": 1,
+        "health": 1,
+        # Two refreshes.
+        "top --count 1 --interval 0.1": 2,
+        "shard list": 1,
+        "shard check --observe 0": 1,
+        "snapshot retire": 0,
+        "upgrade finalize": 0,
+    }
+    waits = {}
+    for command in commands:
+        before = ports.waits
+        cluster.kvctl(*command.split(), code=None)
+        waits[command] = ports.waits - before
+    assert all(waits[command] <= commands[command] for command in commands), waits
+
+    before = ports.waits
+    words = ["snapshot", "schedule", "--every", "1h", cluster.directory / "backups"]
+    log = cluster.directory / "schedule.log"
+    with Process(*cluster.kvctl_command(*words), log=log) as schedule:
+        schedule.wait_for("verified")
+    # A slow snapshot looks once more, to say which nodes it is waiting for.
+    assert ports.waits - before <= 2
+
+
+@pytest.mark.parametrize("failure", ["kill", "pause"])
+def test_a_shard_without_a_quorum_leaves_the_others_alive(new_cluster, failure):
+    cluster = new_cluster(shards=3, options=SLOW_ELECTIONS).start()
+    for node in cluster.followers(1):
+        getattr(node, failure)()
+    health = kvctl("--server", cluster[1].endpoint, "--json", "health", code=1).json()
+    problems = [one for one in health["findings"] if one["severity"] != "notice"]
+    assert {one["shard"] for one in problems} <= {1, None}, problems
+    assert ("no-quorum", 1) in [(one["name"], one["shard"]) for one in problems]
+    assert health["serving"] >= 6 and health["available"] == 0
+
+
+@pytest.mark.full
+def test_health_of_many_shards_reads_from_few_nodes_and_misses_none(new_cluster):
+    options = [*SLOW_ELECTIONS, "--memory-limit", "256mb"]
+    cluster = new_cluster(nodes=1, shards=20, options=options, segment_bytes=1 << 20)
+    cluster.start()
+
+    def reads():
+        return [node.info("commandstats").get("cmdstat_dbsize") for node in cluster]
+
+    before = reads()
+    cluster.kvctl("health", "--all")
+    assert sum(now != then for now, then in zip(reads(), before, strict=True)) == 12
+    last = cluster.nodes[-1]
+    last.ask("CLIENT", "PAUSE", 600_000)
+    problems = cluster.kvctl("--json", "health", "--all", code=1).json()["problems"]
+    assert problems == [{"node": last.id, "reason": "CLIENT PAUSE holds its commands"}]

@@ -13,6 +13,12 @@ extension ClusterFile {
 
     func nodes(in shard: ShardID) -> [Node] { nodes.filter { self.shard(ofNode: $0.id) == shard } }
 
+    /// The nodes of one shard or of all, in the order in which to try them: a silent node costs a timeout.
+    func candidates(in shard: ShardID? = nil) -> [Node] {
+        let all: [Node] = shard.map(nodes(in:)) ?? nodes
+        return all.filter { !suspects.contains($0.id) } + all.filter { suspects.contains($0.id) }
+    }
+
     /// The options that tell a node about the other nodes. A node that was not added with its shard keeps the options that the
     /// cluster was created with, apart from removed shards.
     package func peerOptions(of node: Node) -> [String] {

@@ -37,6 +37,8 @@ package struct ClusterFile: Equatable, Sendable {
     package var options: [String]
     /// The addresses of `--server`, if the cluster was discovered through them. They are not stored.
     var givenAddresses: [Address] = []
+    /// The nodes that were disconnected or did not respond at the last look. They are not stored either.
+    var suspects: Set<Int> = []
 
     /// One node.
     package struct Node: Equatable, Sendable {

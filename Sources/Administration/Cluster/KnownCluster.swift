@@ -11,7 +11,8 @@ extension ClusterFile {
     /// The cluster of `--server` if given, otherwise the local cluster in `--data`.
     static func chosen(_ values: Values) throws(Failure) -> ClusterFile {
         guard let server = values[ifGiven: Tool.server] else { return try ClusterDirectory(values[Tool.data]).file() }
-        return try ClusterFile(of: try server.status(), given: server.addresses)
+        let node: NodeStatus = try server.status()
+        return try ClusterFile(of: node, given: server.addresses, failed: server.addresses.prefix { $0 != node.client })
     }
 
     /// How the operator specified the cluster, for messages.
@@ -19,20 +20,37 @@ extension ClusterFile {
 
     /// Rediscovers the cluster, because nodes may have joined or moved. Unreachable nodes are kept, unless their shard was removed.
     func rediscovered() -> ClusterFile {
-        let known: [Address] = nodes.map(\.client)
-        for address in known + givenAddresses.filter({ !known.contains($0) }) {
-            guard let status = try? NodeStatus(of: address), var now = try? ClusterFile(of: status, given: givenAddresses),
+        let known: [Address] = candidates().map(\.client)
+        let addresses: [Address] = known + givenAddresses.filter { !known.contains($0) }
+        var failed: [Address] = []
+        for (address, result) in Fanout.inTurn(addresses, { (address) throws(Failure) in try NodeStatus(of: address) }) {
+            guard let status = try? result.get(), var now = try? ClusterFile(of: status, given: givenAddresses, failed: failed),
                 now.clusterID == clusterID
-            else { continue }
+            else {
+                failed.append(address)
+                continue
+            }
             // A cluster never becomes unsharded again, so that node has lost its data.
             if settledShards.count > 1 && now.shardCount == nil && ClusterFile.isUnsharded(address) { continue }
-            now.nodes += nodes.filter { known in
-                now.shards.contains(shard(ofNode: known.id)) && !now.nodes.contains { $0.id == known.id }
-            }
+            let (shards, found): (Set<ShardID>, Set<Int>) = (Set(now.shards), Set(now.nodes.map(\.id)))
+            let unreachable: [Node] = nodes.filter { shards.contains(shard(ofNode: $0.id)) && !found.contains($0.id) }
+            now.nodes += unreachable
+            now.suspects.formUnion(unreachable.map(\.id))
             now.nodes.sort { $0.id < $1.id }
             return now
         }
         return self
+    }
+
+    /// This cluster with only some of its nodes, chosen by ID.
+    func keeping(_ isKept: (Int) -> Bool) -> ClusterFile {
+        var cluster: ClusterFile = self
+        cluster.nodes = nodes.filter { isKept($0.id) }
+        return cluster
+    }
+
+    mutating func noteSuspects(in status: ClusterStatus) {
+        suspects = Set(status.nodes.filter { $0.state != .running }.map(\.id))
     }
 
     /// False if the node doesn't say.
@@ -42,7 +60,9 @@ extension ClusterFile {
     }
 
     /// Discovers the cluster through a node that has responded.
-    private init(of node: NodeStatus, given: [Address]) throws(Failure) {
+    ///
+    /// - Parameter failed: the addresses that were just tried in vain.
+    private init(of node: NodeStatus, given: [Address], failed: [Address]) throws(Failure) {
         guard let clusterID = node.text("cluster-id").flatMap({ ClusterID(text: $0) }) else {
             throw Failure("\(node.client) did not report its cluster ID")
         }
@@ -72,7 +92,9 @@ extension ClusterFile {
             }
         }
         if let shards = try connection.askForShards() { addOtherShards(try ShardListing.all(in: shards), besides: node.id) }
-        prefer(given)
+        givenAddresses = given
+        prefer(given.filter { !failed.contains($0) })
+        suspects.formUnion(nodes.filter { failed.contains($0.client) }.map(\.id))
         nodes.sort { $0.id < $1.id }
     }
 
@@ -81,14 +103,15 @@ extension ClusterFile {
         for member in listings.filter({ $0.shard != ShardID(ofNode: id) }).flatMap(\.members) {
             let client: Address = member.client ?? NodeStatus.unknownAddress
             nodes.append(Node(id: member.id, client: client, peer: client, directory: ""))
+            if !member.isLinked { suspects.insert(member.id) }
         }
     }
 
     /// Asks each given address which node it leads to, and uses it for that node.
     private mutating func prefer(_ given: [Address]) {
-        givenAddresses = given
-        for address in given where !nodes.contains(where: { $0.client == address }) {
-            guard let status = try? NodeStatus(of: address), status.text("cluster-id") == clusterID,
+        let others: [Address] = given.filter { address in !nodes.contains { $0.client == address } }
+        for (address, found) in zip(others, Fanout.map(others) { try? NodeStatus(of: $0) }) {
+            guard let status = found, status.text("cluster-id") == clusterID,
                 !nodes.contains(where: { $0.id == status.id && given.contains($0.client) })
             else { continue }
             nodes.removeAll { $0.id == status.id }
@@ -101,7 +124,7 @@ extension ClusterStatus {
     /// Queries every node over the network, without looking at local processes.
     init(asking cluster: ClusterFile, timeout: Nanoseconds = .milliseconds(1000)) {
         self.init(
-            cluster.nodes.map { node in
+            Fanout.map(cluster.nodes) { node in
                 var status = NodeStatus(id: node.id, client: node.client, peer: nil, process: nil, state: .running)
                 if status.clientText == nil {
                     (status.state, status.reason) = (.unreachable, "its client address is unknown")

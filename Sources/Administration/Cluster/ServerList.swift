@@ -20,11 +20,9 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
     func chosen() throws(Failure) -> Address {
         if addresses.count == 1 { return addresses[0] }
         var reasons: [String] = []
-        for address in addresses {
-            do throws(Failure) {
-                _ = try NodeStatus(of: address)
-                return address
-            } catch { reasons.append(error.message) }
+        for (address, result) in Fanout.inTurn(addresses, { (address) throws(Failure) in try NodeStatus(of: address) }) {
+            guard case .failure(let failure) = result else { return address }
+            reasons.append(failure.message)
         }
         throw Failure("none of the servers responded: \(reasons.joined(separator: "; "))")
     }

@@ -142,7 +142,8 @@ enum Servers {
 
     /// The IDs of the nodes that don't respond promptly.
     static func unresponsive(_ cluster: ClusterFile) -> [Int] {
-        cluster.nodes.filter { (try? NodeStatus(of: $0.client, timeout: .milliseconds(300))) == nil }.map(\.id)
+        Fanout.map(cluster.nodes) { (try? NodeStatus(of: $0.client, timeout: .milliseconds(300))) == nil ? $0.id : nil }
+            .compactMap { $0 }
     }
 
     /// The first node of a cluster that responds.
@@ -152,15 +153,14 @@ enum Servers {
         _ cluster: ClusterFile, _ path: String
     ) throws(Failure) -> (node: ClusterFile.Node, connection: Connection) {
         var reasons: [String] = []
-        for node in cluster.nodes {
-            do throws(Failure) {
-                let connection = try Connection(to: node.client, timeout: .milliseconds(500))
-                // A paused process still accepts connections. Only a reply shows that the node is alive and in this cluster.
-                try requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + .milliseconds(500))
-                return (node, connection)
-            } catch {
-                reasons.append("node \(node.id): \(error.message)")
-            }
+        let attempts = Fanout.inTurn(cluster.candidates()) { (node) throws(Failure) -> Connection in
+            let connection = try Connection(to: node.client, timeout: .milliseconds(500))
+            // A paused process still accepts connections. Only a reply shows that the node is alive and in this cluster.
+            try requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + .milliseconds(500))
+            return connection
+        }
+        for (node, result) in attempts {
+            do throws(Failure) { return (node, try result.get()) } catch { reasons.append("node \(node.id): \(error.message)") }
         }
         let list: String = reasons.joined(separator: "\n  ")
         if let advice = NodeStatus.accessAdvice(list) {

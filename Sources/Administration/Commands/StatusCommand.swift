@@ -47,7 +47,7 @@ enum TransferCommand {
         if reply.isError { throw Failure("node \(leader.id): \(reply.text ?? "error")") }
         let started = monotonicNow()
         while monotonicNow() < deadline {
-            if let status = try? nodes.status(timeout: .milliseconds(500)),
+            if let status = try? nodes.status(of: shard, timeout: .milliseconds(500)),
                 let now = successor(of: leader, in: status.group(shard))
             {
                 if let target, now.id != target {
@@ -89,10 +89,14 @@ enum TransferCommand {
             }
         }
 
-        func status(timeout: Nanoseconds = .milliseconds(1000)) throws(Failure) -> ClusterStatus {
-            switch self {
-            case .server(let cluster): ClusterStatus(asking: cluster, timeout: timeout)
-            case .cluster(let directory, let cluster): ClusterStatus.query(directory, cluster, timeout: timeout)
+        /// Of all nodes, or only of one shard's.
+        func status(of shard: ShardID? = nil, timeout: Nanoseconds = .milliseconds(1000)) throws(Failure) -> ClusterStatus {
+            func part(of cluster: ClusterFile) -> ClusterFile {
+                cluster.keeping { shard == nil || cluster.shard(ofNode: $0) == shard }
+            }
+            return switch self {
+            case .server(let cluster): ClusterStatus(asking: part(of: cluster), timeout: timeout)
+            case .cluster(let directory, let cluster): ClusterStatus.query(directory, part(of: cluster), timeout: timeout)
             }
         }
 

@@ -32,13 +32,17 @@ struct MemberService {
         let deadline: Instant = monotonicNow() + timeout
         while true {
             var reason: Failure?
-            for address in addresses {
+            let attempts = Fanout.inTurn(addresses) { [localID] (address) throws(Failure) -> [ShardListing] in
+                let connection: Connection = try Connection(to: address, timeout: .milliseconds(1000))
+                if let localID {
+                    try Servers.requireNode(of: localID, connection, deadline: monotonicNow() + .milliseconds(2000))
+                }
+                guard let reply = try connection.askForShards() else { return [] }
+                return try ShardListing.all(in: reply)
+            }
+            for (_, result) in attempts {
                 do throws(Failure) {
-                    let connection: Connection = try Connection(to: address, timeout: .milliseconds(1000))
-                    if let localID {
-                        try Servers.requireNode(of: localID, connection, deadline: monotonicNow() + .milliseconds(2000))
-                    }
-                    if let reply = try connection.askForShards() { listings = try ShardListing.all(in: reply) }
+                    listings = try result.get()
                     return
                 } catch { reason = reason ?? error }
             }
@@ -52,7 +56,11 @@ struct MemberService {
         var service: MemberService = self
         service.shard = try choice.shard(of: listings.isEmpty ? nil : listings.count)
         if listings.isEmpty { return service }
-        service.addresses += listings[service.shard.rawValue].members.compactMap(\.client).filter { !addresses.contains($0) }
+        // A local cluster lists the nodes of all shards.
+        let others: Set<Address> = Set(localID == nil ? [] : service.otherMembers.compactMap(\.client))
+        service.addresses.removeAll(where: others.contains)
+        let own: [Address] = listings[service.shard.rawValue].members.compactMap(\.client)
+        service.addresses += own.filter { !service.addresses.contains($0) }
         return service
     }
 

@@ -142,7 +142,7 @@ final class ShardService {
         while true {
             if let value = try look() { return value }
             let isExhausted: Bool = limit.isExhausted {
-                waitsForLoading ? cluster.nodes.compactMap { NodeStatus.loadingProgress(at: $0.client) } : []
+                waitsForLoading ? Fanout.map(cluster.nodes) { NodeStatus.loadingProgress(at: $0.client) }.compactMap { $0 } : []
             }
             if isExhausted { throw Failure(message(), cause: cause) }
             poll(nil, 0, 50)
@@ -151,18 +151,45 @@ final class ShardService {
 
     // MARK: leaders
 
-    private func leader(of shard: ShardID) throws(Failure) -> Connection {
-        if let known = leaders[shard], (try? status(of: known.connection))?.isLeader == true { return known.connection }
-        leaders[shard] = nil
-        var problem: String = "no node of it is known"
+    /// Waits for the leaders of all shards together. Returns the shards that still have none, with the reason.
+    func leaderlessShards() -> [ShardID: Failure] {
+        let deadline: Instant = monotonicNow() + patience
+        while true {
+            let status: ClusterStatus = ClusterStatus(asking: cluster)
+            let leaderless: [ShardID] = status.shards.filter { status.group($0).leader == nil }
+            if leaderless.isEmpty || monotonicNow() >= deadline {
+                cluster.noteSuspects(in: status)
+                return Dictionary(
+                    uniqueKeysWithValues: leaderless.map { shard in
+                        let problem: String? = status.group(shard).nodes.last.map {
+                            $0.state == .running ? "node \($0.id) is not the leader" : $0.reason
+                        }
+                        return (shard, Failure(noLeader(of: shard, problem), cause: .noLeader))
+                    })
+            }
+            poll(nil, 0, 100)
+            rediscover()
+        }
+    }
+
+    private func noLeader(of shard: ShardID, _ problem: String?) -> String {
         let seconds: UInt64 = patience.rawValue / 1_000_000_000
-        var message: String { "shard \(shard) had no reachable leader for \(seconds) s (\(problem)); see 'kvctl status'" }
-        return try wait(orFail: message, cause: .noLeader) {
+        return
+            "shard \(shard) had no reachable leader for \(seconds) s (\(problem ?? "no node of it is known")); see 'kvctl status'"
+    }
+
+    private func leader(of shard: ShardID) throws(Failure) -> Connection {
+        if let known = leaders[shard], (try? Self.status(of: known.connection, in: cluster))?.isLeader == true {
+            return known.connection
+        }
+        leaders[shard] = nil
+        var problem: String?
+        return try wait(orFail: noLeader(of: shard, problem), cause: .noLeader) {
             () throws(Failure) -> Connection? in
-            for node in cluster.nodes(in: shard) where node.client != NodeStatus.unknownAddress {
+            for node in cluster.candidates(in: shard) where node.client != NodeStatus.unknownAddress {
                 do throws(Failure) {
                     let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
-                    let found: NodeStatus = try status(of: connection)
+                    let found: NodeStatus = try Self.status(of: connection, in: cluster)
                     problem = "node \(node.id) is not the leader"
                     guard found.isLeader, found.number("id") == Int64(node.id) else { continue }
                     leaders[shard] = (node.id, connection)
@@ -173,6 +200,10 @@ final class ShardService {
                         throw Failure("\(error.message)\n\(advice)")
                     }
                     problem = error.message
+                    // Its machine probably has a node of every shard, so find them all at once.
+                    if error.isSilence && cluster.shardCount != nil && !cluster.suspects.contains(node.id) {
+                        cluster.noteSuspects(in: ClusterStatus(asking: cluster))
+                    }
                 }
             }
             rediscover()
@@ -181,7 +212,7 @@ final class ShardService {
     }
 
     /// - Throws: also if another cluster has taken the address.
-    private func status(of connection: Connection) throws(Failure) -> NodeStatus {
+    private static func status(of connection: Connection, in cluster: ClusterFile) throws(Failure) -> NodeStatus {
         var status: NodeStatus = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
         try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(1000)))
         if status.text("cluster-id") != cluster.clusterID { throw Failure("\(connection.address) belongs to another cluster") }
@@ -194,10 +225,19 @@ final class ShardService {
     }
 
     /// Sends a command once to one node, which need not lead.
-    func ask(node id: Int, _ words: [String]) throws(Failure) -> Reply {
+    func ask(node id: Int, _ words: [String]) throws(Failure) -> Reply { try Self.ask(node: id, of: cluster, words) }
+
+    /// Sends a command once to every node.
+    func askAllNodes(_ words: [String]) -> [(item: Int, result: Result<Reply, Failure>)] {
+        Fanout.attempt(cluster.nodes.map(\.id)) { [cluster] (id) throws(Failure) in try Self.ask(node: id, of: cluster, words) }
+    }
+
+    private static func ask(node id: Int, of cluster: ClusterFile, _ words: [String]) throws(Failure) -> Reply {
         guard let node = cluster.nodes.first(where: { $0.id == id }) else { throw Failure("its client address is unknown") }
         let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
-        if try status(of: connection).number("id") != Int64(id) { throw Failure("\(node.client) leads to another node") }
+        if try status(of: connection, in: cluster).number("id") != Int64(id) {
+            throw Failure("\(node.client) leads to another node")
+        }
         let reply: Reply = try connection.ask(words, deadline: monotonicNow() + ShardService.replyTimeout)
         if reply.isError { throw ShardService.refusal(printable(reply.text ?? "error"), by: cluster.shard(ofNode: id)) }
         return reply

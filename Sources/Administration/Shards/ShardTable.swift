@@ -12,8 +12,11 @@ struct ShardTable {
         let service: ShardService = try ShardService(values, patience: .milliseconds(2000))
         var table: ShardTable = ShardTable()
         var problems: [String] = []
-        for listing in try ShardListing.all(at: try Servers.connect(values).address) {
+        let listings: [ShardListing] = try ShardListing.all(at: try Servers.connect(values).address)
+        let leaderless: [ShardID: Failure] = service.leaderlessShards()
+        for listing in listings {
             do throws(Failure) {
+                if let failure = leaderless[listing.shard] { throw failure }
                 let progress: ShardProgress = try service.progress(of: listing.shard)
                 table.add(listing, progress, leader: service.leaderID(of: listing.shard))
             } catch {

@@ -16,6 +16,7 @@ import Synchronization
 final class BackupReporter {
     typealias ArchiveStatus = @Sendable () -> LogArchiver.Status
     typealias RemoteStatus = @Sendable () -> RemoteCopier.Status
+    private typealias Problem = (text: String, isRefusal: Bool)
 
     private struct State {
         var cluster: ClusterFile
@@ -43,7 +44,8 @@ final class BackupReporter {
             let words: [String] = ["REPORT", "\(interval.seconds)", "\(snapshot.rawValue)", failure, "\(lag)", archiveFailure]
             sentArchiveFailure = archiveFailure
             nextReportAt = monotonicNow() + BackupReporter.reportInterval
-            for shard in shards { send(words, to: shard) }
+            let problems: [Problem?] = Fanout.map(shards) { [cluster] in BackupReporter.send(words, to: $0, of: cluster) }
+            if let first = shards.firstIndex(of: .first) { note(problems[first], of: words) }
             sendRemote()
         }
 
@@ -67,13 +69,14 @@ final class BackupReporter {
             sentRemote = status
             let lag: String = status.completeAt.map { "\((monotonicNow() - $0).rawValue / 1_000_000)" } ?? "-2"
             let onlyDeletionsFail: Bool = status.failure.isEmpty && !status.deletionFailure.isEmpty
-            send(
-                ["REMOTE", lag, onlyDeletionsFail ? NodeReport.Backup.deletionPrefix + status.deletionFailure : status.failure],
-                to: .first)
+            let failure: String = onlyDeletionsFail ? NodeReport.Backup.deletionPrefix + status.deletionFailure : status.failure
+            let words: [String] = ["REMOTE", lag, failure]
+            note(BackupReporter.send(words, to: .first, of: cluster), of: words)
         }
 
-        private mutating func send(_ words: [String], to shard: ShardID) {
-            guard let problem = BackupReporter.send(words, to: shard, of: cluster), shard == .first else { return }
+        /// Takes the result of a report to shard 0.
+        private mutating func note(_ problem: Problem?, of words: [String]) {
+            guard let problem else { return }
             nextReportAt = monotonicNow() + BackupReporter.retryInterval
             if !problem.isRefusal || lastRefusals.updateValue(problem.text, forKey: words[0]) == problem.text { return }
             Console.error(
@@ -148,9 +151,9 @@ final class BackupReporter {
     }
 
     /// Sends KV.SNAPSHOT to a shard's nodes until one accepts. Returns why none did.
-    private static func send(_ words: [String], to shard: ShardID, of cluster: ClusterFile) -> (text: String, isRefusal: Bool)? {
+    private static func send(_ words: [String], to shard: ShardID, of cluster: ClusterFile) -> Problem? {
         var problem: String = "no address of its nodes is known"
-        for node in cluster.nodes(in: shard) where node.client != NodeStatus.unknownAddress {
+        for node in cluster.candidates(in: shard) where node.client != NodeStatus.unknownAddress {
             do throws(Failure) {
                 let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
                 let deadline: Instant = monotonicNow() + .milliseconds(2000)
@@ -176,8 +179,8 @@ final class BackupReporter {
 
     static func retire(_ values: Values) throws(Failure) -> Int32 {
         let cluster: ClusterFile = try ClusterFile.chosen(values)
-        for shard in cluster.shards {
-            guard let problem = send(["RETIRE"], to: shard, of: cluster) else { continue }
+        for (shard, problem) in zip(cluster.shards, Fanout.map(cluster.shards) { send(["RETIRE"], to: $0, of: cluster) }) {
+            guard let problem else { continue }
             throw Failure("can't retire the schedule\(cluster.shardCount == nil ? "" : " in shard \(shard)"): \(problem.text)")
         }
         Console.output("the cluster no longer expects scheduled backups\n")

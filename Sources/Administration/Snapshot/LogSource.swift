@@ -90,7 +90,9 @@ final class LogSource {
         return BackupFormat(for: ServerInfo(reply.isError ? "" : reply.text ?? ""))
     }
 
-    private func rank(_ node: ClusterFile.Node) -> Int { node.id == preferred ? 0 : node.id == current?.node ? 1 : 2 + node.id }
+    private func rank(_ node: ClusterFile.Node) -> (Int, Int) {
+        (node.id == preferred ? 0 : node.id == current?.node ? 1 : cluster.suspects.contains(node.id) ? 3 : 2, node.id)
+    }
 
     private func follow(_ page: Page) {
         preferred = page.node

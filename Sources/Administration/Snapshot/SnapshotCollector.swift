@@ -27,6 +27,8 @@ struct SnapshotCollector {
     private let clusterID: ClusterID
     private let id: SnapshotID
     private var servers: [Int: SnapshotServer] = [:]
+    /// The nodes that have just failed to respond, and are not waited for again.
+    private var failures: [Int: Failure] = [:]
     private let isQuiet: Bool
     private let stop: StopSignals?
 
@@ -55,6 +57,12 @@ struct SnapshotCollector {
         }
         try findNodes(of: manifest)
         for node in cluster.nodes { servers[node.id]?.disconnect() }
+        // The shards are fetched one after the other, and a silent machine has a node of each.
+        if manifest.shardCount > 1 {
+            let nodes: [Int] = manifest.parts.map { Int($0.nodeIncarnation.node.rawValue) }.filter { failures[$0] == nil }
+            let answers = ask(nodes) { [id] (server) throws(Failure) in try server.status(id) }
+            for case (let node, .failure(let failure)) in answers where failure.isSilence { failures[node] = failure }
+        }
         var collected = Collected(manifest: manifest)
         var absent: [SnapshotInfo.Missing] = []
         for shard in manifest.shards {
@@ -76,15 +84,26 @@ struct SnapshotCollector {
     }
 
     /// Deletes a safely stored snapshot from the nodes. Returns a warning for each node that may still have its files.
-    mutating func removeFromNodes(_ collected: Collected) -> [String] {
+    func removeFromNodes(_ collected: Collected) -> [String] {
         var notes: [String] = []
-        for node in Set(collected.parts.map(\.node) + [Int(id.initiator.rawValue)]).sorted() {
-            do throws(Failure) { _ = try servers[node]?.ask("REMOVE", "\(id)") } catch {
+        let nodes: [Int] = Set(collected.parts.map(\.node) + [Int(id.initiator.rawValue)]).sorted()
+        for (node, reply) in ask(nodes, { [id] (server) throws(Failure) in try server.ask("REMOVE", "\(id)") }) {
+            do throws(Failure) { _ = try reply.get() } catch {
                 if error == .stopped { break }
                 notes.append("node \(node) may keep its files of snapshot \(id) until it needs the space: \(error.message)")
             }
         }
         return notes
+    }
+
+    /// Asks those of `nodes` that are known, all at once and on new connections.
+    private func ask<Value>(_ nodes: [Int], _ request: @escaping @Sendable (inout SnapshotServer) throws(Failure) -> Value) -> [(
+        node: Int, result: Result<Value, Failure>
+    )] {
+        Fanout.attempt(nodes.compactMap { servers[$0]?.node }) { [cluster, stop] (node) throws(Failure) -> Value in
+            var server: SnapshotServer = SnapshotServer(node, of: cluster, stop: stop)
+            return try request(&server)
+        }.map { ($0.item.id, $0.result) }
     }
 
     /// A node that hung while the cluster was discovered is missing from it, but may have stored a part since.
@@ -101,6 +120,7 @@ struct SnapshotCollector {
             poll(nil, 0, 100)
             for node in known.rediscovered().nodes where missing.contains(node.id) {
                 servers[node.id] = SnapshotServer(node, of: cluster, stop: stop)
+                failures[node.id] = nil
             }
         }
     }
@@ -119,6 +139,7 @@ struct SnapshotCollector {
                 guard let server = servers[node] else {
                     throw Failure("the node is not in this cluster, or no other node is connected to it")
                 }
+                if let failure = failures[node] { throw failure }
                 downloads.append(try PartDownload(part, of: id, clusterID, from: server))
             } catch { try failed(node, error) }
         }
@@ -162,15 +183,24 @@ struct SnapshotCollector {
     /// Fetches the manifest from the first node that has it, starting with the initiator.
     private mutating func manifest() throws(Failure) -> (content: ByteBuffer, manifest: SnapshotManifest) {
         let initiator = Int(id.initiator.rawValue)
-        let order = cluster.nodes.map(\.id).sorted { ($0 == initiator ? 0 : 1, $0) < ($1 == initiator ? 0 : 1, $1) }
+        let order: [ClusterFile.Node] = cluster.nodes.sorted {
+            ($0.id == initiator ? 0 : 1, $0.id) < ($1.id == initiator ? 0 : 1, $1.id)
+        }
+        let statuses = Fanout.inTurn(order) { [cluster, stop, id] (node) throws(Failure) -> (SnapshotServer, SnapshotInfo?) in
+            var server: SnapshotServer = SnapshotServer(node, of: cluster, stop: stop)
+            let status: SnapshotInfo? = try server.status(id)
+            return (server, status)
+        }
         var reasons: [String] = []
         var isKnown = false
         var unresponsive = 0
-        for node in order {
-            guard var server = servers[node] else { continue }
+        for (candidate, result) in statuses {
+            let node: Int = candidate.id
+            var server: SnapshotServer
             let status: SnapshotInfo?
-            do throws(Failure) { status = try server.status(id) } catch {
+            do throws(Failure) { (server, status) = try result.get() } catch {
                 if error == .stopped { throw error }
+                if error.isSilence { failures[node] = error }
                 unresponsive += 1
                 reasons.append("node \(node): \(error.message)")
                 continue

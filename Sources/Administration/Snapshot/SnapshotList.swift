@@ -8,10 +8,13 @@ enum SnapshotList {
         var objects: [Fields] = []
         var text = ""
         var answered = 0
-        for node in cluster.nodes {
+        let lists = Fanout.attempt(cluster.nodes) { (node) throws(Failure) -> [SnapshotInfo] in
             var server = SnapshotServer(node, of: cluster)
+            return try server.list()
+        }
+        for (node, list) in lists {
             let items: [SnapshotInfo]
-            do throws(Failure) { items = try server.list() } catch {
+            do throws(Failure) { items = try list.get() } catch {
                 text += "node \(node.id): \(error.message)\n"
                 objects.append(["node": node.id, "error": error.message])
                 continue

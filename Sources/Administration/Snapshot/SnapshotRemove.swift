@@ -10,14 +10,16 @@ enum SnapshotRemove {
         var removed: [Int] = []
         var failures: [SnapshotInfo.Missing] = []
         var answering: Address?
-        for node in cluster.nodes {
+        let removals = Fanout.attempt(cluster.nodes) { (node) throws(Failure) -> Bool in
             var server = SnapshotServer(node, of: cluster)
+            if try server.status(id) == nil { return false }
+            _ = try server.ask("REMOVE", "\(id)")
+            return true
+        }
+        for (node, wasStored) in removals {
             do throws(Failure) {
-                let info = try server.status(id)
+                if try wasStored.get() { removed.append(node.id) }
                 answering = node.client
-                if info == nil { continue }
-                _ = try server.ask("REMOVE", "\(id)")
-                removed.append(node.id)
             } catch { failures.append(.init(node: node.id, reason: error.message)) }
         }
         for member in answering.flatMap({ ClusterMember.known(to: $0) }) ?? []

@@ -148,17 +148,21 @@ struct SnapshotSchedule {
             try backups.lock()
             let unfinished = BackupName(timestamp: UTC.name(milliseconds: timestamp))
             let target = try SnapshotTarget(backups.path(of: unfinished))
-            var server = try initiator()
+            let status: ClusterStatus = ClusterStatus(asking: cluster)
+            cluster.noteSuspects(in: status)
+            var server = try initiator(status)
             if ClusterFile.isUnsharded(server.node.client) {
                 try BackupDirectory.requireOneShard(in: backups.path, of: backups.clusterID, node: server.node.id)
             }
-            try requireNoRollback()
+            try requireNoRollback(status)
             let (id, _) = try SnapshotTake.take(&server, request, of: cluster, isQuiet: true, stop: stop)
             var collector = try SnapshotCollector(cluster, id, isQuiet: true, stop: stop)
             let collected = try collector.collect(into: target, allowsAbsent: false, fullCopies: fullCopies)
             let lostShards: [ShardID]
             do throws(Failure) {
-                try requireNoRollback()
+                // A silent node without a part can hide nothing, so it is not waited for again.
+                let silent: Set<Int> = cluster.suspects.subtracting(collected.parts.map(\.node))
+                try requireNoRollback(ClusterStatus(asking: cluster.keeping { !silent.contains($0) }))
                 lostShards = try verify(target.path)
             } catch {
                 target.discard()
@@ -228,12 +232,15 @@ struct SnapshotSchedule {
     }
 
     /// The part of a shard that has returned from older disks would hide the newer data in that shard's backups.
-    private func requireNoRollback() throws(Failure) {
+    private func requireNoRollback(_ status: @autoclosure () -> ClusterStatus) throws(Failure) {
         if cluster.shardCount == nil { return }
-        for node in ClusterStatus(asking: cluster).nodes where !node.fields.isEmpty {
+        let nodes: [NodeStatus] = status().nodes.filter { !$0.fields.isEmpty }
+        let haveRolledBack: [Bool] = Fanout.map(nodes) { node in
             let reply: Reply? = try? Connection(to: node.client).ask(
                 ["INFO", "everything"], deadline: monotonicNow() + .milliseconds(2_000))
-            guard reply?.text?.split(whereSeparator: \.isNewline).contains("shard_rolled_back:1") == true else { continue }
+            return reply?.text?.split(whereSeparator: \.isNewline).contains("shard_rolled_back:1") == true
+        }
+        for (node, hasRolledBack) in zip(nodes, haveRolledBack) where hasRolledBack {
             let shard: ShardID = cluster.shard(ofNode: node.id)
             throw Failure(
                 "shard \(shard) has returned from an older copy of its disks. Start it with its latest data, or run "
@@ -254,9 +261,8 @@ struct SnapshotSchedule {
     }
 
     /// The leader, or any responding node if there is no leader.
-    private func initiator() throws(Failure) -> SnapshotServer {
-        let leader = ClusterStatus(asking: cluster).leader
-        if let leader, let node = cluster.nodes.first(where: { $0.id == leader.id }) {
+    private func initiator(_ status: ClusterStatus) throws(Failure) -> SnapshotServer {
+        if let leader = status.leader, let node = cluster.nodes.first(where: { $0.id == leader.id }) {
             return SnapshotServer(node, of: cluster, stop: stop)
         }
         let node = try SnapshotTake.firstInitiator(cluster, place)

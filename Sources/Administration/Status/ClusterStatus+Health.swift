@@ -6,7 +6,7 @@ extension ClusterStatus {
     package var assessment: HealthAssessment { assessment(failedProbes: [:]) }
 
     /// - Parameter failedProbes: by node, why it did not answer a read.
-    func assessment(failedProbes: [Int: String]) -> HealthAssessment {
+    func assessment(failedProbes: [Int: String], failedRead: FailedRead? = nil) -> HealthAssessment {
         let reports: [NodeReport?] = nodes.map(\.report)
         // Without the permission for KV.SHARDS, only the reports show that there are shards.
         let isSharded: Bool = shardCount != nil || reports.contains { $0?.shardCount ?? 0 > 1 }
@@ -17,7 +17,7 @@ extension ClusterStatus {
                     id: node.id, shard: isSharded ? ShardID(ofNode: node.id).rawValue : 0, report: report,
                     problem: report == nil ? silence : failedProbes[node.id] ?? "",
                     isStopped: node.state == .stopped || node.state == .paused)
-            })
+            }, failedRead: failedRead)
     }
 }
 

@@ -16,7 +16,8 @@ extension ClusterStatus {
     /// - Parameter given: addresses to try for a member that is running but does not respond at its known address.
     func matchingMembership(given: [Address] = []) -> ClusterStatus {
         if shardCount != nil {
-            return ClusterStatus(shards.flatMap { group($0).matchingMembership(given: given).nodes }, shardCount: shardCount)
+            let groups: [[NodeStatus]] = Fanout.map(shards) { group($0).matchingMembership(given: given).nodes }
+            return ClusterStatus(groups.flatMap { $0 }, shardCount: shardCount)
         }
         guard let source = leader ?? nodes.first(where: { $0.state == .running }),
             let members = ClusterMember.known(to: source.client)

@@ -1,14 +1,11 @@
 import ArgumentParsing
-import Base
 import Client
 import Health
-import RESP
 
-/// `kvctl health`: the assessment, confirmed by a disk write and a read on each node, with an exit code for scripts.
+/// `kvctl health`: the assessment, confirmed by a disk write on each node and by reads, with an exit code for scripts.
 struct HealthCommand {
     private static let all: Flag = Flag("all", help: "Also exit with 1 if any member is unavailable, as between two restarts.")
     private static let strict: Flag = Flag("strict", help: "Exit with 1 unless the verdict is 'healthy'.")
-    private static let readTimeout: Nanoseconds = .milliseconds(2000)
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "health", on: .server, abstract: "Lists the cluster's problems, and exits with 1 if it has no quorum.",
@@ -16,8 +13,9 @@ struct HealthCommand {
             It prints a verdict (healthy, unknown, degraded or critical) and the findings, each with its impact and what to do. \
             Each node that knows a leader must also finish a durable write to its log, which changes no data. \
             It is then sent a read (DBSIZE), which it answers only after a quorum has confirmed the \
-            leader. The exit code is 1 if no node answers, or if no quorum can write. In a sharded cluster the read involves every shard, so one shard \
-            without a leader is enough.
+            leader. The exit code is 1 if no node answers, or if no quorum can write. In a sharded cluster the read involves every \
+            shard, so one shard without a leader is enough. In a large cluster only some nodes are sent the read; the others \
+            must have caught up with their leader, and reach every shard.
             """,
         declares: [all, strict], action: .health)
 
@@ -42,15 +40,18 @@ struct HealthCommand {
         let status: ClusterStatus = proof.status
         self.status = status
         let reported: HealthAssessment = status.assessment
-        // The read would say nothing about a single node.
-        let outage: String? = reported.findings.first { [.noQuorum, .noWriteQuorum, .shardLost].contains($0.kind) }?.detail
-        let serving: [Int] = reported.nodes.filter { $0.state == .serving }.map(\.id)
         var failures: [Int: String] = proof.failures
-        for node in status.nodes where outage == nil && serving.contains(node.id) && failures[node.id] == nil {
-            let isPaused: Bool = reported.nodes.contains { $0.id == node.id && $0.report?.pauseSeconds ?? 0 > 0 }
-            failures[node.id] = try HealthCommand.probe(node, isPaused: isPaused)
+        var failedRead: FailedRead?
+        // During an outage, the read would say nothing about a single node.
+        if HealthCommand.outage(in: reported) == nil {
+            let serving: Set<Int> = Set(reported.nodes.filter { $0.state == .serving && failures[$0.id] == nil }.map(\.id))
+            let reads: ReadProof = try ReadProof(
+                of: status.nodes.filter { serving.contains($0.id) }, in: status, shardCount: reported.shards.count)
+            failures.merge(reads.failures) { earlier, _ in earlier }
+            failedRead = reads.outage
         }
-        assessment = status.assessment(failedProbes: failures)
+        assessment = status.assessment(failedProbes: failures, failedRead: failedRead)
+        let outage: String? = HealthCommand.outage(in: assessment) ?? failedRead?.reason
         for node in assessment.nodes {
             if node.state != .serving {
                 problems.append((node.id, node.reason.isEmpty ? "its client address is unknown" : node.reason))
@@ -60,20 +61,8 @@ struct HealthCommand {
         }
     }
 
-    /// Why a node does not serve a read; nil if it does.
-    ///
-    /// - Throws: if the user may not read, because that says nothing about the cluster.
-    private static func probe(_ node: NodeStatus, isPaused: Bool) throws(Failure) -> String? {
-        let reply: Reply
-        do throws(Failure) {
-            reply = try Connection(to: node.client).ask(["DBSIZE"], deadline: monotonicNow() + readTimeout)
-        } catch {
-            if error.isTimeout && isPaused { return "CLIENT PAUSE holds its commands" }
-            return error.isTimeout ? "no quorum confirmed a read within \(readTimeout.rawValue / 1_000_000) ms" : error.message
-        }
-        guard reply.isError, let text = reply.text else { return nil }
-        if text.hasPrefix("NOPERM") { throw Failure("\(node.client): \(text). 'kvctl health' needs the permission +dbsize") }
-        return text
+    private static func outage(in assessment: HealthAssessment) -> String? {
+        assessment.findings.first { [.noQuorum, .noWriteQuorum, .shardLost].contains($0.kind) }?.detail
     }
 
     /// `available` and `problems` describe only the probes, like the exit code. `health` keeps its three values.

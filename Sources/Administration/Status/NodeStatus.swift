@@ -157,7 +157,7 @@ package struct ClusterStatus: Sendable {
         -> ClusterStatus
     {
         ClusterStatus(
-            cluster.nodes.map { node in
+            Fanout.map(cluster.nodes) { node in
                 let process = directory.process(of: node)
                 var status = NodeStatus(
                     id: node.id, client: node.client, peer: node.peer, process: process?.id,

@@ -62,12 +62,16 @@ struct TopCommand {
             status = found
             return
         }
-        let nodes = status.nodes.filter { $0.clientText != nil }.compactMap { known -> NodeStatus? in
+        let known: [NodeStatus] = status.nodes.filter { $0.clientText != nil }
+        let asked: [NodeStatus] = Fanout.map(known) { known in
             var node = NodeStatus(id: known.id, client: known.client, peer: known.peer, process: nil, state: .running)
             node.ask()
-            // Another node may have taken the address.
-            return node.id == known.id || !status.nodes.contains { $0.id == node.id } ? node : nil
+            return node
         }
+        // Another node may have taken the address.
+        let nodes: [NodeStatus] = zip(known, asked).filter { known, node in
+            node.id == known.id || !status.nodes.contains { $0.id == node.id }
+        }.map(\.1)
         status = ClusterStatus(nodes, shardCount: status.shardCount).matchingMembership(
             given: values[ifGiven: Tool.server]?.addresses ?? [])
     }
@@ -77,8 +81,12 @@ struct TopCommand {
         counters = [:]
         // Nodes that don't respond delay the next call.
         let samplingSeconds: Int = Int(values[TopCommand.interval]) + 15
-        for (place, node) in status.nodes.enumerated() where node.state == .running {
-            do throws(Failure) { counters[node.id] = try NodeCounters(of: node.client, samplingSeconds: samplingSeconds) } catch {
+        let nodes: [NodeStatus] = status.nodes
+        let samples = Fanout.attempt(nodes.indices.filter { nodes[$0].state == .running }) { (place) throws(Failure) in
+            try NodeCounters(of: nodes[place].client, samplingSeconds: samplingSeconds)
+        }
+        for (place, sample) in samples {
+            do throws(Failure) { counters[nodes[place].id] = try sample.get() } catch {
                 status.nodes[place].reason = error.message
             }
         }

@@ -9,7 +9,7 @@ package enum ClientHosts {
 
     /// Each name in full and without its domain. A node that refuses CLIENT LIST is left out.
     static func names(_ service: ShardService) -> [String] {
-        let lists: [String] = service.cluster.nodes.compactMap { try? service.ask(node: $0.id, ["CLIENT", "LIST"]).text }
+        let lists: [String] = service.askAllNodes(["CLIENT", "LIST"]).compactMap { try? $0.result.get().text }
         let deadline: Instant = monotonicNow() + lookupTime
         return names(in: lists) { monotonicNow() < deadline ? lookUp($0) : nil }
     }

@@ -30,7 +30,7 @@ struct ShardCheck {
     init(_ service: ShardService, _ values: Values) throws(Failure) {
         let (isShown, seconds): (Bool, Int) = (!values[Tool.json], values[ShardOptions.observe])
         if values[ShardOptions.forget] {
-            for node in service.cluster.nodes { _ = try service.ask(node: node.id, ["KV.SHARD", "WORKLOAD", "RESET"]) }
+            for (_, reply) in service.askAllNodes(["KV.SHARD", "WORKLOAD", "RESET"]) { _ = try reply.get() }
         }
         let deadline: Instant = monotonicNow() + .milliseconds(UInt64(seconds) * 1000)
         let shards: [ShardProgress] = try service.progress()
@@ -101,10 +101,10 @@ struct ShardCheck {
     }
 
     private mutating func askNodes(_ service: ShardService, needsAll: Bool) {
-        for node in service.cluster.nodes {
-            do throws(Failure) { try report.add(try service.ask(node: node.id, ["KV.SHARD", "WORKLOAD"]), rules: rules) } catch {
+        for (node, reply) in service.askAllNodes(["KV.SHARD", "WORKLOAD"]) {
+            do throws(Failure) { try report.add(try reply.get(), rules: rules) } catch {
                 addUnchecked(
-                    "the commands and scripts on node \(node.id) were not checked: \(error.message)", isFinding: needsAll)
+                    "the commands and scripts on node \(node) were not checked: \(error.message)", isFinding: needsAll)
             }
         }
         if !report.sightings.isEmpty { hosts += ClientHosts.names(service) }

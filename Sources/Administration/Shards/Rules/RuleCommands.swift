@@ -80,9 +80,7 @@ enum RuleCommands {
     /// A node that doesn't answer must not prevent a change.
     private static func sightings(_ service: ShardService, _ rules: PlacementRules) -> [WorkloadReport.Sighting] {
         var report: WorkloadReport = WorkloadReport()
-        for node in service.cluster.nodes {
-            try? report.add(try service.ask(node: node.id, ["KV.SHARD", "WORKLOAD"]), rules: rules)
-        }
+        for (_, reply) in service.askAllNodes(["KV.SHARD", "WORKLOAD"]) { try? report.add(try reply.get(), rules: rules) }
         return report.sightings
     }
 

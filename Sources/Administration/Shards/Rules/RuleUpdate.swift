@@ -103,7 +103,7 @@ struct RuleUpdate {
 
     /// Any node of a shard can tell, so this waits for no leader.
     private func state(of shard: ShardID) -> RuleState? {
-        for node in service.cluster.nodes(in: shard) {
+        for node in service.cluster.candidates(in: shard) {
             if let state = try? RuleState(service.ask(node: node.id, ["KV.SHARD", "RULES"])) { return state }
         }
         return nil
