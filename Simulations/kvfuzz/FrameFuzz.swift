@@ -125,7 +125,7 @@ struct FrameFuzz: FuzzTarget {
         case .addressLookup:
             _ = ShardMembers(frame.payload)
             return nil
-        case .slowCommand, .linkProbe: return nil
+        case .slowCommand, .linkProbe, .settingsQuery: return nil
         case .scriptKillOutcome:
             _ = KillOutcome(frame.payload)
             return nil

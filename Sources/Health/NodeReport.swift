@@ -223,26 +223,44 @@ package struct NodeReport: Equatable, Sendable {
         return pairs.joined(separator: ";")
     }
 
+    private enum Path {
+        case flag(WritableKeyPath<NodeReport, Bool> & Sendable)
+        case number(WritableKeyPath<NodeReport, Int> & Sendable)
+        case list(WritableKeyPath<NodeReport, [Int]> & Sendable)
+        case text(WritableKeyPath<NodeReport, String> & Sendable)
+    }
+
+    /// A node parses the reports of all others for each scrape.
+    private static let pathsByName: [String: Path] = {
+        var paths: [String: Path] = [:]
+        for (name, path) in flags { paths[name] = .flag(path) }
+        for (name, path) in numbers { paths[name] = .number(path) }
+        for (name, path) in lists { paths[name] = .list(path) }
+        for (name, path) in texts { paths[name] = .text(path) }
+        return paths
+    }()
+
     /// Nil if the text is malformed. The fields of a newer release are skipped.
     package init?(text: String) {
-        func number(_ digits: Substring) -> Int? { Int(digits).flatMap { (0...Self.numberMax).contains($0) ? $0 : nil } }
+        func number(_ digits: ArraySlice<UInt8>) -> Int? {
+            Int(String(decoding: digits, as: UTF8.self)).flatMap { (0...Self.numberMax).contains($0) ? $0 : nil }
+        }
         if text.utf8.count > Self.bytesMax { return nil }
-        for pair in text.split(separator: ";") {
-            guard let sign = pair.firstIndex(of: "=") else { return nil }
-            let name: String = String(pair[..<sign])
-            let value: Substring = pair[sign...].dropFirst()
-            if let field = Self.numbers.first(where: { $0.name == name }) {
+        for pair in Array(text.utf8).split(separator: UInt8(ascii: ";")) {
+            guard let sign = pair.firstIndex(of: UInt8(ascii: "=")) else { return nil }
+            let value: ArraySlice<UInt8> = pair[(sign + 1)...]
+            switch Self.pathsByName[String(decoding: pair[..<sign], as: UTF8.self)] {
+            case .number(let path):
                 guard let parsed = number(value) else { return nil }
-                self[keyPath: field.path] = parsed
-            } else if let field = Self.lists.first(where: { $0.name == name }) {
-                let parts: [Substring] = value.split(separator: ",")
+                self[keyPath: path] = parsed
+            case .list(let path):
+                let parts: [ArraySlice<UInt8>] = value.split(separator: UInt8(ascii: ","))
                 let parsed: [Int] = parts.compactMap(number)
                 if parsed.count != parts.count || parts.count > Self.listCountMax { return nil }
-                self[keyPath: field.path] = parsed
-            } else if let field = Self.texts.first(where: { $0.name == name }) {
-                self[keyPath: field.path] = String(value)
-            } else if let field = Self.flags.first(where: { $0.name == name }) {
-                self[keyPath: field.path] = true
+                self[keyPath: path] = parsed
+            case .text(let path): self[keyPath: path] = String(decoding: value, as: UTF8.self)
+            case .flag(let path): self[keyPath: path] = true
+            case nil: continue
             }
         }
         if role.isEmpty || shardCount > Self.listCountMax { return nil }

@@ -35,7 +35,7 @@ final class NodeComponents {
         memory = MemoryManager(context, replication, clients, sharding)
         scheduler = BackgroundScheduler(context, replication, snapshots, files, memory)
         view = NodeView(context, replication, clients, files, memory)
-        health = HealthExchange(context, replication, clients, view)
+        health = HealthExchange(context, replication, clients, sharding.directory, view)
         http = HTTPEndpoints(context, replication, clients, view, health)
         shutdown = Shutdown(context, replication, clients, sharding, view)
         commands = CommandComponents(

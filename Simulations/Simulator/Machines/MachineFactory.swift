@@ -82,7 +82,9 @@ final class MachineFactory: Component {
             let problem: String? = result.access.requestReset()
             check(problem == nil, "the file for a reset is valid")
         }
-        if options.belongsToProcedure { result.server.listeners.http = ClientAddress(text: "machine\(machine.id):7200") }
+        if options.belongsToProcedure || options.isSharded && options.seed % 4 == 2 {
+            result.server.listeners.http = ClientAddress(text: "machine\(machine.id):7200")
+        }
         if options.isSharded {
             let founders: Int = options.shardCount - (options.addsShard ? 1 : 0)
             result.isNewShard = machine.shard.rawValue == founders

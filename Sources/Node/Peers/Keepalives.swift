@@ -74,13 +74,14 @@ final class Keepalives: NodeComponent {
         recorder.rotateRecentTimes()
         var health: NodeHealth? = replica.clusterVersion >= .healthInKeepalives ? view.health : nil
         if replica.resync == nil { health?.counters = digests.sampleForKeepalives(of: replica.machine) }
+        let shards: ShardConnectivity? = placement.shardConnectivity
         for link in transport.orderedLinks.filter(\.isOpen) {
             if wasPaused { link.heardAt = now }
             if let peer = link.peer, now - link.heardAt > silenceMax(of: peer) {
                 transport.close(link, because: "received nothing for \((now - link.heardAt).rawValue / 1_000_000) ms")
                 transport[peer]?.unlinkedSince = link.heardAt
             } else {
-                send(on: link, health)
+                send(on: link, health, shards)
             }
         }
         placement.transferIfStalled()
@@ -109,7 +110,7 @@ final class Keepalives: NodeComponent {
 
     /// Sends a keepalive. It carries the term, a leader's durable index (for `KnownPeerState`), disk space, connectivity, the
     /// clock and node health.
-    func send(on link: PeerLink, _ health: NodeHealth? = nil) {
+    func send(on link: PeerLink, _ health: NodeHealth? = nil, _ shards: ShardConnectivity? = nil) {
         transport.send(.keepalive, on: link) { output in
             output.append(integer: replica.raft.term.rawValue)
             output.append(integer: replica.raft.role == .leader ? replica.raft.durableIndex.rawValue : 0)
@@ -117,7 +118,7 @@ final class Keepalives: NodeComponent {
             placement.encodeConnectivity(into: output)
             time.encodeClock(on: link)
             health?.encode(into: output)
-            if health != nil { placement.shardConnectivity?.encode(into: output) }
+            if health != nil { shards?.encode(into: output) }
         }
     }
 

@@ -73,6 +73,8 @@ final class MiniCluster {
     var refuses: (FileName) -> Bool = { _ in false }
     /// Pairs of machines that can't connect to each other, lower index first.
     var severed: [(Int, Int)] = []
+    /// Called with what a machine sends to another in one write.
+    var didTransmit: (_ from: Machine, _ to: Machine, _ bytes: [UInt8]) -> Void = { _, _, _ in }
     var configure: (inout NodeOptions) -> Void = { _ in }
     /// Clients that don't read their replies.
     var deaf: Set<UInt64> = []
@@ -247,6 +249,7 @@ final class MiniCluster {
             return
         }
         let machine = machines[other.machine]
+        didTransmit(machines[index], machine, bytes)
         bytes.withView { deliver(.peerBytes(other.link, $0), to: machine) }
     }
 

@@ -3,20 +3,26 @@ import Consensus
 import Database
 import Health
 
-/// Answers other nodes' requests for this node's report. A node with an HTTP port also asks all nodes of all shards for theirs.
+/// Gives this node's report to the *observers*, the nodes with an HTTP port. On an observer, it collects the reports of all nodes.
 /// Its tick also drives the watches whose measurements go into the report.
+///
+/// An observer asks the nodes of its own shard. Those of other shards send their reports unasked, with the status that keeps the link
+/// alive, so a report costs no packet and no wake-up of its own. They are asked only if that report is missing.
 ///
 /// It has no deadline, because Raft's timers cause a turn often enough.
 final class HealthExchange: NodeComponent {
     private static let tickInterval: Nanoseconds = .milliseconds(900)
     /// The requests per second. A larger cluster is polled less often.
     private static let requestRateMax: Int = 50
+    /// With more observers than this, not every status has a report. That is still more often than they would ask.
+    private static let observersPerStatusMax: Int = 150
     /// A report is ignored once its node has missed this many rounds.
     private static let missedRoundsMax: UInt64 = 3
 
     private let context: NodeContext
     private let transport: PeerTransport
     private let links: ShardLinks
+    private let directory: ShardDirectory
     private let recorder: CommandRecorder
     private let requests: RequestWatch
     private let reserve: ClientReserve
@@ -27,11 +33,20 @@ final class HealthExchange: NodeComponent {
     private var round: UInt64 = 0
     /// Many nodes may ask in one turn.
     private var answer: (at: Instant, text: String)?
+    /// `ShardDirectory.keepalives` in the last turn.
+    private var statusRound: UInt64 = 0
+    /// The other shards' observers as of that round, and the last report that they were sent.
+    private var observers: [RemoteNode] = []
+    private var announced: NodeReport?
 
-    init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ view: NodeView) {
+    init(
+        _ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientComponents, _ directory: ShardDirectory,
+        _ view: NodeView
+    ) {
         self.context = context
         transport = replication.transport
         links = replication.shardLinks
+        self.directory = directory
         recorder = clients.recorder
         requests = clients.watch
         reserve = clients.reserve
@@ -41,6 +56,7 @@ final class HealthExchange: NodeComponent {
 
     func afterProposing() {
         if nextTickAt <= context.now.instant { tick() }
+        if statusRound != directory.keepalives { accompanyStatus() }
     }
 
     @inline(never)
@@ -51,8 +67,42 @@ final class HealthExchange: NodeComponent {
         requests.sample()
         requests.closeOverdue()
         reserve.closeIdle()
-        if context.options.server.listeners.http == nil || !hasReports(context.options.release) { return }
-        disk.probeIfQuiet()
+        let isObserver: Bool = context.options.server.listeners.http != nil && hasReports(context.options.release)
+        if isObserver || !observers.isEmpty { disk.probeIfQuiet() }
+        announceIfChanged()
+        if isObserver { askIfDue() }
+    }
+
+    // MARK: unasked reports
+
+    @inline(never)
+    private func accompanyStatus() {
+        statusRound = directory.keepalives
+        observers = links.all.filter {
+            $0.link != nil && $0.peer.listeners.http != nil && links.transport.shares(.unaskedHealthReports, with: $0.peer)
+        }
+        let rounds: UInt64 = UInt64(1 + observers.count / HealthExchange.observersPerStatusMax)
+        if !observers.isEmpty && statusRound % rounds == 0 { announce(ownReport) }
+    }
+
+    /// A few observers can hear of a problem at the next tick, which comes sooner than the next status.
+    private func announceIfChanged() {
+        guard !observers.isEmpty, observers.count < HealthExchange.requestRateMax, statusRound == directory.keepalives else {
+            return
+        }
+        let report: NodeReport = ownReport
+        if report.withoutGauges != announced?.withoutGauges { announce(report) }
+    }
+
+    private func announce(_ report: NodeReport) {
+        announced = report
+        let text: String = report.text
+        for link in observers.compactMap(\.link) { links.transport.send(.healthReport, on: link) { $0.append(text: text) } }
+    }
+
+    // MARK: requests
+
+    private func askIfDue() {
         ticksUntilRound -= 1
         if ticksUntilRound > 0 { return }
         let others: [RemoteNode] = context.topology.hasLinks ? links.all : []
@@ -62,8 +112,15 @@ final class HealthExchange: NodeComponent {
             if let link = transport.openLink(to: peer.id) { transport.send(.healthRequest, on: link) { _ in } }
         }
         for node in others where hasReports(node.peer.release) {
-            if let link = node.link { links.transport.send(.healthRequest, on: link) { _ in } }
+            guard let link = node.link else { continue }
+            let isRecent: Bool = missedRounds(of: node.peer, on: link) < HealthExchange.missedRoundsMax
+            if isRecent && links.transport.shares(.unaskedHealthReports, with: node.peer) { continue }
+            links.transport.send(.healthRequest, on: link) { _ in }
         }
+    }
+
+    private func missedRounds(of peer: Peer, on link: PeerLink) -> UInt64 {
+        peer.report.flatMap { $0.link == link.id ? round - $0.round : nil } ?? .max
     }
 
     private func hasReports(_ release: Release?) -> Bool { release.map { $0.newest >= .healthReports } ?? false }
@@ -71,8 +128,7 @@ final class HealthExchange: NodeComponent {
     /// Takes a `healthRequest` or a `healthReport`. A malformed report leaves its node unknown.
     func take(_ frame: PeerFrame, from peer: Peer?, on link: PeerLink, of carrier: PeerTransport) {
         if frame.type == .healthReport {
-            let report: NodeReport? = frame.payload.count <= NodeReport.bytesMax ? NodeReport(text: frame.payload.text) : nil
-            peer?.report = report.map { (link.id, round, $0) }
+            peer?.report = frame.payload.count <= NodeReport.bytesMax ? (link.id, round, frame.payload.array) : nil
             return
         }
         disk.probeIfQuiet()
@@ -106,12 +162,29 @@ final class HealthExchange: NodeComponent {
             observation.problem = "node \(context.id) is not connected to it"
             return observation
         }
-        if let stored = peer.report, stored.link == link.id, round - stored.round <= HealthExchange.missedRoundsMax {
-            observation.report = stored.value
+        if missedRounds(of: peer, on: link) <= HealthExchange.missedRoundsMax, let text = peer.report?.text,
+            let report = NodeReport(text: String(decoding: text, as: UTF8.self))
+        {
+            observation.report = report
         } else {
             observation.problem = hasReports(peer.release) ? "it has not reported yet" : "it runs an older release"
         }
         observation.isRunning = true
         return observation
     }
+}
+
+extension NodeReport {
+    /// Without the numbers that change all the time on a healthy node.
+    fileprivate var withoutGauges: NodeReport {
+        var report: NodeReport = self
+        for gauge in NodeReport.gauges { report[keyPath: gauge] = 0 }
+        report.awaitedShards = []
+        return report
+    }
+
+    private static let gauges: [WritableKeyPath<NodeReport, Int> & Sendable] = [
+        \.time, \.uptimeSeconds, \.writesBegun, \.writesFinished, \.keyBytes, \.memoryBytes, \.memoryLimitBytes, \.diskFreeBytes,
+        \.causalLeadMilliseconds, \.keys, \.clients, \.commands, \.errors, \.writes, \.reads, \.p99Microseconds, \.movePermille,
+    ]
 }

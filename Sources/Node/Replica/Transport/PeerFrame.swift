@@ -34,7 +34,7 @@ package enum PeerFrameType: UInt8, Sendable {
     case listeners = 13
     /// Asks for the receiver's report; it has no payload. Sent to releases that support cluster version 6, in any shard.
     case healthRequest = 52
-    /// The answer: `NodeReport.text`.
+    /// `NodeReport.text`: the answer, or unasked with a `shardStatus` (`HealthExchange`).
     case healthReport = 53
     /// The id of a snapshot whose part the sender is still writing. Since cluster version 7, also between shards.
     case snapshotProgress = 54
@@ -69,6 +69,8 @@ package enum PeerFrameType: UInt8, Sendable {
     /// A guest's command has executed slowly, and a probe of the round trip (`ShardProfiling`). Since cluster version 7.
     case slowCommand = 57
     case linkProbe = 59
+    /// Asks a leader for its status once it has a version of the settings (UInt64). Sent to releases that support cluster version 8.
+    case settingsQuery = 60
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -85,7 +87,7 @@ package enum PeerFrameType: UInt8, Sendable {
         case .slowCommand, .linkProbe: false
         case .healthRequest, .healthReport: false
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
-        case .shardHistory, .snapshotProgress, .addressLookup: false
+        case .shardHistory, .snapshotProgress, .addressLookup, .settingsQuery: false
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
             .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .keyInterests, .keyChanges, .challenge, .proof:
             false

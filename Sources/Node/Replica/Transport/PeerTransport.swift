@@ -30,6 +30,7 @@ final class PeerTransport: NodeComponent {
     private let context: NodeContext
     /// In order of id.
     private(set) var peers: [Peer] = []
+    private var peersByID: NumberMap<Peer> = NumberMap()
     private(set) var links: NumberMap<PeerLink> = NumberMap()
     private var rejectionLoggedAt: [String: Instant] = [:]
     /// Nil for the links within a shard, which are few and never wait.
@@ -42,7 +43,7 @@ final class PeerTransport: NodeComponent {
 
     // MARK: peers
 
-    subscript(id: NodeID) -> Peer? { peers.first { $0.id == id } }
+    subscript(id: NodeID) -> Peer? { peersByID[UInt64(id.rawValue)] }
 
     func openLink(to id: NodeID) -> PeerLink? {
         guard let number = self[id]?.link, let link = links[number.rawValue], link.isOpen else { return nil }
@@ -53,10 +54,21 @@ final class PeerTransport: NodeComponent {
     var hasUnlinkedPeer: Bool { peers.contains { $0.unlinkedSince != nil } }
     var orderedLinks: [PeerLink] { links.values.ordered { $0.id < $1.id } }
 
-    func add(_ peer: Peer) { peers.insert(peer, at: peers.firstIndex { peer.id < $0.id } ?? peers.count) }
+    func add(_ peer: Peer) {
+        peers.insert(peer, at: peers.firstIndex { peer.id < $0.id } ?? peers.count)
+        peersByID[UInt64(peer.id.rawValue)] = peer
+    }
 
     /// Removes a peer. The caller must close its link, if it has one.
-    func remove(_ peer: Peer) { peers.removeAll { $0 === peer } }
+    func remove(_ peer: Peer) {
+        peers.removeAll { $0 === peer }
+        if self[peer.id] === peer { peersByID[UInt64(peer.id.rawValue)] = nil }
+    }
+
+    /// Whether the releases of this node and of a peer both have a feature, whatever the cluster's version.
+    func shares(_ feature: ClusterVersion, with peer: Peer) -> Bool {
+        min(context.options.release.newest, peer.release?.newest ?? .first) >= feature
+    }
 
     /// Reports that a removed peer's link is no longer in use, and returns the link so that the caller can send a last frame.
     func releaseLink(ofRemoved peer: Peer) -> PeerLink? {

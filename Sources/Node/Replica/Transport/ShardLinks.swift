@@ -24,6 +24,15 @@ final class RemoteNode {
         let droppedThrough: LogIndex
     }
 
+    /// Only the node whose client waits for a change of the settings needs to hear of it at once.
+    struct SettingsProgress {
+        /// The highest version that this node has asked it for, and that it has asked this node for.
+        var asked: UInt64 = 0
+        var awaited: UInt64 = 0
+        /// The highest version that this node has reported to it.
+        var reported: UInt64 = 0
+    }
+
     let peer: Peer
     /// Nil unless the link is open.
     fileprivate(set) var link: PeerLink?
@@ -42,6 +51,8 @@ final class RemoteNode {
     var mayKnowThrough: LogIndex
     /// What it has last reported to be wrong with its own shard.
     var fault: RepairState.Fault?
+    /// Versions of the settings on that link.
+    var settings: SettingsProgress = SettingsProgress()
 
     var id: NodeID { peer.id }
 
@@ -117,6 +128,8 @@ final class ShardLinks: NodeComponent {
     var acceptsGuestsSince: Instant?
     /// Counts the changes of nodes, links and roles, so that other components know when to look again.
     private(set) var changes: UInt64 = 0
+    /// The shards that those changes concern, since `takeChangedShards`; nil for all.
+    private var changedShards: Set<ShardID>?
     private(set) var activeDeadline: Instant = Instant(nanoseconds: 0)
     /// This node's latest measurements, for its next status.
     var ownResources: ShardStatus.Resources = ShardStatus.Resources()
@@ -169,7 +182,7 @@ final class ShardLinks: NodeComponent {
         nodes[UInt64(id.rawValue)] = node
         shards[id.shard.rawValue].nodes = (self[id.shard].nodes + [node]).ordered { $0.id < $1.id }
         detached.append(node)
-        noteChange()
+        noteChange(of: id.shard)
         return node
     }
 
@@ -179,7 +192,7 @@ final class ShardLinks: NodeComponent {
         _ = nodes.removeValue(forKey: UInt64(node.id.rawValue))
         shards[node.id.shard.rawValue].nodes.removeAll { $0 === node }
         detached.removeAll { $0 === node }
-        noteChange()
+        noteChange(of: node.id.shard)
     }
 
     func setAddress(_ address: String, of node: RemoteNode) {
@@ -202,16 +215,28 @@ final class ShardLinks: NodeComponent {
     // MARK: links
 
     /// Makes the next turn look at dials and timeouts.
-    func noteChange() {
+    ///
+    /// - Parameter shard: nil if the change may concern any shard.
+    func noteChange(of shard: ShardID? = nil) {
         changes += 1
         activeDeadline = Instant(nanoseconds: 0)
+        guard let shard else {
+            changedShards = nil
+            return
+        }
+        if shard.rawValue < shards.count { changedShards?.insert(shard) }
     }
+
+    /// In order. Only `ShardDirectory` calls it.
+    func takeChangedShards() -> [ShardID] { exchange(&changedShards, with: [])?.ordered() ?? shards.indices.map(ShardID.init) }
 
     func noteDialFailed() { activeDeadline = Instant(nanoseconds: 0) }
 
     func beforeProposing() {
         if activeDeadline > context.now.instant { return }
+        let count: Int = transport.links.count
         transport.prepareTurn()
+        if transport.links.count != count { noteChange() }
         transport.beforeProposing()
         activeDeadline = min(transport.deadline, transport.activeDeadline)
     }
@@ -219,7 +244,7 @@ final class ShardLinks: NodeComponent {
     func finishTurn() { transport.finishTurn() }
 
     func dialled(_ id: PeerLinkID, to node: NodeID) {
-        defer { noteChange() }
+        defer { noteChange(of: node.shard) }
         guard let peer = transport[node] else { return context.effects.closePeers.append(id) }
         if let link = transport.dialled(id, to: node, address: peer.address) { sendHello(on: link, to: node) }
     }
@@ -254,7 +279,7 @@ final class ShardLinks: NodeComponent {
 
     /// Opens a link. Returns the node, or nil if the hello is rejected or the link is not needed.
     func take(_ hello: PeerHello, on link: PeerLink) -> RemoteNode? {
-        defer { noteChange() }
+        defer { noteChange(of: (link.peer ?? hello.sender).shard) }
         if let reason = rejectionReason(hello, on: link) {
             transport.reject(link, reason, hello: hello)
             return nil
@@ -304,6 +329,7 @@ final class ShardLinks: NodeComponent {
         guard let node = self[id] else { return }
         (node.link, node.status, node.isIgnored) = (nil, nil, false)
         node.fault = nil
+        node.settings = RemoteNode.SettingsProgress()
         detach(node)
         findLeader(of: id.shard)
     }
@@ -323,7 +349,8 @@ final class ShardLinks: NodeComponent {
         if node.isIgnored { detach(node) }
         let accepted: ShardStatus? = problem == nil ? status : nil
         let hasChanged: Bool =
-            accepted?.role != node.status?.role || accepted?.members?.members != node.status?.members?.members
+            accepted?.role.withoutSettings != node.status?.role.withoutSettings
+            || accepted?.members?.members != node.status?.members?.members
             || accepted?.receiverIdentity != node.status?.receiverIdentity
         node.status = accepted
         if problem != nil || status.role.leads { shards[shard.rawValue].conflict = problem }
@@ -337,9 +364,18 @@ final class ShardLinks: NodeComponent {
         shards[shard.rawValue].peakBytes = max(self[shard].peakBytes, self[shard].stateBytes)
     }
 
+    /// Asks a shard's leader to report as soon as it has that version of the settings. An earlier release does so unasked.
+    func askForSettings(_ version: UInt64, of shard: ShardID) {
+        guard let leader = self[shard].leader, let link = leader.link, leader.settings.asked < version,
+            transport.shares(.settingsQueries, with: leader.peer)
+        else { return }
+        leader.settings.asked = version
+        transport.send(.settingsQuery, on: link) { $0.append(integer: version) }
+    }
+
     /// Call when this shard's record or directory has changed, because a status is checked against them.
-    func checkStatusesAgain() {
-        for node in all {
+    func checkStatusesAgain(of shard: ShardID) {
+        for node in self[shard].nodes {
             if let link = node.link, let hello = node.hello, isInCluster(node), admission.isFormer(hello, of: node.id.shard) {
                 transport.close(link, because: ShardAdmission.formerShardText(node.id))
             }
@@ -373,6 +409,6 @@ final class ShardLinks: NodeComponent {
         let leaders: [RemoteNode] = self[shard].nodes.filter { $0.status?.role.leads == true }
         shards[shard.rawValue].leader = leaders.max { $0.status?.role.term ?? .zero < $1.status?.role.term ?? .zero }
         shards[shard.rawValue].term = max(self[shard].term, self[shard].leader?.status?.role.term ?? .zero)
-        noteChange()
+        noteChange(of: shard)
     }
 }

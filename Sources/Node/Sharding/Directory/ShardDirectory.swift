@@ -33,6 +33,10 @@ final class ShardDirectory: NodeComponent {
     /// `ShardLinks.changes` and the state of the stored directory, when they were last compared. `directory` is nil
     /// until the shard has its record.
     private var followed: (links: UInt64, directory: UInt64?, generation: UInt64)?
+    /// The nodes whose `settingsQuery` has arrived in this turn.
+    private var asking: [RemoteNode] = []
+    /// `ShardState.directoryChanges` when all nodes were last sent the status.
+    private var announcedDirectory: UInt64?
     /// The last proposal with another shard's members.
     private var lastProposal: UInt64 = 0
     /// Whether the last status was that of a leader in a move. The next move depends on the `OnceLoad` after it.
@@ -64,8 +68,10 @@ final class ShardDirectory: NodeComponent {
         let machine: StateMachine = replica.machine
         rollbacks.checkReports()
         if followed.map({ $0 != (links.changes, machine.shard?.directoryChanges, replica.generation) }) ?? true {
-            links.checkStatusesAgain()
-            followDirectory()
+            if followed?.directory != machine.shard?.directoryChanges || followed?.generation != replica.generation {
+                links.noteChange()
+            }
+            followDirectory(of: links.takeChangedShards())
             followed = (links.changes, machine.shard?.directoryChanges, replica.generation)
             hasUnstoredMembers = true
             // Another shard may have ended a hold, and a shard of one node has no keepalives of its own.
@@ -86,9 +92,10 @@ final class ShardDirectory: NodeComponent {
         lastProposal = proposer.lastNumber
     }
 
-    private func followDirectory() {
+    private func followDirectory(of shards: [ShardID]) {
         var hasChanged: Bool = false
-        for shard in links.shards.indices.map(ShardID.init) where shard != context.id.shard {
+        for shard in shards where shard != context.id.shard {
+            links.checkStatusesAgain(of: shard)
             let given: [ShardMembers.Member] = shard.rawValue < links.slots.shardCount ? givenMembers[shard] ?? [] : []
             let stored: [ShardMembers.Member] = replica.shardState?.members(of: shard)?.members ?? given
             // All stored members may have been replaced during a partition, and their successors may know none of this shard's.
@@ -122,7 +129,9 @@ final class ShardDirectory: NodeComponent {
     private func findLostShards() {
         for shard in links.slots.shards where shard != context.id.shard {
             if links[shard].leader != nil { lastRoundWithLeader[shard] = keepalives }
-            if keepalives - lastRoundWithLeader[shard, default: 0] == ShardDirectory.leaderlessRoundsMax { links.noteChange() }
+            if keepalives - lastRoundWithLeader[shard, default: 0] == ShardDirectory.leaderlessRoundsMax {
+                links.noteChange(of: shard)
+            }
         }
     }
 
@@ -155,7 +164,12 @@ final class ShardDirectory: NodeComponent {
         if current.leads && announced?.changes != context.topology.changes { announceSlots() }
         let isMoving: Bool = current.leads && replica.machine.shard?.moves.isIdle == false
         let hasMoved: Bool = exchange(&wasMoving, with: isMoving) && !isMoving
-        if current == role && !isDue && !hasMoved { return }
+        if current == role && !isDue && !hasMoved { return answerSettingsQueries() }
+        // Adding or removing a shard counts as a setting, and that shard waits to hear of it.
+        let directory: UInt64? = replica.machine.shard?.directoryChanges
+        let concernsAll: Bool =
+            isDue || hasMoved || current.withoutSettings != role.withoutSettings || directory != announcedDirectory
+        announcedDirectory = directory
         if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
         if current.leads != role.leads || current.term != role.term {
             links.acceptsGuestsSince = current.leads ? context.now.instant : nil
@@ -169,10 +183,32 @@ final class ShardDirectory: NodeComponent {
             addresses.ask()
         }
         let status: ShardStatus = status
-        for node in links.all {
+        for node in links.all where concernsAll || awaitsSettings(node) {
             if role.leads || replica.shardFault != nil { rollbacks.report(to: node) }
             send(status, to: node)
         }
+        asking.clear()
+    }
+
+    /// Returns false if the frame is malformed.
+    func receiveSettingsQuery(_ payload: ByteView, from node: RemoteNode) -> Bool {
+        var reader: ByteReader = ByteReader(payload)
+        guard let version = reader.integer(UInt64.self) else { return false }
+        node.settings.awaited = max(node.settings.awaited, version)
+        if !asking.contains(where: { $0 === node }) { asking.append(node) }
+        return true
+    }
+
+    /// The change often arrives before the query.
+    private func answerSettingsQueries() {
+        if asking.isEmpty { return }
+        for node in exchange(&asking, with: []) where awaitsSettings(node) { send(status, to: node) }
+    }
+
+    /// An earlier release doesn't ask, so it always counts as waiting.
+    private func awaitsSettings(_ node: RemoteNode) -> Bool {
+        let awaited: UInt64 = links.transport.shares(.settingsQueries, with: node.peer) ? node.settings.awaited : .max
+        return node.settings.reported < min(awaited, role.settingsVersion)
     }
 
     /// It precedes the feeds, so a guest knows the new owner when its command is bounced. Only the two shards of a move announce it.
@@ -241,6 +277,7 @@ final class ShardDirectory: NodeComponent {
         guard let link = node.link else { return }
         var status: ShardStatus = status
         status.receiverIdentity = replica.shardState?.members(of: node.id.shard)?.identity ?? 0
+        node.settings.reported = max(node.settings.reported, status.role.settingsVersion)
         context.causalClock.follow(replica.machine)
         links.transport.send(.shardStatus, on: link) { status.encode(into: $0) }
     }

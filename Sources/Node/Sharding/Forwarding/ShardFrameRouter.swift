@@ -51,7 +51,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
     func bytesArrived(_ id: PeerLinkID, _ bytes: ByteView) {
         guard let link = links.transport.links[id.rawValue], !link.isClosing else { return }
         link.heardAt = context.now.instant
-        if !link.isOpen { links.noteChange() }
+        if !link.isOpen { links.noteChange(of: link.peer?.shard) }
         links.transport.receive(bytes, on: link)
     }
 
@@ -61,9 +61,9 @@ final class ShardFrameRouter: PeerTransportDelegate {
     }
 
     func closed(_ id: PeerLinkID) {
-        if links.transport.links[id.rawValue] == nil { return }
+        guard let link = links.transport.links[id.rawValue] else { return }
         links.transport.closed(id)
-        links.noteChange()
+        links.noteChange(of: link.peer?.shard)
     }
 
     // MARK: PeerTransportDelegate
@@ -115,6 +115,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
             links.take(status, from: node)
             directory.rollbacks.noteStatus(of: node)
             forwarder.noteChange(of: node.id.shard)
+        case .settingsQuery: return directory.receiveSettingsQuery(frame.payload, from: node)
         case .shardHistory: return directory.rollbacks.receive(frame.payload, from: node)
         case .addressLookup: return directory.addresses.receive(frame.payload, from: node, on: link)
         case .slowCommand:

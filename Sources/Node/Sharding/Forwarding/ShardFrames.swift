@@ -3,7 +3,7 @@ import Database
 
 /// What a node reports about itself to a node of another shard. It is also the keepalive of their link.
 package struct ShardStatus: Equatable {
-    /// The part that is sent at once when it changes.
+    /// The part that is sent at once when it changes: `settingsVersion` to the nodes that wait for it, and the rest to all.
     struct Role: Equatable {
         var term: Term = .zero
         /// It leads its shard, and has applied the entries of all earlier terms.
@@ -24,6 +24,12 @@ package struct ShardStatus: Equatable {
         var quorumReplicas: Int = 0
         /// It is sent from version 6 on.
         var clusterVersion: ClusterVersion = .shards
+
+        var withoutSettings: Role {
+            var role: Role = self
+            role.settingsVersion = 0
+            return role
+        }
     }
 
     /// The node's own memory and disk. Nodes of several shards may share a machine.

@@ -191,7 +191,10 @@ final class ClusterWideCommands: NodeComponent {
     /// Returns false while the change must wait.
     private func answerIfDone(_ change: Change) -> Bool {
         let lacking: [ShardID] = laggingShards(lacking: change.version)
-        if !lacking.isEmpty && context.now.instant < change.deadline { return false }
+        if !lacking.isEmpty && context.now.instant < change.deadline {
+            for shard in lacking { links.askForSettings(change.version, of: shard) }
+            return false
+        }
         responder.endShardWait(of: change.connection) { writer in
             let name: [UInt8]? = change.existingLibrary?.withView(nameOfLoadedLibrary)
             if lacking.isEmpty, let name { return name.withView { writer.bulk($0) } }

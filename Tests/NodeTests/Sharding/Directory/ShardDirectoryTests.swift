@@ -22,6 +22,14 @@ import Testing
         }
     }
 
+    @Test func aChangeOfOneShardComparesOnlyThatShard() throws {
+        let bench: GuestBench = try GuestBench(shards: 3)
+        for node in bench.links.all { node.peer.address = "old:1" }
+        bench.report { $0.role.isBusy = true }
+        bench.sharding.directory.beforeProposing()
+        expectEqual(bench.links.all.map(\.peer.address), ["old:1", "10.0.2.1:7000"])
+    }
+
     @Test func onlyNewerDifferentMembersAreProposedOneReportAtATime() throws {
         let bench: GuestBench = try GuestBench()
         let stored: ShardMembers = try #require(bench.components.replication.replica.shardState?.members(of: ShardID(1)))

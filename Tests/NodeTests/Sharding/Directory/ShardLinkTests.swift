@@ -29,7 +29,7 @@ import Testing
     @Test func onlyRolesMembersAndIdentitiesCountAsChanges() {
         let cases: [((inout ShardStatus) -> Void, UInt64)] = [
             ({ $0.stateBytes = 1 }, 0), ({ $0.role.isBusy = true }, 1), ({ $0.members = nil }, 1),
-            ({ $0.receiverIdentity = 0 }, 1),
+            ({ $0.receiverIdentity = 0 }, 1), ({ $0.role.settingsVersion += 1 }, 0),
         ]
         for (edit, expected) in cases {
             expectEqual(changes { bench.report(edit) }, expected)

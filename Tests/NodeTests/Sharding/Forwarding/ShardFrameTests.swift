@@ -116,6 +116,7 @@ import Testing
             { sender.proposals(Self.item(.command, Self.words("incr b")), owner: NodeID(1)) },
             { sender.proposals(Self.item(.command, Self.words("incr b")), owner: ShardID.first.sender) },
             { (.scriptKill, [2]) },
+            { (.settingsQuery, [1]) },
             { (.scriptKillOutcome, [0]) },
             { (.raft, []) },
             { (.hello, []) },
