@@ -32,6 +32,7 @@ package struct CoverageMark: Sendable {
         .init("promiseOutdated", "A term ends while one of its votes or acknowledgements waits for the disk."),
         .init("acknowledgementWithheld", "A node that has not met its peers yet withholds an acknowledgement."),
         .init("loadFailed", "Entries for a follower cannot be read from the log."),
+        .init("leaderSpread", "A leader hands over to the leader zone, or to a machine with fewer leaders.", needsShards: true),
         .init("readmitted", "A node that lost data may vote again."),
         .init("readsOfDeposedLeader", "A leader steps down while a read round is in flight."),
         .init("voteAlreadyGiven", "A second candidate asks a member that has voted in this term."),

@@ -90,6 +90,10 @@ struct FrameFuzz: FuzzTarget {
             guard let probe = LogProbe(frame.payload) else { return nil }
             probe.encode(into: reencoded)
             return reencoded.view.equals(frame.payload) ? nil : "a log probe re-encodes to different bytes"
+        case .leaderWish:
+            LeaderWish(frame.payload)?.encode(into: reencoded)
+            return frame.payload.slice(0, reencoded.count).equals(reencoded.view)
+                ? nil : "a leader wish re-encodes to different bytes"
         case .listeners:
             let listeners: ListenerAddresses = ListenerAddresses(frame.payload)
             let isSame: Bool = Array(listeners.text.utf8).withView { ListenerAddresses($0) == listeners }

@@ -51,7 +51,7 @@ struct AnnounceFlags: Sendable {
         "The address at which other nodes reach --peer-listen. Once a node has been connected to this one, it prefers this "
             + "address to the one in its --peers.")
 
-    private static func name(_ name: String, _ help: String) -> Option<String> {
+    static func name(_ name: String, _ help: String) -> Option<String> {
         Option(
             name, placeholder: "name", help: help,
             problem: {

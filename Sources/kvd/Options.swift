@@ -248,7 +248,7 @@ extension Options {
             directIO, hugePages, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.resetUsers, AccessFlags.resetUser,
             AccessFlags.protectedMode,
-        ] + ListenerFlags.all + SecurityFlags.all + ParameterFlags.all,
+        ] + ListenerFlags.all + LeaderFlags.all + SecurityFlags.all + ParameterFlags.all,
         action: { Options.checked($0) })
 
     /// An invalid combination of options.
@@ -320,6 +320,7 @@ extension Options {
         node.raft.electionTimeoutMax = .milliseconds(timeout.upperBound)
         node.raft.heartbeatInterval = .milliseconds(values[heartbeat])
         node.log.segmentBytes = values[segmentBytes].bytes
+        node.leaders = LeaderFlags.options(values)
         node.stateFiles.logBytesMin = values[stateFileLogBytes].bytes
         node.stateFiles.tailBytes = min(node.stateFiles.tailBytes, values[stateFileLogBytes].bytes / 2)
         node.stateFiles.busyBytesPerSecond = values[stateRate].bytes

@@ -85,6 +85,13 @@ final class MachineFactory: Component {
         if options.belongsToProcedure || options.isSharded && options.seed % 4 == 2 {
             result.server.listeners.http = ClientAddress(text: "machine\(machine.id):7200")
         }
+        if options.seed % 5 == 3 && options.latencyBound == nil {
+            // The nodes with the same place in their shards count as one machine, although they fail separately.
+            let place: UInt32 = machine.id.rawValue % 10_000
+            result.server.listeners.location = NodeLocation(machine: "host\(place % 3)", zone: "zone\(place % 3)")
+            result.leaders.zone = options.isSharded && options.seed % 3 > 0 ? "" : "zone1"
+            result.leaders.delay = .milliseconds(300)
+        }
         if options.isSharded {
             let founders: Int = options.shardCount - (options.addsShard ? 1 : 0)
             result.isNewShard = machine.shard.rawValue == founders

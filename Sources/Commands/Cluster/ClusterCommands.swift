@@ -18,6 +18,10 @@ enum ClusterCommands {
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.3.0",
                     complexity: "O(1)", summary: "Adds a node with the given peer address and returns its ID."),
                 CommandDefinition(
+                    "drain", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.7.0",
+                    complexity: "O(1)", summary: "Keeps the leadership away from this node, until UNDRAIN or its restart.",
+                    version: .leaderWishes),
+                CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.3.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
@@ -29,6 +33,9 @@ enum ClusterCommands {
                     complexity: "O(1)",
                     summary: "Removes a node permanently. To remove itself, the leader transfers leadership and answers TRYAGAIN."
                 ),
+                CommandDefinition(
+                    "undrain", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.7.0",
+                    complexity: "O(1)", summary: "Ends KV.MEMBER DRAIN.", version: .leaderWishes),
             ]),
         CommandDefinition(
             "kv.snapshot", arity: -2, [], group: .coracle, since: "0.2.0", complexity: "Depends on the subcommand.",

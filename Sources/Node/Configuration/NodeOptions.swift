@@ -28,6 +28,7 @@ package struct NodeOptions: Sendable {
     package var parameters: [(name: String, value: String)] = []
     package var stateFiles = StateFileOptions()
     package var server = ServerInformation()
+    package var leaders: LeaderOptions = LeaderOptions()
     /// This build's release. Only tests override it.
     package var release: Release
     /// The commands of all cluster versions.

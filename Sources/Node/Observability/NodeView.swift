@@ -26,6 +26,7 @@ final class NodeView {
     let archive: ReadOnly<SnapshotArchive>
     let time: ReadOnly<ClusterTime>
     let rejoin: ReadOnly<RejoinGuard>
+    let spreader: ReadOnly<LeaderSpreader>
     let membership: ReadOnly<Membership>
     let upgrader: ReadOnly<ClusterUpgrader>
     let memory: ReadOnly<MemoryManager>
@@ -58,6 +59,7 @@ final class NodeView {
         replica = ReadOnly(replication.replica)
         proposer = ReadOnly(replication.proposer)
         digests = ReadOnly(replication.digests)
+        spreader = ReadOnly(replication.spreader)
         store = ReadOnly(replication.store)
         saver = ReadOnly(files.saver)
         space = ReadOnly(replication.space)

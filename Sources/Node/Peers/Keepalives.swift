@@ -17,6 +17,7 @@ final class Keepalives: NodeComponent {
     private let rejoin: RejoinGuard
     private let space: DiskSpace
     private let placement: LeaderPlacement
+    private let spreader: LeaderSpreader
     private let upgrader: ClusterUpgrader
     private let digests: DigestCheck
     private let digestRounds: DigestRounds
@@ -41,6 +42,7 @@ final class Keepalives: NodeComponent {
         rejoin = replication.rejoin
         space = replication.space
         placement = replication.placement
+        spreader = replication.spreader
         upgrader = replication.upgrader
         digests = replication.digests
         digestRounds = files.digestRounds
@@ -86,6 +88,7 @@ final class Keepalives: NodeComponent {
         }
         placement.transferIfStalled()
         placement.transferIfPeerIsBetterConnected()
+        spreader.runRound()
         upgrader.raiseVersionIfSupported()
         digestRounds.requestIfDue()
         absentNodes.renewLiveness()
@@ -142,7 +145,14 @@ final class Keepalives: NodeComponent {
         peer.shardConnectivity = ShardConnectivity(&reader)
     }
 
-    func linkEnded(to peer: NodeID) { digests.receive(CounterCheck.Sample(), of: peer) }
+    func takeLeaderWish(_ payload: ByteView, from node: NodeID, on link: PeerLink) {
+        spreader.receiveWish(payload, from: node, on: link)
+    }
+
+    func linkEnded(to peer: NodeID) {
+        digests.receive(CounterCheck.Sample(), of: peer)
+        spreader.linkEnded(to: peer)
+    }
 
     /// A large frame from the leader delays its heartbeats, so a partly received frame counts as a heartbeat. That can only
     /// postpone an election, and the response keeps the leader from stepping down (Raft thesis, section 6.2).

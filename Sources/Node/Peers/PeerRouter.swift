@@ -117,6 +117,7 @@ final class PeerRouter: PeerTransportDelegate {
         case .removal: receiveRemoval(frame.payload, on: link)
         case .busyKeepalive: busyKeepalive.take(frame.payload, from: peer, on: link)
         case .keepalive: keepalives.take(frame.payload, from: peer, on: link)
+        case .leaderWish: keepalives.takeLeaderWish(frame.payload, from: peer, on: link)
         case .snapshotProgress: snapshots.receiveProgress(frame.payload, from: peer, on: link)
         case .healthRequest, .healthReport: health.take(frame, from: transport[peer], on: link, of: transport)
         case .listeners: handshake.takeListenerAddresses(frame.payload, from: peer)

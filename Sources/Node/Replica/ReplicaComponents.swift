@@ -17,6 +17,7 @@ struct ReplicaComponents {
     let time: ClusterTime
     let rejoin: RejoinGuard
     let placement: LeaderPlacement
+    let spreader: LeaderSpreader
     let scripts: ScriptSupervisor
     let readIndex: ReadIndexQueue
     let upgrader: ClusterUpgrader
@@ -49,6 +50,7 @@ struct ReplicaComponents {
         shardLinks = ShardLinks(context, replica)
         busyKeepalive = BusyKeepalive(context, transport, replica, otherShards: shardLinks)
         placement = LeaderPlacement(context, transport, replica, shardLinks)
+        spreader = LeaderSpreader(context, transport, replica, shardLinks, placement)
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
         readIndex = ReadIndexQueue(context, disk, replica, proposer, scripts, busyKeepalive)
         upgrader = ClusterUpgrader(context, transport, replica, proposer, otherShards: shardLinks)

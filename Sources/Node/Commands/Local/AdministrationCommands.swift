@@ -10,6 +10,7 @@ struct AdministrationCommands: LocalCommandFamily {
     let pause: ClientPause
     let verifier: ReloadVerifier
     let disk: DiskWatch
+    let spreader: LeaderSpreader
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -48,10 +49,14 @@ struct AdministrationCommands: LocalCommandFamily {
             else { return replyError("ERR no such node in this cluster") }
             target = NodeID(UInt32(number))
         }
-        if let target, target == raft.leader { return connection.writer.ok() }
+        if let target, target == raft.leader {
+            spreader.keepLeader()
+            return connection.writer.ok()
+        }
         switch replica.transferLeadership(to: target) {
         case .started(let successor):
             context.log(.notice, "transferring leadership to node \(successor), requested by \(connection.address)")
+            spreader.keepNextLeader()
             context.isTurnWanted = true
             connection.writer.ok()
         case .notLeader(let hint):

@@ -16,6 +16,7 @@ final class LocalCommands: ScriptNode {
     private let store: StateFileStore
     private let budget: BackgroundBudget
     private let diskWatch: DiskWatch
+    private let spreader: LeaderSpreader
     private let shutdown: Shutdown
     private let rdbDownloads: RDBDownloads
     private let settings: ClusterWideCommands
@@ -40,6 +41,7 @@ final class LocalCommands: ScriptNode {
         store = replication.store
         budget = replication.budget
         diskWatch = replication.diskWatch
+        spreader = replication.spreader
         self.shutdown = shutdown
         self.rdbDownloads = rdbDownloads
         settings = sharding.clusterWide
@@ -119,8 +121,10 @@ final class LocalCommands: ScriptNode {
         case .debugSleep, .debugReload, .debugHelp, .debugError, .debugLoadAOF, .debugLog, .debugChangeReplicationID,
             .debugDictResizing, .debugPackedThreshold, .debugReplyBuffer, .debugDenyScripts, .kvStatus,
             .kvTransferLeader:
-            AdministrationCommands(call: call, replica: replica, pause: clients.pause, verifier: files.verifier, disk: diskWatch)
-                .run(local)
+            AdministrationCommands(
+                call: call, replica: replica, pause: clients.pause, verifier: files.verifier, disk: diskWatch, spreader: spreader
+            )
+            .run(local)
         case .clusterFailureReports, .clusterHelp, .clusterInfo, .clusterKeySlot, .clusterLinks, .clusterMyID, .clusterMyShardID,
             .clusterNodes, .clusterReplicas, .clusterShards, .clusterSlaves, .clusterSlots:
             RedisClusterCommands(call: call).run(local)
@@ -128,7 +132,8 @@ final class LocalCommands: ScriptNode {
             .sentinelReplicas,
             .sentinelPeers, .sentinelSlaves:
             SentinelCommands(call: call).run(local)
-        case .memberAdd, .memberHelp, .memberList, .memberRemove: MemberCommands(call: call, replica: replica).run(local)
+        case .memberAdd, .memberDrain, .memberHelp, .memberList, .memberRemove, .memberUndrain:
+            MemberCommands(call: call, replica: replica, spreader: spreader).run(local)
         case .snapshotLog: snapshots.logExporter.serve(from: arguments[2], to: connection)
         case .snapshotRemote, .snapshotReport, .snapshotRetire: BackupReportCommands(call: call, own: clients.own).run(local)
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotAbort, .snapshotFetch, .snapshotRemove, .snapshotHelp:

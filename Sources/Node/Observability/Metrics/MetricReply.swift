@@ -20,6 +20,7 @@ struct MetricReply: Sendable {
         "uptime-seconds": "uptime_in_seconds", "proposals-waiting-bytes": "proposals_waiting_bytes", "standing": "standing",
         "standing-reason": "standing_reason", "peer-*": "peer", "warning": "storage_warning", "access-warning": "access_warning",
         "memory-warning": "memory_warning", "state-file-fetch": "state_file_fetch", "machine": "machine", "zone": "zone",
+        "drained": "drained",
     ])
 
     static let memory = MetricReply([

@@ -60,11 +60,22 @@ final class LeaderPlacement {
         context.log(.warning, "transferring leadership to node \(target), because all writes wait for \(cause)")
     }
 
+    /// Whether the peer, as a leader, would not hand over to this node for its links.
+    func isAsWellConnected(_ peer: Peer) -> Bool {
+        let own: Int = voterCount(transport.connectedPeers.map(\.id), except: context.id)
+        let count: Int = voterCount(peer.connectedTo, except: peer.id)
+        let (ownShards, shards) = (shardConnectivity ?? ShardConnectivity(), peer.shardConnectivity ?? ShardConnectivity())
+        return count > own || count == own && shards >= ownShards
+    }
+
+    private func voterCount(_ nodes: [NodeID], except node: NodeID) -> Int {
+        nodes.count { $0 != node && replica.raft.configuration.isVoter($0) }
+    }
+
     /// Transfers leadership if a peer has been connected to more voters than this node, or to as many and better to the other
     /// shards, for long enough that all nodes have noticed any broken link.
     func transferIfPeerIsBetterConnected() {
         let (configuration, connected, now) = (replica.raft.configuration, transport.connectedPeers, context.now.instant)
-        func voterCount(_ nodes: [NodeID], except node: NodeID) -> Int { nodes.count { $0 != node && configuration.isVoter($0) } }
         let own: Int = voterCount(connected.map(\.id), except: context.id)
         let ownShards: ShardConnectivity? = replica.raft.canServe ? shardConnectivity : nil
         var better: [(id: NodeID, count: Int, shards: ShardConnectivity)] = []

@@ -32,6 +32,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case logProbe = 12
     /// The sender's other listeners and announced addresses (`ListenerAddresses`). Sent to releases that support cluster version 5.
     case listeners = 13
+    /// Who should lead (`LeaderWish`). Sent to releases that support cluster version 8.
+    case leaderWish = 14
     /// Asks for the receiver's report; it has no payload. Sent to releases that support cluster version 6, in any shard.
     case healthRequest = 52
     /// `NodeReport.text`: the answer, or unasked with a `shardStatus` (`HealthExchange`).
@@ -87,7 +89,7 @@ package enum PeerFrameType: UInt8, Sendable {
         case .slowCommand, .linkProbe: false
         case .healthRequest, .healthReport: false
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
-        case .shardHistory, .snapshotProgress, .addressLookup, .settingsQuery: false
+        case .shardHistory, .snapshotProgress, .addressLookup, .settingsQuery, .leaderWish: false
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,
             .logProbe, .shardStatus, .scriptKill, .scriptKillOutcome, .slotMap, .keyInterests, .keyChanges, .challenge, .proof:
             false
