@@ -25,6 +25,8 @@ package struct HealthFinding: Equatable, Sendable {
     package let publicDetail: String
     /// The rest, which names keys.
     package let privateDetail: String
+    /// Set if it concerns a machine.
+    package var machine: String?
 
     package var detail: String { privateDetail.isEmpty ? publicDetail : "\(publicDetail): \(privateDetail)" }
 }
@@ -51,12 +53,12 @@ package struct FindingKind: Equatable, Sendable {
         .shardLost, .noQuorum, .noWriteQuorum, .noNodeServing, .shardLinkDown, .outOfMemory, .diskFull, .replicasDisagree,
         .locksStuck,
         .scriptBusy, .requestsStuck, .importAbandoned,
-        .certificateExpired, .backupOverdue, .nodeDown, .diskStalled, .nodeNotServing, .noRedundancy, .linkDown, .nodeRefused,
-        .nodeLagging,
+        .certificateExpired, .backupOverdue, .machineDown, .nodeCrashing, .nodeDown, .diskStalled, .nodeNotServing, .noRedundancy,
+        .linkDown, .nodeRefused, .nodeLagging,
         .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
         .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
         .remoteCopyBehind, .remoteNotTrimmed, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters,
-        .openAccess,
+        .quorumOnOneMachine, .openAccess,
     ]
 
     package static let shardLost: FindingKind = FindingKind(
@@ -104,6 +106,12 @@ package struct FindingKind: Equatable, Sendable {
     package static let backupOverdue: FindingKind = FindingKind(
         "backup-overdue", .critical, impact: "A restore would lose more writes than the schedule allows.",
         advice: "Check 'kvctl snapshot schedule' and its log. If you stopped it for good, run 'kvctl snapshot retire'.")
+    package static let machineDown: FindingKind = FindingKind(
+        "machine-down", .warning, impact: "Its clients must use another machine, and its shards have less redundancy.",
+        advice: "Check the machine and its network, and start its nodes, or replace it. Don't restart another machine meanwhile.")
+    package static let nodeCrashing: FindingKind = FindingKind(
+        "node-crashing", .warning, impact: "Each crash disconnects its clients, and may cause a failover.",
+        advice: "Read its log, and look for the OOM killer in the kernel log.")
     package static let nodeDown: FindingKind = FindingKind(
         "node-down", .warning, impact: "Its clients must use another node.",
         advice: "Read its log and restart it, or replace it.")
@@ -194,6 +202,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let fewVoters: FindingKind = FindingKind(
         "few-voters", .notice, impact: "The failure of one node stops reads and writes.",
         advice: "Use at least three nodes in production.")
+    package static let quorumOnOneMachine: FindingKind = FindingKind(
+        "quorum-on-one-machine", .notice, impact: "The failure of that machine stops reads and writes of these shards.",
+        advice: "Spread the voters of each shard over at least three machines.")
     package static let openAccess: FindingKind = FindingKind(
         "open-access", .notice, impact: "Any client that reaches the node can read and change all data.",
         advice: "Set a password.")

@@ -11,10 +11,16 @@ package struct HealthAssessment: Sendable {
     /// A backup is overdue after two intervals and this long, which leaves time to take and verify it.
     static let backupGraceSeconds: Int = 600
     static let causalLeadMillisecondsMax: Int = 1000
+    /// Fewer may be a power cut, or an operator's `kill -9`.
+    static let crashLoopCrashesMin: Int = 3
 
     package private(set) var shards: [ShardHealth]
     /// In the order of `FindingKind.all`.
     package private(set) var findings: [HealthFinding] = []
+    private var machines: MachineHealth = MachineHealth()
+
+    /// `findings` for a person to read: what a machine's nodes have in common is one finding. Programs and alerts use `findings`.
+    package var groupedFindings: [HealthFinding] { machines.grouped(findings) }
 
     package var severity: Severity { findings.first?.kind.severity ?? .notice }
     package var verdict: String { severity.verdict }
@@ -60,6 +66,8 @@ package struct HealthAssessment: Sendable {
             if let report = shard.best { assessState(of: shard, report) }
             assessAdmission(in: shard)
         }
+        machines = MachineHealth(observations, shards: shards)
+        findings += machines.findings(besides: findings)
         assessRefusals(by: trusted)
         assessImport()
         assessHold()
@@ -222,6 +230,10 @@ package struct HealthAssessment: Sendable {
         if shard.nodes.contains(where: { $0.report?.lagging.contains(node.id) == true }) {
             note(.nodeLagging, " is far behind the log of \(name(shard))")
         }
+        if report.recentCrashes >= Self.crashLoopCrashesMin {
+            let window: String = Self.duration(NodeReport.crashWindowSeconds)
+            note(.nodeCrashing, " has crashed or been killed \(report.recentCrashes) times in the last \(window)")
+        }
         if report.divergedIndex > 0 { note(.replicaDiverged, " differed from the majority at entry \(report.divergedIndex)") }
         if !report.storageWarning.isEmpty {
             let kind: FindingKind = report.hasDigestConflict ? .replicasDisagree : report.isDiskLow ? .diskLow : .storageProblem
@@ -350,12 +362,12 @@ package struct HealthAssessment: Sendable {
 
     private func name(_ shard: ShardHealth) -> String { shards.count == 1 ? "the cluster" : "shard \(shard.id)" }
 
-    private static func names(_ nodes: [Int]) -> String {
-        let listed: String = nodes.prefix(5).map { String($0) }.joined(separator: ", ")
-        return nodes.count == 1 ? "node \(listed)" : "nodes \(listed)" + (nodes.count > 5 ? " and \(nodes.count - 5) more" : "")
+    static func names(_ ids: [Int], of noun: String = "node") -> String {
+        let listed: String = ids.prefix(5).map { String($0) }.joined(separator: ", ")
+        return ids.count == 1 ? "\(noun) \(listed)" : "\(noun)s \(listed)" + (ids.count > 5 ? " and \(ids.count - 5) more" : "")
     }
 
-    private static func duration(_ seconds: Int) -> String {
+    static func duration(_ seconds: Int) -> String {
         if seconds < 120 { return "\(max(0, seconds)) s" }
         if seconds < 7200 { return "\(seconds / 60) min" }
         return seconds < 172_800 ? "\(seconds / 3600) h" : "\(seconds / 86_400) days"

@@ -7,6 +7,8 @@ package struct NodeReport: Equatable, Sendable {
     /// The node's Unix time, in milliseconds. Ages are measured against it, so the observer's clock doesn't matter.
     package var time: Int = 0
     package var uptimeSeconds: Int = 0
+    /// How often it has started without a graceful shutdown before, within `crashWindowSeconds`.
+    package var recentCrashes: Int = 0
 
     // Its Raft group.
     package var role: String = ""
@@ -151,6 +153,7 @@ package struct NodeReport: Equatable, Sendable {
 
     /// A wait or a run of refusals of this length is a finding. Failovers and slow fsyncs are shorter.
     package static let stallSeconds: Int = 5
+    package static let crashWindowSeconds: Int = 600
 
     package var isDiskStalled: Bool { diskWaitSeconds >= Self.stallSeconds }
     package var isLeader: Bool { role == "leader" }
@@ -175,7 +178,7 @@ package struct NodeReport: Equatable, Sendable {
         ("refusals", \.refusedRequests), ("refusing-for", \.refusingSeconds), ("disk-wait", \.diskWaitSeconds),
         ("writes-begun", \.writesBegun), ("writes-finished", \.writesFinished), ("client-limit", \.reachedClientLimit),
         ("busy-for", \.busyScriptSeconds), ("pause", \.pauseSeconds), ("cross-shard-wait", \.crossShardWaitSeconds),
-        ("copying-for", \.copySeconds),
+        ("copying-for", \.copySeconds), ("crashes", \.recentCrashes),
         ("keys", \.keys), ("clients", \.clients), ("commands", \.commands), ("errors", \.errors), ("writes", \.writes),
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),

@@ -11,6 +11,10 @@ package struct NodeObservation: Sendable {
     package var isStopped: Bool
     /// The observer knows that it is running, whatever its peers report.
     package var isRunning: Bool = false
+    /// The machine that the node has stated, to the observer or to a peer; empty if that is unknown.
+    package var machine: String = ""
+    /// The host of its peer address; empty if that is unknown.
+    package var host: String = ""
 
     package init(id: Int, shard: Int, report: NodeReport?, problem: String = "", isStopped: Bool = false) {
         self.id = id

@@ -54,6 +54,8 @@ package final class Node {
         context.startParameters()
         start(recovered)
         try components.snapshots.parts.recover(from: source)
+        context.lifecycle.crashHistory = applyMarker?.crashHistory
+        context.lifecycle.crashHistory?.noteStart(at: now.wall)
         endTurn()
     }
 

@@ -80,7 +80,7 @@ def check_that_data_stays_text(browser, data):
     marked = "<b>bold</b>"
     shown = browser.run(f"""const all = {json.dumps(data)}, marked = {marked!r};
         const node = all.health.shards[0].nodes[0];
-        all.health.findings[0].detail = node.address = node.reason = marked;
+        all.health.groupedFindings[0].detail = node.address = node.reason = marked;
         all.snapshots = [{{id: "1", at: 1, state: "open", initiator: 1, inFlight: [], nodes: [{{id: 1, problem: marked}}]}}];
         show(all); return document.querySelector("main").textContent""")
     assert shown.count(marked) == 4

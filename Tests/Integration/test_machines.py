@@ -122,6 +122,46 @@ def test_a_silent_machine_costs_each_command_one_timeout(new_cluster, cleanup):
     assert ports.waits - before <= 2
 
 
+def problems_in(cluster, field):
+    health = cluster.kvctl("--json", "health", code=None).json()
+    return [one for one in health[field] if one["severity"] != "notice"]
+
+
+def test_a_dead_machine_is_one_finding(new_cluster):
+    cluster = new_cluster(shards=2)
+    for node in cluster:
+        node.options += ["--machine", f"db{node.id % 10000}"]
+    cluster.start()
+    cluster.kill(machine(cluster, 3))
+
+    def grouped():
+        found = problems_in(cluster, "groupedFindings")
+        return [(one["name"], one["machine"], one["nodes"]) for one in found]
+
+    expected = [("machine-down", "db3", [3, 10003])]
+    until("only the machine is reported", lambda: grouped() == expected)
+    names = [one["name"] for one in problems_in(cluster, "findings")]
+    assert names.count("node-down") == names.count("no-redundancy") == 2
+    for command in ("health", "status"):
+        text = kvctl("--server", cluster[1].endpoint, command).stdout
+        assert "machine db3" in text and "[node-down]" not in text, text
+
+
+def test_repeated_crashes_are_a_finding_and_restarts_are_not(new_cluster):
+    cluster = new_cluster().start()
+    for _ in range(3):
+        cluster[2].stop()
+        cluster[2].start()
+        cluster[3].kill()
+        cluster[3].start()
+        cluster.wait_until_ready()
+
+    def found():
+        return [(one["name"], one["nodes"]) for one in problems_in(cluster, "findings")]
+
+    until("only node 3 is reported", lambda: found() == [("node-crashing", [3])])
+
+
 @pytest.mark.parametrize("failure", ["kill", "pause"])
 def test_a_shard_without_a_quorum_leaves_the_others_alive(new_cluster, failure):
     cluster = new_cluster(shards=3, options=SLOW_ELECTIONS).start()

@@ -11,7 +11,7 @@ enum StatusCommand {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         let status = try ClusterStatus.chosen(values)
         let assessment: HealthAssessment = status.assessment
-        let findings: String = FindingText.headline(assessment) + FindingText.text(assessment.findings, status)
+        let findings: String = FindingText.headline(assessment) + FindingText.text(assessment.groupedFindings, status)
         Report(StatusText.fields(status), text: StatusText.table(status) + "\n" + findings).print(values)
         return status.nodes.contains { $0.state == .running } ? 0 : 1
     }

@@ -31,6 +31,8 @@ package struct ClusterMember: Equatable, Sendable {
     package var isLinked: Bool
     /// The number of log entries that the member still needs; nil unless the queried node is the leader.
     package var lag: Int?
+    /// Empty if the queried node does not know it.
+    package var machine: String = ""
 
     /// Parses one element of the reply.
     ///
@@ -44,6 +46,7 @@ package struct ClusterMember: Equatable, Sendable {
         self.id = id
         self.state = state
         self.peer = peer
+        machine = reply.value(named: "machine")?.text ?? ""
         client = reply.value(named: "client")?.text.flatMap { Address(argument: $0) }
         release = reply.value(named: "release")?.text.flatMap { $0.isEmpty ? nil : $0 }
         clusterVersionMax = release == nil ? nil : reply.number(named: "knows")

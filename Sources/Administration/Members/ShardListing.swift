@@ -14,6 +14,8 @@ package struct ShardListing: Equatable, Sendable {
         package let client: Address?
         /// Whether the queried node is connected to this member.
         package let isLinked: Bool
+        /// Empty if the queried node does not know it.
+        package var machine: String = ""
     }
 
     package let shard: ShardID
@@ -45,7 +47,10 @@ package struct ShardListing: Equatable, Sendable {
                     throw unexpected
                 }
                 let client: Address? = node.value(named: "client")?.text.flatMap { Address(argument: $0) }
-                members.append(Member(id: id, peer: peer, client: client, isLinked: node.number(named: "linked") == 1))
+                members.append(
+                    Member(
+                        id: id, peer: peer, client: client, isLinked: node.number(named: "linked") == 1,
+                        machine: node.value(named: "machine")?.text ?? ""))
             }
             shards.append(
                 ShardListing(shard: ShardID(shards.count), slots: slots, leader: leader > 0 ? leader : nil, members: members))

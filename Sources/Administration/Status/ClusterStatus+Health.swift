@@ -13,10 +13,13 @@ extension ClusterStatus {
         return HealthAssessment(
             zip(nodes, reports).map { node, report in
                 let silence: String = node.reason.isEmpty ? node.state.rawValue : node.reason
-                return NodeObservation(
+                var observation: NodeObservation = NodeObservation(
                     id: node.id, shard: isSharded ? ShardID(ofNode: node.id).rawValue : 0, report: report,
                     problem: report == nil ? silence : failedProbes[node.id] ?? "",
                     isStopped: node.state == .stopped || node.state == .paused)
+                observation.machine = node.text("machine") ?? node.listedMachine
+                observation.host = node.listedHost
+                return observation
             }, failedRead: failedRead)
     }
 }

@@ -46,6 +46,10 @@ extension ClusterStatus {
             let untried: [Address] = (given + [member.client].compactMap { $0 }).filter { !all.map(\.client).contains($0) }
             all[place] = all[place].relocated(among: untried, connectedTo: source)
         }
+        for member in members {
+            guard let place = all.firstIndex(where: { $0.id == member.id }) else { continue }
+            all[place].noteListing(machine: member.machine, peer: member.peer)
+        }
         return ClusterStatus(all.sorted { $0.id < $1.id })
     }
 }

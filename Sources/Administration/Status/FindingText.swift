@@ -52,11 +52,17 @@ enum FindingText {
         if let command = command(of: finding) { return (finding.detail, advice(forSuggested: command)) }
         let loading: [NodeStatus] = status.nodes.filter { node in
             node.isLoading
-                && (finding.kind == .noQuorum
+                && (finding.kind == .noQuorum && finding.shard != nil
                     ? status.shard(of: node).rawValue == finding.shard : finding.nodes.contains(node.id))
         }
         guard let first = loading.first, let progress = first.loadingProgress else {
             return (finding.detail, finding.kind.advice)
+        }
+        if let machine = finding.machine, finding.kind == .machineDown || finding.kind == .notVisible {
+            return (
+                "machine \(machine) is starting, with \(loading.count) of its \(finding.nodes.count) nodes still loading",
+                "Wait for the loading to finish, and start any stopped nodes. Don't restart a running node."
+            )
         }
         if finding.kind == .nodeDown || finding.kind == .notVisible {
             return ("node \(first.id) \(progress)", "Wait until it has loaded its data. A restart would begin the loading again.")
@@ -110,13 +116,15 @@ enum FindingText {
     }
 
     static func fields(_ assessment: HealthAssessment, _ status: ClusterStatus) -> Fields {
-        let findings: [Fields] = assessment.findings.map { finding in
+        func row(_ finding: HealthFinding) -> Fields {
             let (detail, advice): (String, String) = wording(of: finding, status)
             return [
                 "name": finding.kind.name, "severity": finding.kind.severity.name, "shard": finding.shard, "nodes": finding.nodes,
-                "detail": detail, "impact": finding.kind.impact, "advice": advice,
+                "detail": detail, "impact": finding.kind.impact, "advice": advice, "machine": finding.machine,
             ]
         }
-        return ["verdict": assessment.verdict, "findings": findings]
+        let findings: [Fields] = assessment.findings.map(row)
+        let grouped: [Fields] = assessment.groupedFindings.map(row)
+        return ["verdict": assessment.verdict, "findings": findings, "groupedFindings": grouped]
     }
 }

@@ -75,6 +75,6 @@ struct HealthCommand {
             "problems": list, "serving": assessment.nodes.count { $0.state == .serving },
         ]
         fields += StatusText.shardFields(status) + FindingText.fields(assessment, status)
-        return Report(fields, text: FindingText.headline(assessment) + FindingText.text(assessment.findings, status))
+        return Report(fields, text: FindingText.headline(assessment) + FindingText.text(assessment.groupedFindings, status))
     }
 }

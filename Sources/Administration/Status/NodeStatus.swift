@@ -32,6 +32,9 @@ package struct NodeStatus: Equatable, Sendable {
     package var fields: [(name: String, value: Reply)] = []
     /// Why the node is unreachable or out of service.
     package var reason = ""
+    /// Its machine and the host of its peer address, as another node lists them; empty if unknown.
+    private(set) var listedMachine: String = ""
+    private(set) var listedHost: String = ""
 
     package init(id: Int, client: Address, peer: Address?, process: pid_t?, state: State) {
         self.id = id
@@ -44,6 +47,12 @@ package struct NodeStatus: Equatable, Sendable {
     package static func == (a: NodeStatus, b: NodeStatus) -> Bool {
         a.id == b.id && a.client == b.client && a.peer == b.peer && a.process == b.process && a.state == b.state
             && a.fields.map { $0.name } == b.fields.map { $0.name } && a.fields.map { $0.value } == b.fields.map { $0.value }
+    }
+
+    /// Takes what another node's list says about this one, unless an earlier list has said it.
+    mutating func noteListing(machine: String, peer: String) {
+        if listedMachine.isEmpty { listedMachine = machine }
+        if listedHost.isEmpty { listedHost = Address(argument: peer)?.host ?? "" }
     }
 
     func value(_ name: String) -> Reply? { fields.first { $0.name == name }?.value }
@@ -138,11 +147,18 @@ package struct ClusterStatus: Sendable {
 
     package var shards: [ShardID] { (0..<(shardCount ?? 1)).map { ShardID($0) } }
 
-    /// This status with each shard's slots, as the first node that responds knows them.
+    /// This status with each shard's slots, as the first node that responds knows them. That node also knows the machines of a
+    /// shard in which no node responds.
     func withSlots() -> ClusterStatus {
         var status: ClusterStatus = self
         for node in nodes where shardCount != nil && node.state == .running && status.slots.isEmpty {
-            for listing in (try? ShardListing.all(at: node.client)) ?? [] { status.slots[listing.shard] = listing.slots }
+            for listing in (try? ShardListing.all(at: node.client)) ?? [] {
+                status.slots[listing.shard] = listing.slots
+                for member in listing.members {
+                    guard let index = nodes.firstIndex(where: { $0.id == member.id }) else { continue }
+                    status.nodes[index].noteListing(machine: member.machine, peer: member.peer)
+                }
+            }
         }
         return status
     }

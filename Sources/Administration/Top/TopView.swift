@@ -42,7 +42,7 @@ package struct TopView {
         headline += ", \(status.nodes.count { $0.state == .running }) of \(assessment.nodes.count) nodes up"
         if !rates.isEmpty { headline += ", \(grouped(commands.reduce(0) { $0 + $1.value.count })) commands/s" }
         var lines = [Line(text: headline, colour: FindingText.colour(assessment.severity))]
-        lines += FindingText.lines(assessment.findings, status)
+        lines += FindingText.lines(assessment.groupedFindings, status)
         if let summary = load.summary { lines.append(Line(text: summary)) }
         lines += suspects.map {
             Line(text: "\($0.kind.split(separator: "-").joined(separator: " ")): \($0.detail)", colour: .yellow)

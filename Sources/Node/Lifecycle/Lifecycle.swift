@@ -7,6 +7,8 @@ struct Lifecycle {
     var isStopping: Bool = false
     /// The state machine has been told that this incarnation's connections are closing.
     var hasEndedIncarnation: Bool = false
+    /// Nil if the driver has no memory that outlives the process.
+    var crashHistory: CrashHistory?
 
     /// Whether the node may send to peers and take commands.
     var isActive: Bool { isIncarnationDurable && awaitedRecords == 0 }

@@ -54,6 +54,7 @@ final class Shutdown: NodeComponent {
     func begin(waits: Bool = true) {
         if context.lifecycle.isStopping { return }
         context.lifecycle.isStopping = true
+        context.lifecycle.crashHistory?.noteShutdown()
         self.waits = waits
         let now: Instant = context.now.instant
         activeDeadline = waits ? now + (store.isStateOnlyInMemory ? Shutdown.repairGrace : Shutdown.grace) : now

@@ -118,9 +118,9 @@ extension DashboardPage {
         }
 
         function findings(all) {
-          const names = [...new Set(all.health.findings.map((one) => one.name))];
+          const names = [...new Set(all.health.groupedFindings.map((one) => one.name))];
           return names.length && make("section", { id: "findings", class: "card", "aria-label": "Findings" },
-            names.map((name) => finding(all.health.findings.filter((one) => one.name === name))));
+            names.map((name) => finding(all.health.groupedFindings.filter((one) => one.name === name))));
         }
 
         // Nodes

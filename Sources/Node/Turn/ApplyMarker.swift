@@ -38,6 +38,9 @@ package struct ApplyMarker {
     ///   earlier process.
     package init(memory: UnsafeMutableRawPointer) { self.memory = memory }
 
+    /// It has the end of the memory, which the command's text doesn't reach.
+    var crashHistory: CrashHistory { CrashHistory(memory: memory + (Self.byteCount - CrashHistory.byteCount)) }
+
     private subscript(word: Word) -> UInt64 {
         @inline(__always) get { memory.load(fromByteOffset: 8 * word.rawValue, as: UInt64.self) }
         @inline(__always) nonmutating set { memory.storeBytes(of: newValue, toByteOffset: 8 * word.rawValue, as: UInt64.self) }

@@ -34,6 +34,26 @@ import Testing
         #expect(get("/metrics").contains("coracle_node_findings{finding=\"no-backup\"} 1\n"))
     }
 
+    @Test func theDashboardShowsADeadMachineAsOneFindingAndTheMetricsKeepItsNodes() throws {
+        let configure: (inout NodeOptions) -> Void = cluster.configure
+        cluster.configure = { options in
+            configure(&options)
+            options.server.listeners.location.machine = "m\(options.id.rawValue % 100)"
+        }
+        for index in cluster.machines.indices { cluster.crash(index) }
+        for machine in cluster.machines { try cluster.start(machine) }
+        cluster.skip(milliseconds: 4000)
+        cluster.crash(2)
+        cluster.crash(5)
+        cluster.skip(milliseconds: 4000)
+        let grouped: Substring = try #require(get("/cluster.json").split(separator: #""groupedFindings":"#).last)
+        #expect(grouped.hasPrefix(#"[{"name":"machine-down","severity":"warning","shard":null,"nodes":[3,10003]"#))
+        #expect(grouped.contains(#""machine":"m3""#) && !grouped.contains("node-down") && !grouped.contains("no-redundancy"))
+        for (name, count) in [("machine-down", 1), ("node-down", 2), ("no-redundancy", 2)] {
+            #expect(get("/metrics").contains("coracle_findings{finding=\"\(name)\",severity=\"warning\"} \(count)\n"))
+        }
+    }
+
     @Test func aBackupReportReachesEveryReplicaUntilItIsRetired() {
         let other: MiniCluster.Machine = cluster.machines[1]
         #expect(cluster.ask("KV.SNAPSHOT REPORT 0 0 full -1 none", other).hasPrefix("-ERR expected an interval"))

@@ -51,7 +51,7 @@ struct HealthData {
         DashboardData.object([
             ("verdict", .text(assessment.verdict)), ("time", .number(view.now.wall.milliseconds)),
             ("findings", .list(assessment.findings.map(finding))), ("backup", .encoded(assessment.backup.map(backup))),
-            ("shards", .list(assessment.shards.map(shard))),
+            ("shards", .list(assessment.shards.map(shard))), ("groupedFindings", .list(assessment.groupedFindings.map(finding))),
         ])
     }
 
@@ -62,6 +62,7 @@ struct HealthData {
             ("name", .text(finding.kind.name)), ("severity", .text(finding.kind.severity.name)), ("shard", number(finding.shard)),
             ("nodes", .list(finding.nodes.map { String($0) })), ("detail", .text(finding.publicDetail)),
             ("impact", .text(finding.kind.impact)), ("advice", .text(finding.kind.advice)),
+            ("machine", finding.machine.map { .text($0) } ?? .encoded(nil)),
         ])
     }
 

@@ -149,11 +149,16 @@ final class HealthExchange: NodeComponent {
         for shard in view.shards {
             let carrier: PeerTransport = shard.shard == view.ownShard ? transport : links.transport
             for member in shard.members where member.id != context.id {
-                observations.append(observe(member.id, in: shard.shard, carrier))
+                var observation: NodeObservation = observe(member.id, in: shard.shard, carrier)
+                observation.machine = carrier[member.id]?.listeners.location.machine ?? ""
+                observation.host = NodeLocation().defaulting(toHostOf: member.peerAddress).machine
+                observations.append(observation)
             }
         }
-        return HealthAssessment(
-            observations + [NodeObservation(id: Int(context.id.rawValue), shard: view.ownShard.rawValue, report: ownReport)])
+        var own: NodeObservation = NodeObservation(id: Int(context.id.rawValue), shard: view.ownShard.rawValue, report: ownReport)
+        own.machine = context.options.server.listeners.location.machine
+        own.host = NodeLocation().defaulting(toHostOf: context.options.peerAddress(of: context.id)).machine
+        return HealthAssessment(observations + [own])
     }
 
     private func observe(_ id: NodeID, in shard: ShardID, _ carrier: PeerTransport) -> NodeObservation {

@@ -38,6 +38,7 @@ extension NodeView {
         var report: NodeReport = NodeReport()
         report.time = Int(now.wall.milliseconds)
         report.uptimeSeconds = uptimeSeconds
+        report.recentCrashes = context.lifecycle.crashHistory?.recentCrashes(at: now.wall) ?? 0
         addGroup(to: &report)
         addShards(to: &report)
         addResources(to: &report)
