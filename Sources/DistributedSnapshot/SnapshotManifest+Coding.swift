@@ -17,11 +17,13 @@ extension SnapshotManifest {
     private static let magic: UInt32 = 0x4D4C_5243
     /// Version 2 adds the number of shards. An unsharded cluster writes version 1, which earlier releases can read.
     /// Version 3 counts the channels and contradictions in four bytes. It is written only for more than 64 nodes.
-    private static let versions: ClosedRange<UInt32> = 1...3
+    /// Version 4 has the same layout, and is abridged. It is written only for more than 256 nodes.
+    private static let versions: ClosedRange<UInt32> = 1...4
     private static let shardsMax: UInt8 = 250
 
     private var version: UInt32 {
-        max(shardCount, parts.count + missing.count) > SnapshotOptions.earlierParticipantsMax ? 3 : shardCount > 1 ? 2 : 1
+        if isAbridged { return 4 }
+        return max(shardCount, parts.count + missing.count) > SnapshotOptions.earlierParticipantsMax ? 3 : shardCount > 1 ? 2 : 1
     }
 
     /// The version of a manifest that this release cannot read. Nil for any other bytes.
@@ -87,7 +89,8 @@ extension SnapshotManifest {
             id: id, initiator: initiator, outcome: outcome, isStrict: isStrict, parts: parts, missing: missing,
             channels: channels, contradictions: contradictions)
         self.shardCount = Int(shardCount)
-        if version != self.version { return nil }
+        isAbridged = parts.count + missing.count > SnapshotOptions.unabridgedParticipantsMax
+        if version != self.version || isAbridged && !channels.isEmpty { return nil }
     }
 
     private init(

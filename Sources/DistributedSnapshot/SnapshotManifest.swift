@@ -13,6 +13,9 @@ package struct SnapshotManifest: Equatable, Sendable {
     /// The cut is a point in real time: this was requested, the cut is complete, and every node held its replies long enough.
     /// A sharded cut needs only a majority of each shard, because its nodes also hold back commits.
     package var isStrict: Bool
+    /// The snapshot has too many nodes to list their channels. The summaries are abridged, `channels` is empty, and the counts are
+    /// compared only when the parts are verified (`ChannelAudit`).
+    package var isAbridged: Bool = false
     /// Every participant's part, by node.
     package var parts: [Part]
     package var missing: [Missing]
@@ -48,17 +51,6 @@ package struct SnapshotManifest: Equatable, Sendable {
         package var isExact: Bool
     }
 
-    /// A part's outgoing channels by receiver. Searching the lists would take a time that is cubic in the nodes.
-    private struct Sender {
-        let nodeIncarnation: NodeIncarnation
-        let outgoing: [NodeID: [OutgoingChannel]]
-
-        init(_ part: Part) {
-            nodeIncarnation = part.nodeIncarnation
-            outgoing = Dictionary(grouping: part.summary.outgoing, by: \.to)
-        }
-    }
-
     /// Builds the manifest of a cut.
     ///
     /// - Parameters:
@@ -68,6 +60,7 @@ package struct SnapshotManifest: Equatable, Sendable {
         id = marker.id
         shardCount = max(1, shards.count)
         initiator = marker.initiator
+        isAbridged = reports.count > SnapshotOptions.unabridgedParticipantsMax
         parts = []
         missing = []
         channels = []
@@ -79,30 +72,14 @@ package struct SnapshotManifest: Equatable, Sendable {
             case .missing(let reason): missing.append(Missing(node: report.nodeIncarnation.node, reason: reason))
             }
         }
-        var isExact = true
-        var senders: [NodeID: Sender] = [:]
-        for part in parts { senders[part.nodeIncarnation.node] = Sender(part) }
-        for part in parts {
-            for source in part.summary.sources where !source.end.isExact { isExact = false }
-            let ends: [NodeID: ChannelEnd] = Dictionary(part.summary.sources.map { ($0.from, $0.end) }) { first, _ in first }
-            for incoming in part.summary.incoming {
-                if incoming.isTruncated { isExact = false }
-                guard let sender = senders[incoming.from.node] else { continue }
-                if SnapshotManifest.isLater(incoming, than: sender, to: part.nodeIncarnation.node) {
-                    // The channel was opened after the sender recorded its state, so neither it nor its frames may be in the cut.
-                    if incoming.delivered > 0 || incoming.inFlight > 0 {
-                        contradictions.append(
-                            "channel \(incoming.from.node) -> \(part.nodeIncarnation.node), number \(incoming.number): opened after its sender's record, "
-                                + "and \(incoming.delivered) frames are delivered, \(incoming.inFlight) in flight")
-                    }
-                    continue
-                }
-                let channel = SnapshotManifest.channel(incoming, of: part, end: ends[incoming.from.node], sender: sender)
-                if let contradiction = SnapshotManifest.contradiction(incoming, channel, sender) {
-                    contradictions.append(contradiction)
-                }
-                channels.append(channel)
-            }
+        let isExact: Bool = parts.allSatisfy { part in
+            part.summary.sources.allSatisfy(\.end.isExact) && !part.summary.incoming.contains(where: \.isTruncated)
+        }
+        if !isAbridged {
+            (channels, contradictions) = SnapshotManifest.channels(between: parts)
+        } else if !marker.hasAbridgedReports {
+            // The unreachable nodes, which the marker doesn't name, make it that large.
+            parts = parts.map { Part(nodeIncarnation: $0.nodeIncarnation, summary: $0.summary.abridged(for: $0.nodeIncarnation)) }
         }
         isStrict = marker.isStrict && parts.allSatisfy(\.summary.isStrict)
         if !contradictions.isEmpty || parts.isEmpty {
@@ -123,42 +100,28 @@ package struct SnapshotManifest: Equatable, Sendable {
         2 * members.count(where: nodes.contains) > members.count
     }
 
-    /// Whether a channel was opened after its sender recorded its state.
-    private static func isLater(_ incoming: IncomingChannel, than sender: Sender, to node: NodeID) -> Bool {
-        if incoming.from.incarnation != sender.nodeIncarnation.incarnation { return false }
-        let newest = sender.outgoing[node]?.reduce(0) { max($0, $1.number) } ?? 0
-        return incoming.number > newest
+    /// The summary that this manifest must have for a part.
+    package func expectedSummary(of part: SnapshotPart) -> PartSummary {
+        isAbridged ? part.summary.abridged(for: part.nodeIncarnation) : part.summary
     }
 
-    private static func sent(on incoming: IncomingChannel, to node: NodeID, by sender: Sender) -> UInt64? {
-        if incoming.from.incarnation != sender.nodeIncarnation.incarnation { return nil }
-        return sender.outgoing[node]?.first { $0.number == incoming.number }?.sent
-    }
-
-    private static func channel(_ incoming: IncomingChannel, of part: Part, end: ChannelEnd?, sender: Sender) -> Channel {
-        let (received, overflow) = incoming.delivered.addingReportingOverflow(incoming.inFlight)
-        let sent = sent(on: incoming, to: part.nodeIncarnation.node, by: sender)
-        var lost: UInt64?
-        if let sent, !overflow, sent >= received { lost = sent - received }
-        return Channel(
-            from: incoming.from, to: part.nodeIncarnation.node, number: incoming.number, delivered: incoming.delivered,
-            inFlight: incoming.inFlight, inFlightBytes: incoming.inFlightBytes, lost: lost,
-            isExact: end?.isExact == true && !incoming.isTruncated)
-    }
-
-    private static func contradiction(_ incoming: IncomingChannel, _ channel: Channel, _ sender: Sender) -> String? {
-        guard let sent = sent(on: incoming, to: channel.to, by: sender) else {
-            // A channel that carried the marker was open when the sender recorded its state, so the sender must list it.
-            return incoming.isEndedByMarker
-                ? "channel \(incoming.from.node) -> \(channel.to), number \(channel.number): it had a marker and the sender does not list it"
-                : nil
+    private static func channels(between parts: [Part]) -> (channels: [Channel], contradictions: [String]) {
+        var channels: [Channel] = []
+        var contradictions: [String] = []
+        // By sender and receiver. Searching the lists would take a time that is cubic in the nodes.
+        var senders: [NodeID: (nodeIncarnation: NodeIncarnation, outgoing: [NodeID: [OutgoingChannel]])] = [:]
+        for part in parts {
+            senders[part.nodeIncarnation.node] = (part.nodeIncarnation, Dictionary(grouping: part.summary.outgoing, by: \.to))
         }
-        let place = "channel \(incoming.from.node) -> \(channel.to), number \(channel.number)"
-        let numbers = "\(sent) sent, \(incoming.delivered) delivered, \(incoming.inFlight) in flight"
-        if incoming.delivered > sent { return "\(place): more received than sent: \(numbers)" }
-        if !channel.isExact && !incoming.isTruncated { return nil }
-        if channel.lost == nil { return "\(place): more received and in flight than sent: \(numbers)" }
-        if incoming.isEndedByMarker && channel.lost != 0 { return "\(place): frames are missing before its marker: \(numbers)" }
-        return nil
+        for part in parts {
+            for received in ReceivedChannel.all(of: part.nodeIncarnation.node, part.summary) {
+                guard let sender = senders[received.incoming.from.node] else { continue }
+                let (channel, contradiction) = received.compare(
+                    with: sender.outgoing[received.to] ?? [], of: sender.nodeIncarnation)
+                if let channel { channels.append(channel) }
+                if let contradiction { contradictions.append(contradiction) }
+            }
+        }
+        return (channels, contradictions)
     }
 }

@@ -204,8 +204,8 @@ extension SnapshotReport {
 }
 
 extension PartSummary {
-    /// The most channels that a report may list. It allows for each participant's current and recently closed channels.
-    static let channelsMax = SnapshotOptions.participantsMax * 64
+    /// The most channels that a summary may list. It allows for each member's current and recently closed channels.
+    static let channelsMax: Int = SnapshotOptions.membersMax * (SnapshotPeer.closedMax + 1)
 
     func encode(into buffer: ByteBuffer) {
         buffer.append(integer: stateDigest)

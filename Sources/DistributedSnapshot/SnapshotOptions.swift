@@ -11,12 +11,16 @@ package struct SnapshotOptions: Sendable {
     package var openMax = 64
     /// How many ended snapshots are remembered individually. For older ones only the largest id is kept.
     package var endedMax = 64
-    /// The most nodes that a snapshot may ask for a part.
-    package static let participantsMax: Int = 256
-    /// The same for releases before cluster version 6.
+    /// The most nodes that a snapshot may ask for a part. It exceeds 250 shards of 15 members.
+    package static let participantsMax: Int = 4096
+    /// The most nodes of a manifest that lists every channel, and of any snapshot before cluster version 8.
+    package static let unabridgedParticipantsMax: Int = 256
+    /// The most nodes of a snapshot before cluster version 6.
     package static let earlierParticipantsMax: Int = 64
     /// The most nodes that a marker or an opening may list. They include former members.
-    package static let membersMax = 1024
+    package static let membersMax: Int = 8192
+    /// The same for releases before cluster version 8, which reset a link that brings them a longer list.
+    package static let earlierMembersMax: Int = 1024
     /// Bytes recorded on one channel for one snapshot. Beyond it the channel's content is dropped and marked as truncated.
     package var channelBytesMax: UInt64 = 64 << 20
     /// Bytes recorded on all channels for all snapshots.
@@ -62,6 +66,8 @@ package struct SnapshotRequest: Equatable, Sendable {
     package var allowsPartial = true
     /// The most bytes to record on one channel. Each node's own limit also applies.
     package var channelBytesMax = UInt64.max
+    /// Whether the limits from before cluster version 8 apply.
+    package var hasEarlierLimits: Bool = false
 
     package init(participants: [NodeID]) { self.participants = participants }
 }

@@ -4,7 +4,9 @@ import Base
 extension SnapshotParticipant {
     /// A link to this incarnation of `peer` is open, with a new, empty channel in each direction. The effects start with the
     /// opening, which must be the first frame after the handshake.
-    package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, now: Instant) {
+    ///
+    /// - Parameter hasEarlierLimits: the peer's release doesn't support cluster version 8.
+    package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, hasEarlierLimits: Bool = false, now: Instant) {
         check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
         learn([NodeIncarnation(peer, incarnation)], except: peer)
@@ -13,11 +15,12 @@ extension SnapshotParticipant {
         guard let index = position(peer) else { unreachable("a peer that was just added is in the table") }
         check(peers[index].incoming == nil && peers[index].outgoing == nil, "a peer has one link at a time")
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
+        peers[index].membersMax = hasEarlierLimits ? SnapshotOptions.earlierMembersMax : SnapshotOptions.membersMax
         peers[index].channelsOpened += 1
         peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened)
         let opening = SnapshotOpening(
             channel: peers[index].channelsOpened, colour: colour, floor: floor,
-            open: open.map(\.marker), ended: ended, incarnations: Array(incarnations.prefix(SnapshotOptions.membersMax)))
+            open: open.map(\.marker), ended: ended, incarnations: incarnations)
         send(.opening(opening), to: peer)
         for snapshot in open {
             guard snapshot.marker.initiator == peer, let report = snapshot.report else { continue }

@@ -142,7 +142,7 @@ extension SnapshotParticipant {
         for member in marker.members
         where member.isParticipant && member.nodeIncarnation.node != node && member.nodeIncarnation.incarnation.rawValue > 0 {
             var source = LocalPart.Source(nodeIncarnation: member.nodeIncarnation)
-            if let peer = peers.first(where: { $0.node == member.nodeIncarnation.node }) {
+            if let peer = position(member.nodeIncarnation.node).map({ peers[$0] }) {
                 for channel in peer.closedIncoming where channel.from == member.nodeIncarnation { source.begin(channel) }
                 if let channel = peer.incomingChannel { source.begin(channel) }
             }
@@ -167,11 +167,7 @@ extension SnapshotParticipant {
             }
             newer.append(nodeIncarnation)
         }
-        if newer.isEmpty { return }
-        let payload = SnapshotMessage.incarnations(newer).encoded()
-        for peer in peers where peer.outgoing != nil && peer.node != source {
-            effects.append(.send(to: peer.node, payload: payload))
-        }
+        if !newer.isEmpty { broadcast(.incarnations(newer), except: source) }
     }
 
     /// Some node has forgotten the snapshots up to this id. Its frames may depend on what it did after recording one of them. So
@@ -180,10 +176,7 @@ extension SnapshotParticipant {
         if id <= floor { return }
         floor = id
         newest = max(newest, id)
-        let payload = SnapshotMessage.floor(id).encoded()
-        for peer in peers where peer.outgoing != nil && peer.node != source {
-            effects.append(.send(to: peer.node, payload: payload))
-        }
+        broadcast(.floor(id), except: source)
     }
 
     /// Whether the incarnation has ended and no more of its frames can arrive.

@@ -79,8 +79,10 @@ package struct SnapshotParticipant: Sendable {
     package mutating func initiate(_ request: SnapshotRequest, now: Now) throws(SnapshotRefusal) -> SnapshotID {
         advance(now.instant)
         if request.participants.isEmpty { throw .noParticipants }
-        if request.participants.count + request.unreachable.count > SnapshotOptions.participantsMax {
-            throw .tooManyParticipants(limit: SnapshotOptions.participantsMax)
+        let count: Int = request.participants.count + request.unreachable.count
+        if count > SnapshotOptions.participantsMax { throw .tooManyParticipants(limit: SnapshotOptions.participantsMax) }
+        if request.hasEarlierLimits && count > SnapshotOptions.unabridgedParticipantsMax {
+            throw .needsUpgrade(limit: SnapshotOptions.unabridgedParticipantsMax)
         }
         if request.timeLimit.rawValue == 0 || request.timeLimit > options.timeLimitMax { throw .timeLimitOutOfRange }
         if node.rawValue > SnapshotID.nodeNumberMax { throw .nodeNumberTooLarge(limit: SnapshotID.nodeNumberMax) }
@@ -93,7 +95,8 @@ package struct SnapshotParticipant: Sendable {
             members.append(NodeIncarnation(participant, Incarnation(0)))
         }
         // A node with a full table no longer passes on all news of restarts.
-        if members.count >= SnapshotOptions.membersMax { throw .tooManyMembers(limit: SnapshotOptions.membersMax) }
+        let membersMax: Int = request.hasEarlierLimits ? SnapshotOptions.earlierMembersMax : SnapshotOptions.membersMax
+        if members.count >= membersMax { throw .tooManyMembers(limit: membersMax) }
         members = members.ordered { $0.node < $1.node }
         guard let id = SnapshotID.make(above: newest, wall: now.wall, node: node, incarnation: options.incarnation)
         else { throw .idsExhausted }
@@ -154,7 +157,8 @@ package struct SnapshotParticipant: Sendable {
     package mutating func partStored(_ id: SnapshotID, now: Instant) {
         advance(now)
         guard let index = open.firstIndex(where: { $0.id == id }), let summary = open[index].part?.completed else { return }
-        sendReport(index, .part(summary))
+        let owner: NodeIncarnation = NodeIncarnation(node, options.incarnation)
+        sendReport(index, .part(open[index].marker.hasAbridgedReports ? summary.abridged(for: owner) : summary))
         finishStep()
     }
 
@@ -180,12 +184,14 @@ package struct SnapshotParticipant: Sendable {
     /// Sends a message on the channel to the peer, if it is open.
     mutating func send(_ message: SnapshotMessage, to peer: NodeID) {
         guard let index = position(peer), peers[index].outgoing != nil else { return }
-        effects.append(.send(to: peer, payload: message.encoded()))
+        effects.append(.send(to: peer, payload: (message.shortened(to: peers[index].membersMax) ?? message).encoded()))
     }
 
-    mutating func broadcast(_ message: SnapshotMessage) {
+    mutating func broadcast(_ message: SnapshotMessage, except source: NodeID? = nil) {
         let payload = message.encoded()
-        for peer in peers where peer.outgoing != nil { effects.append(.send(to: peer.node, payload: payload)) }
+        for peer in peers where peer.outgoing != nil && peer.node != source {
+            effects.append(.send(to: peer.node, payload: message.shortened(to: peer.membersMax)?.encoded() ?? payload))
+        }
     }
 
     /// Checks the invariants that must hold after every step.

@@ -60,6 +60,24 @@ package struct PartSummary: Equatable, Sendable {
     package var sources: [IncomingSource] = []
     package var incoming: [IncomingChannel] = []
     package var outgoing: [OutgoingChannel] = []
+
+    /// A summary of constant size, for a snapshot with too many channels to list. It keeps the first inexact source. One channel,
+    /// number 0 from `owner` itself, has the totals of the incoming ones, and the checksum of the whole summary.
+    package func abridged(for owner: NodeIncarnation) -> PartSummary {
+        let buffer: ByteBuffer = ByteBuffer()
+        encode(into: buffer)
+        var total: IncomingChannel = IncomingChannel(from: owner, number: 0, delivered: 0)
+        total.checksum = CRC32C.checksum(buffer.view)
+        for channel in incoming {
+            total.delivered &+= channel.delivered
+            total.inFlight &+= channel.inFlight
+            total.inFlightBytes &+= channel.inFlightBytes
+            if channel.isTruncated { total.isTruncated = true }
+        }
+        return PartSummary(
+            stateDigest: stateDigest, stateBytes: stateBytes, isStrict: isStrict,
+            sources: sources.first { !$0.end.isExact }.map { [$0] } ?? [], incoming: [total])
+    }
 }
 
 /// Why a participant has no part. The raw values are part of the wire format.

@@ -75,7 +75,9 @@ package struct CutVerification {
             check.count += 1
             if found.part.id != manifest.id {
                 check.problems.append("node \(listed.nodeIncarnation.node): its part belongs to snapshot \(found.part.id)")
-            } else if found.part.nodeIncarnation != listed.nodeIncarnation || found.part.summary != listed.summary {
+            } else if found.part.nodeIncarnation != listed.nodeIncarnation
+                || manifest.expectedSummary(of: found.part) != listed.summary
+            {
                 check.problems.append("node \(listed.nodeIncarnation.node): its part does not match the manifest")
             }
         }
@@ -108,7 +110,8 @@ package struct CutVerification {
         }
     }
 
-    /// The parts of other shards are not loaded. Their own verification compares them with the manifest.
+    /// The parts of other shards are not loaded. Their own verification compares them with the manifest. If that is
+    /// abridged, `ChannelAudit` compares the counts between shards.
     private func summary(of sender: NodeIncarnation) -> PartSummary? {
         if manifest.shard(of: sender.node) == shard { return parts.first { $0.part.nodeIncarnation == sender }?.part.summary }
         return manifest.parts.first { $0.nodeIncarnation == sender }?.summary

@@ -101,7 +101,8 @@ import Testing
             let edits: [(inout SnapshotRequest) -> Void] = [
                 { $0.timeLimit = Nanoseconds(3_600_000_000_000 + UInt64(extra)) },
                 { $0.timeLimit = Nanoseconds(UInt64(1 - extra)) },
-                { $0.participants = (1...256 + extra).map { NodeID($0) } },
+                { $0.participants = (1...4096 + extra).map { NodeID($0) } },
+                { ($0.participants, $0.hasEarlierLimits) = ((1...256 + extra).map { NodeID($0) }, true) },
             ]
             for edit in edits {
                 var member: Member = Member()
@@ -113,8 +114,8 @@ import Testing
         var member: Member = Member()
         member.receive(.floor(SnapshotID(.max)))
         #expect(throws: SnapshotRefusal.idsExhausted) { try member.begin() }
-        member.receive(.incarnations((3...1026).map { NodeIncarnation(NodeID($0), Incarnation(5)) }))
-        expectEqual([1024, 1025].map { member.participant.newestIncarnation(of: NodeID($0)) }, [Incarnation(5), Incarnation(0)])
+        member.receive(.incarnations((3...8194).map { NodeIncarnation(NodeID($0), Incarnation(5)) }))
+        expectEqual([8192, 8193].map { member.participant.newestIncarnation(of: NodeID($0)) }, [Incarnation(5), Incarnation(0)])
     }
 
     @Test func aNodeAtItsLimitsDeclinesOrEndsFurtherSnapshots() {

@@ -150,7 +150,7 @@ import Testing
             return .report(SnapshotReport(id: SnapshotID(1), nodeIncarnation: nodes([1])[0], body: .part(summary)))
         }
         for extra in 0...1 {
-            let (count, all) = (64 + extra, nodes(1...UInt32(1024 + extra)))
+            let (count, all) = (64 + extra, nodes(1...UInt32(8192 + extra)))
             let (least, pair) = (UInt64(1 - extra), nodes([2, UInt32(3 - extra)]))
             let messages: [SnapshotMessage] = [
                 .incarnations(all), .incarnations(pair), .incarnations(nodes([UInt32(least)])), .floor(SnapshotID(least)),
@@ -162,8 +162,8 @@ import Testing
                 marker { $0.members = all.map { .init(nodeIncarnation: $0, isParticipant: true) } },
                 marker { $0.initiator = NodeID(UInt32(3 + extra)) },
                 marker { $0.members[1].nodeIncarnation.node = NodeID(UInt32(2 - extra)) },
-                report { $0.sources = [IncomingSource](repeating: $0.sources[0], count: 256 + extra) },
-                report { $0.outgoing = [OutgoingChannel](repeating: $0.outgoing[0], count: 16_384 + extra) },
+                report { $0.sources = [IncomingSource](repeating: $0.sources[0], count: 4096 + extra) },
+                report { $0.outgoing = [OutgoingChannel](repeating: $0.outgoing[0], count: 40_960 + extra) },
             ]
             expectEqual(messages.map(isValid), messages.map { _ in extra == 0 })
         }

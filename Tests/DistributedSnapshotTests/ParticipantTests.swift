@@ -62,7 +62,12 @@ import Testing
         expectEqual(refusal(&one) { $0.participants = [] }, .noParticipants)
         expectEqual(refusal(&one) { $0.timeLimit = Nanoseconds(0) }, .timeLimitOutOfRange)
         expectEqual(refusal(&one) { $0.timeLimit = Nanoseconds(.max) }, .timeLimitOutOfRange)
-        expectEqual(refusal(&one) { $0.participants = (1...257).map { NodeID($0) } }, .tooManyParticipants(limit: 256))
+        expectEqual(refusal(&one) { $0.participants = (1...4097).map { NodeID($0) } }, .tooManyParticipants(limit: 4096))
+        let tooMany: SnapshotRefusal? = refusal(&one) { request in
+            request.unreachable = (2...257).map { NodeID($0) }
+            request.hasEarlierLimits = true
+        }
+        expectEqual(tooMany, .needsUpgrade(limit: 256))
         var high = participant { $0.node = NodeID(5000) }
         expectEqual(refusal(&high) { _ in }, .nodeNumberTooLarge(limit: 4095))
         let value1 = one.takeEffects()
@@ -73,18 +78,19 @@ import Testing
     /// The table of known nodes keeps former members, so replacing members fills it.
     @Test func formerMembersNeverPreventALink() {
         var one = participant()
-        for node in (2...1_100).map({ NodeID($0) }) {
+        for node in (2...8_200).map({ NodeID($0) }) {
             one.channelOpened(node, incarnation: Incarnation(1), now: Instant(nanoseconds: 0))
             one.channelClosed(node, now: Instant(nanoseconds: 0))
             let effects = one.takeEffects()
             if node == NodeID(100) { #expect(refusal(&one) { _ in } == nil) }
-            guard node == NodeID(1_100) else { continue }
+            if node == NodeID(1_024) { expectEqual(refusal(&one) { $0.hasEarlierLimits = true }, .tooManyMembers(limit: 1024)) }
+            guard node == NodeID(8_200) else { continue }
             guard case .send(_, let opening) = effects.first else {
                 return #expect(Bool(false), "a channel begins with an opening")
             }
             #expect(opening.withView { SnapshotMessage.decode($0) } != nil)
         }
-        expectEqual(refusal(&one) { _ in }, .tooManyMembers(limit: 1024))
+        expectEqual(refusal(&one) { _ in }, .tooManyMembers(limit: 8192))
     }
 
     @Test func concurrentSnapshotsAreLimited() {

@@ -49,7 +49,8 @@ extension RunOptions {
         if options.corruptsReplicas && random.chance(1, in: 2) { options.faultWeights.removeAll { $0.kind == .corruptReplica } }
         // The snapshot checks would reject replicas that differ.
         options.takesSnapshots = random.chance(1, in: 2) && !options.corruptsReplicas && !options.cutsLeaderLink
-        if options.machinesMax > SnapshotOptions.participantsMax { options.takesSnapshots = false }
+        // `CutOracle` checks the channels that a manifest lists, and an abridged one has none.
+        if options.machinesMax > SnapshotOptions.unabridgedParticipantsMax { options.takesSnapshots = false }
         options.drawMoves(&random)
         options.adaptEviction()
         options.drawRules(&random)

@@ -41,7 +41,7 @@ enum ShardOptions {
     static let force: Flag = Flag(
         "force",
         help: "Add the shard even if the check finds something that would fail, a minority of its nodes is missing, or the "
-            + "cluster becomes too large for snapshots.")
+            + "cluster becomes too large for the snapshots of its cluster version.")
     static let dryAdd: Flag = Flag("dry-run", help: "Check whether the shard can be added, and change nothing.")
     static let newNode: Option<Address> = Option(
         "new-node", placeholder: "address", help: "Client address of a new node, which is asked why if it doesn't reach shard 0.")

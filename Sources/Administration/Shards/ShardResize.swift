@@ -2,7 +2,6 @@ import ArgumentParsing
 import Base
 import Client
 import Database
-import DistributedSnapshot
 import Glibc
 
 /// Adds and removes the last shard of a cluster. Both can be repeated after an interruption.
@@ -25,9 +24,11 @@ struct ShardResize {
     ///
     /// - Parameter added: nil for as many nodes as shard 0 has.
     func checkSize(adding added: Int?) throws(Failure) {
-        let counts: [Int] = try service.listings().map(\.members.count)
-        let limit: Int = try service.rules() == nil ? SnapshotOptions.earlierParticipantsMax : SnapshotOptions.participantsMax
-        try SnapshotSize.require(nodes: counts.reduce(added ?? counts[0], +), limit: limit, isForced: values[ShardOptions.force])
+        let listings: [ShardListing] = try service.listings()
+        let counts: [Int] = listings.map(\.members.count)
+        try SnapshotSize.require(
+            nodes: counts.reduce(added ?? counts[0], +), version: SnapshotSize.version(of: listings),
+            isForced: values[ShardOptions.force])
     }
 
     /// Waits until the new shard's nodes reach shard 0, without changing anything. Returns their number, if that is known.

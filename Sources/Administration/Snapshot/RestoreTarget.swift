@@ -74,8 +74,6 @@ final class RestoreTarget {
         _ machine: StateMachine, of cluster: ClusterFile, clusterID: ClusterID, stateBytes: Int, isQuiet: Bool
     ) throws(Failure) -> Int {
         let nodes: [ClusterFile.Node] = cluster.nodes(in: machine.shard?.record.shard ?? .first)
-        // Only a warning, because the size limit must not block a restore.
-        if identities.isEmpty { try SnapshotSize.require(nodes: cluster.nodes.count, isForced: true) }
         version = max(version, machine.clusterVersion)
         machine.resetMembersOfOtherShards(nodeCount: nodes.count)
         var bar = ProgressBar("writing", isWanted: !isQuiet)

@@ -28,6 +28,11 @@ enum SnapshotDiagram {
 
     private static func diagram(of snapshot: SnapshotDirectory) throws(Failure) -> SpaceTime {
         let manifest = snapshot.manifest
+        if manifest.isAbridged {
+            throw Failure(
+                "the snapshot has \(manifest.parts.count + manifest.missing.count) nodes, and a diagram shows at most "
+                    + "\(SnapshotOptions.unabridgedParticipantsMax); use 'kvctl snapshot show'")
+        }
         var (nodes, absent): ([SpaceTime.Node], [NodeID]) = ([], [])
         var (markers, flights): ([SpaceTime.Marker], [SpaceTime.InFlightFrames]) = ([], [])
         for shard in manifest.shards {

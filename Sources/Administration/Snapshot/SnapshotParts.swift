@@ -43,6 +43,11 @@ struct SnapshotParts {
         directory.manifest.channels.filter { directory.manifest.shard(of: $0.to) == shard }
     }
 
+    /// Does nothing if the manifest lists the channels, because the initiator has then compared their counts.
+    func add(to audit: inout ChannelAudit) {
+        for file in files where directory.manifest.isAbridged { audit.add(file.part.nodeIncarnation, file.part.summary) }
+    }
+
     /// The part with the highest applied index; nil if there are no parts.
     var mostAdvanced: StoredPart? {
         var best: StoredPart?

@@ -29,8 +29,13 @@ enum SnapshotRestore {
         var cluster: RestoredCluster = try RestoredCluster(values)
         let snapshot: SnapshotDirectory = try SnapshotDirectory(path)
         var shards: [RestoreReport.Shard] = []
+        var audit: ChannelAudit = ChannelAudit()
         for shard in snapshot.manifest.shards {
             let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isQuiet, toleratesDamage: true)
+            parts.add(to: &audit)
+            if let problem = audit.contradictions.first {
+                throw Failure("can't restore '\(snapshot.path)': \(RestorationError.inconsistentCut(problem))")
+            }
             let restoration: Restoration = try parts.restore(allowsMissing: values[Tool.allowPartial])
             // The size of the state in the source part is an estimate for each new state file.
             let source: StoredPart? = parts.files.first { $0.part.nodeIncarnation.node == restoration.source }

@@ -25,6 +25,9 @@ enum SnapshotShow {
         for node in absent { text += "node \(node): its part is not in the directory, or can't be read\n" }
         for reason in damaged { text += "    \(reason)\n" }
         for missing in manifest.missing { text += "node \(missing.node) is missing: \(missing.reason)\n" }
+        if manifest.isAbridged {
+            text += "the channels are not listed for more than \(SnapshotOptions.unabridgedParticipantsMax) nodes\n"
+        }
         let fields: Fields = [
             "id": manifest.id, "initiator": manifest.initiator, "outcome": "\(manifest.outcome)", "strict": manifest.isStrict,
             "cluster": snapshot.clusterID, "shards": manifest.shardCount, "nodes": nodes.map(\.fields), "absent": absent,

@@ -26,12 +26,14 @@ struct SnapshotVerification {
         let manifest: SnapshotManifest = snapshot.manifest
         var checks: [CutVerification.Check] = []
         var across: CrossShardVerification = CrossShardVerification()
+        var audit: ChannelAudit = ChannelAudit()
         var skipped: [ShardID] = []
         var isCertain: Bool = isDeep
         for shard in manifest.shards {
             let parts: SnapshotParts = try snapshot.parts(of: shard, isQuiet: isQuiet, toleratesDamage: true)
             var own: [CutVerification.Check] = CutVerification(manifest, parts.files, shard: shard, damaged: parts.damaged).checks
             if isDeep { own.append(databaseCheck(of: parts)) }
+            parts.add(to: &audit)
             if manifest.shardCount == 1 {
                 guard own.allSatisfy(\.problems.isEmpty), case .failure(let error) = parts.plan(allowsMissing: true) else {
                     return own
@@ -50,6 +52,12 @@ struct SnapshotVerification {
                 isCertain = true
             }
             checks = checks.isEmpty ? own : zip(checks, own).map { $0.merged(with: $1) }
+        }
+        if manifest.isAbridged {
+            checks.append(
+                CutVerification.Check(
+                    "both ends of each channel agree on its frames", items: "channels", count: audit.channelCount,
+                    problems: audit.contradictions))
         }
         if isCertain || across.checks.allSatisfy(\.problems.isEmpty) { return checks + across.checks }
         // After a failover, the entries that make the shards fit may be in the logs, but not applied yet.

@@ -195,6 +195,8 @@ extension ClusterVersion {
     @inlinable package static var onceLoans: Self { eighth }
     /// A change of the rules copies only the KV.ONCE ids of the slots that keys can leave.
     @inlinable package static var narrowOnceCopies: Self { eighth }
+    /// Snapshots cover more than 256 nodes, with an abridged manifest.
+    @inlinable package static var abridgedManifests: Self { eighth }
     /// A leader reports a change of the settings at once only to the nodes that send it a `settingsQuery`.
     @inlinable package static var settingsQueries: Self { eighth }
     /// A node sends its health report with its status to the other shards' nodes that have an HTTP port.

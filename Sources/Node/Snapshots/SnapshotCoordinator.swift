@@ -46,7 +46,8 @@ final class SnapshotCoordinator: NodeComponent {
 
     func channelOpened(to peer: NodeID, incarnation: Incarnation, on link: PeerLink) {
         context.channelEvents?.append(.opened(link.id))
-        update { $0.channelOpened(peer, incarnation: incarnation, now: context.now.instant) }
+        let isEarlier: Bool = transport(to: peer)[peer]?.release?.newest ?? .first < .abridgedManifests
+        update { $0.channelOpened(peer, incarnation: incarnation, hasEarlierLimits: isEarlier, now: context.now.instant) }
     }
 
     func channelClosed(to peer: NodeID) { update { $0.channelClosed(peer, now: context.now.instant) } }
@@ -101,6 +102,15 @@ final class SnapshotCoordinator: NodeComponent {
             && links.all.allSatisfy { $0.link == nil || $0.peer.release?.newest ?? .largeSnapshots >= .largeSnapshots }
     }
 
+    /// Whether every shard with a leader has cluster version 8, so that none can go back to a release that can't read its parts.
+    private var allowsAbridgedManifests: Bool {
+        replica.clusterVersion >= .abridgedManifests
+            && links.shards.prefix(context.topology.slots.shardCount).allSatisfy {
+                $0.leader == nil || $0.clusterVersion >= .abridgedManifests
+            }
+            && links.all.allSatisfy { $0.link == nil || $0.peer.release?.newest ?? .first >= .abridgedManifests }
+    }
+
     /// The size of the largest shard's state.
     var stateBytesMax: Int {
         (otherShards?.all ?? []).reduce(replica.usedMemory) { max($0, $1.status?.stateBytes ?? 0) }
@@ -113,6 +123,8 @@ final class SnapshotCoordinator: NodeComponent {
         {
             throw .needsUpgrade(limit: SnapshotOptions.earlierParticipantsMax)
         }
+        var request: SnapshotRequest = request
+        request.hasEarlierLimits = !allowsAbridgedManifests
         let id: SnapshotID = try participant.initiate(request, now: context.now)
         executeEffects()
         return id
@@ -170,7 +182,7 @@ final class SnapshotCoordinator: NodeComponent {
             return fail(id, "this node has just started and doesn't know yet whether it lost data, so it can't record a part")
         }
         if let node = otherShards?.all.first(where: { $0.link != nil && !$0.hasChannel }) {
-            return fail(id, "the link to node \(node.id) was opened while the cluster was too large for snapshots")
+            return fail(id, "node \(node.id) runs an earlier release, for which the cluster is too large for snapshots")
         }
         if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
         let state = LocalState(context, replica, proposer.queue)
@@ -269,7 +281,9 @@ final class SnapshotCoordinator: NodeComponent {
     }
 
     private static func describe(_ manifest: SnapshotManifest) -> String {
-        let inFlight: UInt64 = manifest.channels.reduce(0) { $0 + $1.inFlight }
+        let counts: [UInt64] =
+            manifest.isAbridged ? manifest.parts.flatMap(\.summary.incoming).map(\.inFlight) : manifest.channels.map(\.inFlight)
+        let inFlight: UInt64 = counts.reduce(0, &+)
         let missing: String = manifest.missing.map { "; node \($0.node): \($0.reason)" }.joined()
         return "snapshot \(manifest.id) is \(manifest.outcome)\(manifest.isStrict ? " and strict" : ""): "
             + "\(manifest.parts.count) parts, \(inFlight) frames in flight\(missing)"

@@ -189,8 +189,12 @@ final class SnapshotArchive {
                 kept += 1
             }
         }
-        // The manifest of a large cluster takes several MiB.
-        let large: [Item] = items.filter { $0.hasEnded && $0.manifest?.parts.count ?? 0 > SnapshotOptions.earlierParticipantsMax }
+        // The manifest of a large cluster takes several MiB, and a part's summary grows with the nodes too.
+        let large: [Item] = items.filter {
+            $0.hasEnded
+                && ($0.manifest?.parts.count ?? 0 > SnapshotOptions.earlierParticipantsMax
+                    || $0.summary?.sources.count ?? 0 >= SnapshotOptions.unabridgedParticipantsMax)
+        }
         for item in large.dropLast(SnapshotFile.keptMax) where item.files.isEmpty { remove(item.id) }
         while items.count > SnapshotArchive.itemsMax, let oldest = items.first(where: \.hasEnded) { remove(oldest.id) }
         check(items.count <= SnapshotArchive.itemsMax, "the archive stays within its limit")

@@ -110,10 +110,6 @@ final class ShardLinks: NodeComponent {
     /// The most nodes of one shard: its members, and some that have just joined or left.
     private static let nodesOfShardMax: Int = 32
 
-    /// A larger cluster can't take snapshots, and would announce every restart on all links for nothing. The margin is for the
-    /// nodes that replace others.
-    private static let nodesWithChannelsMax: Int = SnapshotOptions.participantsMax + 64
-
     let transport: PeerTransport
     /// Whether a node of an earlier release, started like this one, takes its links to be channels.
     private let hasChannelsWithEarlierReleases: Bool
@@ -263,8 +259,7 @@ final class ShardLinks: NodeComponent {
             release: context.options.release
         )
         hello.shard = ShardHello(context, replica)
-        link.offersChannel = nodes.count < ShardLinks.nodesWithChannelsMax
-        if link.offersChannel { hello.shard?.flags.insert(.offersChannel) }
+        hello.shard?.flags.insert(.offersChannel)
         if misses(node.shard) { hello.shard?.flags.insert(.missesReceiver) }
         hello.encodeFrame(into: link.output.buffer)
         context.statistics.peerFramesOut += 1
@@ -296,8 +291,7 @@ final class ShardLinks: NodeComponent {
         (node.link, node.peer.incarnation, node.peer.release) = (link, hello.incarnation, hello.release)
         node.peer.listeners = ListenerAddresses()
         node.hello = hello.shard
-        node.hasChannel =
-            hello.shard.map { $0.flags.contains(.offersChannel) && link.offersChannel } ?? hasChannelsWithEarlierReleases
+        node.hasChannel = hello.shard?.flags.contains(.offersChannel) ?? hasChannelsWithEarlierReleases
         context.log(.debug, "linked with node \(node.id) of shard \(node.id.shard) at \(link.address)")
         return node
     }
@@ -321,9 +315,6 @@ final class ShardLinks: NodeComponent {
     }
 
     private var admission: ShardAdmission { ShardAdmission(links: self, replica: replica, now: context.now.instant) }
-
-    /// Whether the link was opened while the cluster was too large for snapshots, and it no longer is.
-    func needsChannel(_ link: PeerLink) -> Bool { !link.offersChannel && nodes.count < SnapshotOptions.participantsMax }
 
     func linkEnded(to id: NodeID) {
         guard let node = self[id] else { return }

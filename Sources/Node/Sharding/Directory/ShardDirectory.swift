@@ -295,8 +295,6 @@ final class ShardDirectory: NodeComponent {
                 links.transport.close(link, because: "received nothing for \((now - link.heardAt).rawValue / 1_000_000) ms")
             } else if link.output.count > context.options.limits.peerOutputBytesMax {
                 links.transport.close(link, because: "\(link.output.count) bytes wait to be sent, over the limit")
-            } else if links.needsChannel(link) {
-                links.transport.close(link, because: "the cluster is small enough for snapshots again")
             }
         }
     }
