@@ -122,7 +122,12 @@ extension Visit {
                 "rdb_changes_since_last_save": Between(0, isSaved ? 0 : Int(node.machine.changes)),
             ])
         if node.isDiverged { require(!info["storage_warning"].isEmpty, "a diverged node has no storage_warning") }
-        if isIntact && options.faultWeights.isEmpty { expect(info, ["storage_warning": "", "rdb_last_bgsave_status": "ok"]) }
+        guard isIntact && options.faultWeights.isEmpty else { return }
+        let isAbandoned: Bool = info["storage_warning"].hasSuffix(StateView.abandonedReason)
+        if world.tolerates(.abandonedView, if: isAbandoned && (options.enablesRareRefusals || options.memoryLimit != nil)) {
+            return
+        }
+        expect(info, ["storage_warning": "", "rdb_last_bgsave_status": "ok"])
     }
 
     private func checkData(_ info: Fields) {

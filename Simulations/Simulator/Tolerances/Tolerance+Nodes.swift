@@ -3,7 +3,7 @@ extension Tolerance {
     static let nodes: [Tolerance] = [
         failedReload, failedLogRead, killOutsideArchive, refusedSnapshot, missingPart, partialFinalSnapshot, extraStateFile,
         cutDuringLayoutChange, replacementDuringRuleChange, partialTransaction, noElectableQuorum, slowCopy,
-        lostNode, voidVisit, corruptionSpread,
+        lostNode, voidVisit, abandonedView, corruptionSpread,
     ]
 
     static let failedReload: Tolerance = Tolerance(
@@ -53,6 +53,9 @@ extension Tolerance {
     static let voidVisit: Tolerance = Tolerance(
         "voidVisit", when: "The inspector is refused, or gets no reply in the same turn. The rest of its visit is not checked.",
         page: "internals/access.md", says: "They wait, and then fail with `CLUSTERDOWN` or `LOADING` as reads do.")
+    static let abandonedView: Tolerance = Tolerance(
+        "abandonedView", when: "A state file fails for its old values in a run without faults, in which scripts can get OOM.",
+        page: "internals/memory.md", says: "the rollback takes it back and the view is abandoned")
     static let corruptionSpread: Tolerance = Tolerance(
         "corruptionSpread", when: "All nodes end with the key that the simulator has added to one. They must equal each other.",
         page: "internals/divergence.md", says: "the two can outvote the correct one")
