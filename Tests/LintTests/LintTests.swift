@@ -97,7 +97,7 @@ import Testing
         "Simulations/Mutants/Overlay/Sources/Base/MutantSwitch.swift", "Sources/Base/Coverage.swift",
         "Sources/Storage/DiskOperation.swift", "Sources/Posix/BlockWriter.swift", "Sources/Posix/GrowingFiles.swift",
         "Sources/RESP/ReplyWriter.swift", "Sources/Posix/Security/OpenSSLContext.swift", "Sources/Consensus/SharedPayload.swift",
-        "Sources/Server/Loading/LoadingServer.swift", "Sources/Posix/ReadAheadSource.swift",
+        "Sources/Server/Loading/LoadingServer.swift", "Sources/Posix/ReadAheadSource.swift", "Sources/Client/Fanout.swift",
     ]
 
     static func violations(_ file: SourceFile, _ rules: [(pattern: String, reason: String)]) -> [String] {

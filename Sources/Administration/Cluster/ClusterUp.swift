@@ -51,7 +51,8 @@ struct ClusterUp {
             stored = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
             stored.holdVersion = try UpgradeCommand.requestedHold(values)
             cluster = stored
-            try SnapshotSize.require(nodes: cluster.nodes.count, isForced: values[SnapshotSize.force])
+            let version: ClusterVersion = stored.holdVersion.map { ClusterVersion(rawValue: .init(clamping: $0)) } ?? .newest
+            try SnapshotSize.require(nodes: cluster.nodes.count, version: version, isForced: values[SnapshotSize.force])
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
                 throw Failure(
                     "'\(directory.directory(of: node))' exists but there is no cluster.json: a restore was interrupted or the file was lost. "

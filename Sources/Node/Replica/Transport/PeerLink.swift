@@ -28,8 +28,6 @@ final class PeerLink {
     var peerInstant: (reported: Instant, heardAt: Instant)?
     /// The peer has sent a frame after its hello.
     var hasSentFrame = false
-    /// This node's hello had `ShardHello.Flags.offersChannel`.
-    var offersChannel: Bool = false
     /// The peer was refused. Nothing more is read, and the driver closes the link after sending the reason.
     var isClosing = false
 
