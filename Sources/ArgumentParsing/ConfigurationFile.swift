@@ -45,40 +45,83 @@ package struct ConfigurationFile: Sendable {
         guard let path = values[ifGiven: option] else { return [] }
         let bytes: [UInt8]
         do { bytes = try read(path).get() } catch { return ["can't read \(path): \(error.reason)"] }
-        if bytes.count > Self.bytesMax { return ["\(path): the configuration file exceeds the limit of \(Self.bytesMax) bytes"] }
-        if bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) {
-            return ["\(path): the file is encoded in UTF-16; save it as UTF-8"]
-        }
         let options: [DeclarationDescription] = settings(among: declarations)
-        var settings: [Setting] = []
-        var errors: [String] = []
+        let content: Content = Self.parse(bytes, at: path, among: options, hint: hint)
+        if !content.isReadToEnd { return content.errors }
+        values.addFallbacks(content.settings.map(\.setting), among: options)
+        let missing: [DeclarationDescription] = options.filter {
+            $0.isRequired && !values.satisfies($0) && content.lineOf[$0.name] == nil
+        }
+        return content.errors + missing.map { "\(path): '\($0.name)' is not set" }
+    }
+
+    /// A valid line of a file.
+    package struct Line: Sendable {
+        package let number: Int
+        package let name: String
+        package let value: String
+    }
+
+    /// Reads a file that has this syntax, but is not a tool's configuration.
+    package static func lines(
+        of bytes: [UInt8], at path: String, declaring declarations: [any Declaration]
+    ) -> (lines: [Line], errors: [String]) {
+        let options: [DeclarationDescription] = declarations.map { $0.description }
+        let content: Content = parse(bytes, at: path, among: options, hint: { _ in nil })
+        let missing: [DeclarationDescription] = options.filter {
+            content.isReadToEnd && $0.isRequired && content.lineOf[$0.name] == nil
+        }
+        let lines: [Line] = content.settings.map {
+            Line(number: $0.line, name: $0.setting.declared.name, value: $0.setting.words?.first ?? "")
+        }
+        return (lines, content.errors + missing.map { "\(path): '\($0.name)' is not set" })
+    }
+
+    private struct Content {
+        var settings: [(line: Int, setting: Setting)] = []
+        /// Also of the options whose value is invalid.
         var lineOf: [String: Int] = [:]
+        var errors: [String] = []
+        var isReadToEnd: Bool = false
+    }
+
+    private static func parse(
+        _ bytes: [UInt8], at path: String, among options: [DeclarationDescription], hint: (String) -> String?
+    ) -> Content {
+        if bytes.count > bytesMax {
+            return Content(errors: ["\(path): the configuration file exceeds the limit of \(bytesMax) bytes"])
+        }
+        if bytes.starts(with: [0xFF, 0xFE]) || bytes.starts(with: [0xFE, 0xFF]) {
+            return Content(errors: ["\(path): the file is encoded in UTF-16; save it as UTF-8"])
+        }
+        var content: Content = Content()
         let lines: [ArraySlice<UInt8>] = bytes.split(
             separator: bytes.contains(0x0A) ? 0x0A : 0x0D, omittingEmptySubsequences: false)
         for (number, text) in zip(1..., lines) {
             // Files that were concatenated can have a byte order mark on any line.
             let line: ArraySlice<UInt8> = Setting.trimmed(text.dropFirst(text.starts(with: [0xEF, 0xBB, 0xBF]) ? 3 : 0))
             if line.isEmpty || line.first == UInt8(ascii: "#") { continue }
-            if errors.count == Self.errorsMax { return errors + ["\(path):\(number): stopped after \(Self.errorsMax) errors"] }
+            if content.errors.count == errorsMax {
+                content.errors.append("\(path):\(number): stopped after \(errorsMax) errors")
+                return content
+            }
             do throws(Setting.Problem) {
-                let (declared, name, rest) = try option(in: line, among: options)
-                if let first = lineOf[declared.name], !declared.isRepeatable {
+                let (declared, name, rest) = try option(in: line, among: options, hint: hint)
+                if let first = content.lineOf[declared.name], !declared.isRepeatable {
                     throw Setting.Problem("'\(name)' is already set on line \(first)")
                 }
-                lineOf[declared.name] = number
-                settings.append(try Setting(declared, named: name, text: Self.value(rest, of: declared, named: name)))
-            } catch { errors.append("\(path):\(number): \(error.reason)") }
+                content.lineOf[declared.name] = number
+                content.settings.append(
+                    (number, try Setting(declared, named: name, text: value(rest, of: declared, named: name))))
+            } catch { content.errors.append("\(path):\(number): \(error.reason)") }
         }
-        values.addFallbacks(settings, among: options)
-        let missing: [DeclarationDescription] = options.filter {
-            $0.isRequired && !values.satisfies($0) && lineOf[$0.name] == nil
-        }
-        return errors + missing.map { "\(path): '\($0.name)' is not set" }
+        content.isReadToEnd = true
+        return content
     }
 
     /// Splits a line into its option, the name that it uses for the option, and the rest.
-    private func option(
-        in line: ArraySlice<UInt8>, among options: [DeclarationDescription]
+    private static func option(
+        in line: ArraySlice<UInt8>, among options: [DeclarationDescription], hint: (String) -> String?
     ) throws(Setting.Problem) -> (DeclarationDescription, String, ArraySlice<UInt8>) {
         guard String(validating: line, as: UTF8.self) != nil, !line.contains(where: { $0 < 0x20 && $0 != 0x09 }) else {
             throw Setting.Problem("the line has control characters, or is not UTF-8")
