@@ -10,8 +10,8 @@
 // request belongs in `Client` or `Transfer`.
 //
 // Start with `Tool`, which declares all commands, and `CommandScope`, which decides the global options of each. The commands
-// are in Commands/ or in the directory of their topic: Cluster/ (local processes), Members/, Shards/, Status/, Top/, Bench/,
-// Snapshot/, Log/ and Recovery/.
+// are in Commands/ or in the directory of their topic: Cluster/ (local processes), Members/, Machines/, Shards/, Status/, Top/,
+// Bench/, Snapshot/, Log/ and Recovery/.
 
 import ArgumentParsing
 import Base
@@ -60,7 +60,7 @@ extension Tool.Action {
     fileprivate var connectsToServers: Bool {
         switch self {
         case .down, .stop, .kill, .inspectLog, .showSnapshot, .verifySnapshot, .diffSnapshots, .drawSnapshot, .restoreSnapshot,
-            .recover, .exportSnapshot, .checkRedis:
+            .recover, .exportSnapshot, .checkRedis, .showMachines, .configureMachine:
             false
         default: true
         }

@@ -10,6 +10,7 @@ package enum Tool {
     package enum Action: Sendable {
         case up, status, down, kill, pause, resume, start, addNode, removeNode
         case listMembers, addMember, removeMember, replaceMember
+        case listMachines, drainMachine, undrainMachine, replaceMachine, showMachines, configureMachine
         case listShards, checkShards, addShard, removeShard, moveSlots, rebalance, abortMoves, addLocalShard, removeLocalShard
         case replaceShard
         case pinKeys, spreadKeys, unpinKeys, listRules
@@ -48,6 +49,12 @@ package enum Tool {
             case .addMember: try MemberCommands.add(values)
             case .removeMember: try MemberCommands.remove(values)
             case .replaceMember: try MemberCommands.replace(values)
+            case .listMachines: try MachineCommands.list(values)
+            case .drainMachine: try MachineDrain.drain(values)
+            case .undrainMachine: try MachineDrain.undrain(values)
+            case .replaceMachine: try MachineReplacement.run(values)
+            case .showMachines: try DescriptionCommands.show(values)
+            case .configureMachine: try DescriptionCommands.configure(values)
             case .listShards: try ShardTable.run(values)
             case .checkShards: try ShardCommands.check(values)
             case .addShard: try ShardCommands.add(values)
@@ -350,6 +357,7 @@ package enum Tool {
                             "Use it to replace a failed or retired machine. Start the new node while this command waits (600 s by default; see --wait).",
                         declares: [voterWait, node, memberAddress], action: .replaceMember),
                 ]),
+            MachineCommands.command,
             ShardOptions.command,
             ToolCommand(
                 "status", on: .server,

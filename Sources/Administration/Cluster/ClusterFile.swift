@@ -330,8 +330,8 @@ func isAbsent(_ path: String) -> Bool {
     return lstat(path, &status) != 0 && (errno == ENOENT || errno == ENOTDIR)
 }
 
-/// The bytes of a small file; nil when it does not exist.
-func readFile(_ path: String) throws(Failure) -> [UInt8]? {
+/// The bytes of a small file; nil when it does not exist. Reading stops soon after `bytesMax`.
+func readFile(_ path: String, bytesMax: Int = .max) throws(Failure) -> [UInt8]? {
     let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     if descriptor < 0 {
         if errno == ENOENT || errno == ENOTDIR { return nil }
@@ -346,6 +346,7 @@ func readFile(_ path: String) throws(Failure) -> [UInt8]? {
         if count < 0 { throw .system("can't read '\(path)'") }
         if count == 0 { return bytes }
         bytes += chunk[..<count]
+        if bytes.count > bytesMax { return bytes }
     }
 }
 

@@ -33,6 +33,7 @@ package struct ClusterMember: Equatable, Sendable {
     package var lag: Int?
     /// Empty if the queried node does not know it.
     package var machine: String = ""
+    package var zone: String?
 
     /// Parses one element of the reply.
     ///
@@ -47,6 +48,7 @@ package struct ClusterMember: Equatable, Sendable {
         self.state = state
         self.peer = peer
         machine = reply.value(named: "machine")?.text ?? ""
+        zone = reply.value(named: "zone")?.text
         client = reply.value(named: "client")?.text.flatMap { Address(argument: $0) }
         release = reply.value(named: "release")?.text.flatMap { $0.isEmpty ? nil : $0 }
         clusterVersionMax = release == nil ? nil : reply.number(named: "knows")
@@ -66,6 +68,8 @@ package struct ClusterMember: Equatable, Sendable {
             "knows": clusterVersionMax,
             "linked": Column("CONNECTED", isLinked),
             "lacks": Column("LAG", lag),
+            "machine": machine.nilIfEmpty,
+            "zone": zone,
         ]
     }
 }

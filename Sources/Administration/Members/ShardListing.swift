@@ -16,6 +16,7 @@ package struct ShardListing: Equatable, Sendable {
         package let isLinked: Bool
         /// Empty if the queried node does not know it.
         package var machine: String = ""
+        package var zone: String?
     }
 
     package let shard: ShardID
@@ -50,7 +51,7 @@ package struct ShardListing: Equatable, Sendable {
                 members.append(
                     Member(
                         id: id, peer: peer, client: client, isLinked: node.number(named: "linked") == 1,
-                        machine: node.value(named: "machine")?.text ?? ""))
+                        machine: node.value(named: "machine")?.text ?? "", zone: node.value(named: "zone")?.text))
             }
             shards.append(
                 ShardListing(shard: ShardID(shards.count), slots: slots, leader: leader > 0 ? leader : nil, members: members))

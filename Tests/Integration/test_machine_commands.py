@@ -1,0 +1,140 @@
+"""`kvctl machine list`, `drain`, `undrain` and `replace`."""
+
+import shutil
+
+import pytest
+from compatibility.releases import HOLDABLE, programs_of
+from harness import Process, until
+
+OPTIONS = ["--election-timeout-ms", "1000..2000"]
+
+
+def on(cluster, number):
+    """Node N of each shard runs on machine N."""
+    return [node for node in cluster if node.id % 10000 == number]
+
+
+def three_machines(new_cluster, is_named=True):
+    cluster = new_cluster(shards=2, options=OPTIONS, segment_bytes=1 << 20)
+    for node in cluster:
+        number = node.id % 10000
+        node.ip = f"127.0.0.{number}"
+        node.options += ["--machine", f"db{number}", "--zone", f"zone{number}"] if is_named else []
+    return cluster
+
+
+def machines(cluster):
+    return {machine["name"]: machine for machine in cluster.kvctl("--json", "machine", "list").json()["machines"]}
+
+
+def column(cluster, field):
+    return [machine[field] for machine in machines(cluster).values()]
+
+
+def lead_from(cluster, number):
+    for node in on(cluster, number):
+        cluster.kvctl("transfer-leader", "--to", node.id)
+
+
+def test_drain_moves_the_leaders_and_keeps_a_quorum(new_cluster):
+    cluster = three_machines(new_cluster).start()
+    lead_from(cluster, 2)
+    assert machines(cluster)["db2"] == {
+        "name": "db2",
+        "hosts": ["127.0.0.2"],
+        "zone": "zone2",
+        "nodes": [2, 10002],
+        "running": 2,
+        "ready": 2,
+        "leaders": 2,
+        "drained": 0,
+        "canStop": True,
+    }
+    assert "it has db1, db2, db3" in cluster.kvctl("machine", "drain", "db4", code=64).stderr
+
+    report = cluster.kvctl("--json", "machine", "drain", "db2").json()
+    assert report == {"machine": "db2", "led": 2, "drained": [2, 10002], "tooOld": [], "down": []}
+    assert machines(cluster)["db2"]["leaders"] == 0
+    assert "it led 0" in cluster.kvctl("machine", "drain", "127.0.0.2").stdout
+
+    refusal = cluster.kvctl("machine", "drain", "db1", code=1).stderr
+    assert "shards 0, 1 would have no quorum" in refusal and "node 2 on db2 is drained" in refusal
+    assert column(cluster, "drained") == [0, 2, 0] and column(cluster, "canStop") == [False, True, False]
+
+    assert cluster.kvctl("--json", "machine", "undrain", "db2").json()["nodes"] == [2, 10002]
+    assert column(cluster, "drained") == [0, 0, 0]
+
+    cluster[10003].stop()
+    refusal = cluster.kvctl("machine", "drain", "db1", code=1).stderr
+    assert "shard 1 would have no quorum" in refusal and "node 10003 on db3 does not respond" in refusal
+    assert column(cluster, "drained") == [0, 0, 0]
+    assert cluster.kvctl("--json", "machine", "drain", "db3").json()["down"] == [10003]
+    assert "1 of 2 nodes ready" in cluster.kvctl("machine", "undrain", "--wait", 2, "db3", code=1).stderr
+
+
+def test_drain_needs_its_permission(new_cluster):
+    cluster = three_machines(new_cluster).start()
+    cluster[1].ask("ACL", "SETUSER", "viewer", "on", "nopass", "+info", "+kv.status", "+kv.shards", "+kv.member|list")
+    until("all shards have the user", lambda: all(node.ask("ACL", "GETUSER", "viewer") for node in cluster))
+    login = {"env": {"KVCTL_USER": "viewer", "KVCTL_PASSWORD": "any"}}
+    assert "db3" in cluster.kvctl("machine", "list", **login).stdout
+    assert "NOPERM" in cluster.kvctl("machine", "drain", "db1", code=1, **login).stderr
+
+
+def test_drain_moves_the_leaders_during_a_held_upgrade(new_cluster):
+    cluster = three_machines(new_cluster)
+    for node in cluster:
+        node.options += ["--hold-version", "7"]
+    cluster.start()
+    lead_from(cluster, 1)
+    report = cluster.kvctl("--json", "machine", "drain", "db1").json()
+    assert sorted(report["drained"] + report["tooOld"]) == [1, 10001]
+    assert machines(cluster)["db1"]["leaders"] == 0
+    cluster.kvctl("machine", "undrain", "db1")
+
+
+@pytest.mark.full
+def test_drain_transfers_the_leaders_of_an_older_release(new_cluster):
+    cluster = three_machines(new_cluster, is_named=False)
+    for node in cluster:
+        node.programs = programs_of(HOLDABLE[7])
+    cluster.start()
+    lead_from(cluster, 3)
+    assert "only transferred" in cluster.kvctl("machine", "drain", "127.0.0.3").stdout
+    assert column(cluster, "leaders") == [1, 1, 0]
+    cluster.kvctl("machine", "undrain", "127.0.0.3")
+
+
+def test_empty_nodes_on_a_new_host_replace_a_machine(new_cluster, cleanup, tmp_path):
+    cluster = three_machines(new_cluster).start()
+    keys = [f"key:{number}" for number in range(20)]
+    for key in keys:
+        cluster[1].ask("SET", key, key)
+
+    def refusal(host, *options, code=1):
+        return cluster.kvctl("machine", "replace", *options, "db3", host, code=code).stderr
+
+    assert "without a port" in refusal("127.0.0.4:7101", code=64)
+    assert "still run on another host than 127.0.0.4: 3, 10003" in refusal("127.0.0.4")
+    assert "127.0.0.2 already has node 2" in refusal("127.0.0.2")
+    cluster.kill([*on(cluster, 3), cluster[10002]])
+    assert "shard 1 would have no quorum" in refusal("127.0.0.4")
+    # After its restart, this node doesn't know the machine of node 10003.
+    cluster[10002].start()
+    until("the others are ready", lambda: column(cluster, "ready") == [2, 2, 0], every=0.2)
+    assert "0 of 2 nodes ready; node 3 has not connected from 127.0.0.4" in refusal("127.0.0.4", "--wait", 1)
+
+    log = tmp_path / "replace.log"
+    replacing = cleanup.enter_context(Process(*cluster.kvctl_command("machine", "replace", "db3", "127.0.0.4"), log=log))
+    replacing.wait_for("Start its nodes on 127.0.0.4")
+    for node in on(cluster, 3):
+        shutil.rmtree(node.data)
+        node.ip = "127.0.0.4"
+    for node in on(cluster, 3):
+        node.start("--peer-announce", node.peer_endpoint)
+    assert replacing.wait(120) == 0, log.read_text()
+    assert column(cluster, "hosts") == [["127.0.0.1"], ["127.0.0.2"], ["127.0.0.4"]]
+    assert cluster.kvctl("--json", "machine", "replace", "db3", "127.0.0.4").json()["nodes"] == [3, 10003]
+
+    cluster.kill(on(cluster, 1))
+    assert until("the new nodes are part of a quorum", lambda: cluster[3].ask("MGET", *keys)) == keys
