@@ -24,21 +24,42 @@ apt-get() {
 }
 systemctl() {
     local unit=${!#} instance=
+    case $unit in
+    *.target) [ "$1" = disable ] || each_unit start $(sed -n 's/^Wants=//p' "$HOME/units/$unit"); return ;;
+    *@\*) each_unit "$1" $(ls "$HOME" | sed -n 's/^pid\([0-9]\)/coracle@\1/p'); return ;;
+    esac
     case $unit in *@*) instance=${unit#*@} ;; esac
     case $1 in
     start | enable)
         kvd --config "/etc/coracle/${instance:-kvd}.conf" --segment-bytes 1mb >>"$HOME/kvd$instance.log" 2>&1 &
         echo $! >"$HOME/pid$instance" ;;
-    stop) pid=$(cat "$HOME/pid$instance"); kill "$pid"; while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do sleep 0.05; done ;;
+    stop | kill)
+        pid=$(cat "$HOME/pid$instance")
+        if [ "$1" = kill ]; then kill -KILL "$pid"; else kill "$pid"; fi
+        while grep -qs '^State:.[^Z]' "/proc/$pid/status"; do sleep 0.05; done
+        rm "$HOME/pid$instance" ;;
     restart) systemctl stop "$unit"; systemctl start "$unit" ;;
     reload) kill -HUP "$(cat "$HOME/pid$instance")" ;;
     esac
+}
+each_unit() {
+    local name job jobs=
+    for name in "${@:2}"; do systemctl "$1" "${name%.service}" & jobs="$jobs $!"; done
+    for job in $jobs; do wait "$job"; done
 }
 runuser() { shift 3; "$@"; }
 chown() { :; }
 locally() { printf '%s\n' "$@" | sed -E "s|^root@10\.0\.0\.(.):($HOME)?|$WORK/host\1|"; }
 scp() { cp $(locally "$@"); }
 rsync() { cp -aT $(locally "$2" "$3"); }
+"""
+# On a host, the generated files go into its directory, and name its paths instead of the admin machine's.
+HOST_STAND_INS = r"""
+kvctl() {
+    [ "$1 $2" = "machine configure" ] || { command kvctl "$@"; return; }
+    command kvctl "$@" --into /etc/coracle --units "$HOME/units"
+    sed -i "s|$WORK/admin/|$HOME/|; s|^data /var/|data $HOME/var/|" /etc/coracle/[0-9]*.conf
+}
 """
 
 
@@ -60,7 +81,8 @@ class Site:
         return self._run("admin", f". ./exports\n{script}\ndeclare -p | sed -n '/^declare -x KVCTL_/p' >exports", code=code)
 
     def host(self, number, script):
-        return self._run(f"host{number}", f"N={number}\n" + script.replace("N=1\n", ""), prefix=self.network.prefix(number))
+        script = f"{HOST_STAND_INS}N={number} NAME=db{number}\n" + script.replace("N=1\n", "")
+        return self._run(f"host{number}", script, prefix=self.network.prefix(number))
 
     def each(self, script):
         for number in NODES:
@@ -75,13 +97,13 @@ class Site:
     def secret(self, name):
         return (self.work / "admin" / name).read_text().strip()
 
-    def wait_until_healthy(self, count=3):
+    def wait_until_healthy(self, count=3, **waiting):
         def is_healthy():
             output = self.kvctl("status --json 2>/dev/null", code=None)
             nodes = json.loads(output)["nodes"] if output else []
             return [node.get("standing") for node in nodes if node["leader"] and node["lag"] == 0] == ["whole"] * count
 
-        until(f"{count} nodes are healthy", is_healthy)
+        until(f"{count} nodes are healthy", is_healthy, **waiting)
 
     def set_up_cluster(self):
         """Three unsharded nodes, with the key `greeting`."""

@@ -226,14 +226,15 @@ def test_three_shards_survive_a_reboot_and_a_purge_stops_every_instance(boot, tm
     first, second, third = machines = [boot(number) for number in (1, 2, 3)]
     directory = tmp_path / "secrets"
     directory.mkdir()
-    certificates = commands("docs/guides/encryption.md", "ca.key") + sharded_guide("node_certificate")
-    shell("scp() { :; }\n" + sharded_guide(">users") + certificates, cwd=directory)
-    files = shell("tar -cz --exclude ca.key * | base64", cwd=directory)
+    steps = (">cluster.conf", ">users", "provision()", "do provision")
+    shell("scp() { :; }\n" + "".join(map(sharded_guide, steps)), cwd=directory)
     for machine in machines:
+        name = f"db{machine.number}"
+        files = shell(f"tar -cz admin-password -C {name} $(ls {name}) | base64", cwd=directory)
         machine.run(
-            f"echo '{files}' | base64 -d | tar -xz\n"
-            + sharded_guide("MEMORY=").replace("N=1", f"N={machine.number}")
-            + sharded_guide("coracle@$id")
+            f"echo '{files}' | base64 -d | tar -xz; NAME={name}\n"
+            + sharded_guide("machine configure")
+            + sharded_guide("enable --now")
         )
 
     def healthy():
@@ -246,13 +247,20 @@ def test_three_shards_survive_a_reboot_and_a_purge_stops_every_instance(boot, tm
     healthy()
     assert (
         first.run(
-            "systemd-analyze verify --man=no coracle@1.service; systemctl reload 'coracle@*'\n"
+            "systemd-analyze verify --man=no coracle@1.service coracle-nodes.target; systemctl reload 'coracle@*'\n"
             "stat -c %U /proc/$(systemctl show --value -p MainPID coracle@10001)"
         )
         == "coracle"
     )
     second.halt()
     second.boot()
+    healthy()
+    login = sharded_guide("health --all").splitlines()[0] + "\nNAME=db2\n"
+    first.run(login + commands("docs/guides/machines.md", "machine drain"))
+    second.run("NAME=db2\n" + commands("docs/guides/machines.md", "apt-get"))
+    first.run(login + commands("docs/guides/machines.md", "machine undrain"))
+    # As in a restore, the target is still active.
+    second.run("systemctl stop 'coracle@*'\n" + sharded_guide("enable --now"))
     healthy()
     third.run("apt-get purge -y coracle; test -s /var/lib/coracle-20003/identity")
     left = third.run("systemctl list-units --state=active --no-legend 'coracle*.service'; find /etc/systemd -name 'coracle*'")

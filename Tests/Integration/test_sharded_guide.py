@@ -12,7 +12,8 @@ from operator_site import NO_RETRIES, Site, counting
 SECRETS = "Create the secrets and certificates"
 START = "Start the nodes of all shards"
 CONNECT = "Connect applications to the shards"
-RESTORE = "Restore a sharded cluster"
+DESCRIBE = "Describe the cluster"
+RESTORE = "Restore the cluster"
 # A key of each shard. Their slots are 3,300, 7,365 and 15,495.
 KEYS = ["invoice:{b}", "invoice:{c}", "invoice:{a}"]
 
@@ -30,7 +31,7 @@ def test_guide_to_several_shards_works_in_order(new_network, tmp_path):
     back_up(site)
     lose_a_shard(site)
     restore(site)
-    site.each("for unit in $N 1000$N 2000$N; do systemctl stop coracle@$unit; done")
+    site.each("systemctl stop 'coracle@*'")
 
 
 def guide(heading, index=0):
@@ -58,8 +59,8 @@ def wait_until_healthy(site):
 
 
 def set_up(site):
-    site.admin(guide(SECRETS))
-    certify(site, guide(SECRETS, 1))
+    site.admin(guide(DESCRIBE) + guide(SECRETS) + guide(SECRETS, 1) + guide(SECRETS, 2))
+    site.admin("sed -n 's/^cluster-id //p' cluster.conf >cluster-id")
     site.each(guide(START) + guide(START, 1))
     site.admin(guide(START, 2).splitlines()[0])
     wait_until_healthy(site)
@@ -126,7 +127,7 @@ def refuse_misconfigured_nodes(site):
         return " ".join(f"KVD_TLS_{kind}_FILE={admin}/{directory}/{name}" for kind, name in files)
 
     def restart(settings):
-        site.host(3, f"{guide(START)}systemctl stop coracle@20003; {settings} systemctl start coracle@20003")
+        site.host(3, f"systemctl stop coracle@20003; {settings} systemctl start coracle@20003")
 
     def is_refused(settings, reason):
         before = len(site.log(1, 1))
@@ -179,10 +180,16 @@ def replace_a_whole_shard(site):
             new, peers = re.search(r"kvd --id (\d+) .* --peers (\S+)", output.read_text()).groups()
             certify(
                 site,
-                f"node_certificate {new} IP:10.0.0.{host}; scp cluster-id peer-secret users ca.crt node{new}.* root@10.0.0.{host}:",
+                f"node_certificate {new} IP:10.0.0.{host}; scp peer-secret users ca.crt node{new}.* root@10.0.0.{host}:",
             )
-            site.host(host, f"HOST=10.0.0.{host} MEMORY=4gb IDS={new} PEERS={peers}\n" + guide(START, 1))
+            former = site.work / f"host{old % 10000}"
+            text = (former / f"etc/coracle/{old}.conf").read_text()
+            (site.work / f"host{host}/{old}.conf").write_text(text.replace(str(former), str(site.work / f"host{host}")))
+            variables = f"OLD={old} ID={new} HOST=10.0.0.{host} PEERS={peers}\n"
+            site.host(host, variables + block("membership.md", "In a sharded cluster", 1))
             until(f"node {old} is replaced", lambda path=output: "has replaced" in path.read_text())
+            # The removed node exits by itself.
+            (former / f"pid{old}").unlink()
     # These nodes' `peers` name no current member of shard 1. One of them also loses its disk.
     site.host(1, "systemctl restart coracle@1")
     site.host(2, "systemctl stop coracle@20002; rm -r /var/lib/coracle-20002/*; systemctl start coracle@20002")
@@ -226,11 +233,11 @@ def lose_a_shard(site):
 
 
 def restore(site):
-    assert "3 shards" in site.admin(block("backup.md", "1. Build the new data directories"))
-    certify(site, guide(SECRETS, 1))
-    site.admin(block("backup.md", RESTORE))
-    site.each("systemctl stop coracle@$N; systemctl stop coracle@2000$N")
-    site.each(guide(START) + block("backup.md", RESTORE, 1) + guide(START, 1))
+    build, copy, stop, move = (block("machines.md", RESTORE, index) for index in range(4))
+    assert "3 shards" in site.admin(build)
+    site.admin(guide(SECRETS, 1) + copy)
+    site.each(stop)
+    site.each(move + guide(START) + guide(START, 1))
     wait_until_healthy(site)
     site.kvctl("snapshot take check")
     for shard in json.loads(site.admin("kvctl snapshot diff --json backup-1 check"))["shards"]:
