@@ -88,7 +88,7 @@ def test_drain_moves_the_leaders_during_a_held_upgrade(new_cluster):
     cluster.start()
     lead_from(cluster, 1)
     report = cluster.kvctl("--json", "machine", "drain", "db1").json()
-    assert sorted(report["drained"] + report["tooOld"]) == [1, 10001]
+    assert report["drained"] == [1, 10001]
     assert machines(cluster)["db1"]["leaders"] == 0
     cluster.kvctl("machine", "undrain", "db1")
 

@@ -13,17 +13,13 @@ enum MachineDrain {
         try watch.requireQuorumWithout(countsDrained: false, advice: "See 'kvctl machine list'")
         let led: Int = watch.nodes.count(where: \.isLeader)
         let advice: String = "Its nodes stay drained until they restart, or you run 'kvctl machine undrain \(watch.name)'"
-        // A node refuses DRAIN while its cluster version is too low, as in a held upgrade.
-        var refusing: Set<Int> = []
-        func canDrain(_ node: Node) -> Bool { node.isDrained == true || node.isDrained != nil && !refusing.contains(node.id) }
+        func canDrain(_ node: Node) -> Bool { node.isDrained != nil }
         try watch.wait(seconds: values[Tool.wait], advice: advice) { (watch) throws(Failure) in
             let requests: [Request] = watch.nodes.compactMap { node in
                 if !canDrain(node) { return transferRequest(for: node, watch) }
-                return node.isDrained == true ? nil : (node, ["KV.MEMBER", "DRAIN"])
+                return node.isDrained == true ? nil : (node, ["KV.TRANSFER-LEADER", "DRAIN"])
             }
-            let failures: [(node: Int, failure: Failure)] = try send(requests)
-            refusing.formUnion(failures.filter { $0.failure.cause == .refused }.map(\.node))
-            let failure: String? = failures.first?.failure.message
+            let failure: String? = try send(requests)?.message
             let shards: Int = watch.survey.shardsNotLed(outside: watch.nodes).count
             // Another machine may have failed, or been drained, since the first check.
             if let problem = watch.survey.quorumProblem(without: watch.nodes, countsDrained: false) {
@@ -40,7 +36,7 @@ enum MachineDrain {
         let down: [Int] = watch.nodes.filter { !$0.isRunning }.map(\.id)
         var text: String = "machine \(watch.name) leads no shard now (it led \(led)), and every shard has a quorum without it\n"
         if !old.isEmpty {
-            text += "These nodes can't be drained, because their release or cluster version is too old: \(abridged(old)). "
+            text += "These nodes can't be drained, because their release is too old: \(abridged(old)). "
             text += "kvctl only transferred their leadership, so they can lead again.\n"
         }
         if !down.isEmpty { text += "These nodes are down, and are not drained when they start: \(abridged(down))\n" }
@@ -53,8 +49,8 @@ enum MachineDrain {
     static func undrain(_ values: Values) throws(Failure) -> Int32 {
         var watch: MachineWatch = try MachineWatch(values[MachineCommands.name], values)
         try watch.wait(seconds: values[Tool.wait], advice: "See 'kvctl status'") { (watch) throws(Failure) in
-            let requests: [Request] = watch.nodes.filter { $0.isDrained == true }.map { ($0, ["KV.MEMBER", "UNDRAIN"]) }
-            let failure: String? = try send(requests).first?.failure.message
+            let requests: [Request] = watch.nodes.filter { $0.isDrained == true }.map { ($0, ["KV.TRANSFER-LEADER", "UNDRAIN"]) }
+            let failure: String? = try send(requests)?.message
             return watch.unready { $0.isDrained == true ? "is still drained" + (failure.map { " (\($0))" } ?? "") : $0.problem }
         }
         let text: String = "machine \(watch.name) is in service: \(counted(watch.nodes.count, "node")) connected and caught up\n"
@@ -73,19 +69,19 @@ enum MachineDrain {
         return (node, ["KV.TRANSFER-LEADER", "\(successors[node.shard.rawValue % successors.count].id)"])
     }
 
-    /// Returns the failures. The next survey shows which requests to repeat.
+    /// Returns the first failure. The next survey shows which requests to repeat.
     ///
     /// - Throws: if the user lacks a permission, which repeating can't fix.
-    private static func send(_ requests: [Request]) throws(Failure) -> [(node: Int, failure: Failure)] {
+    private static func send(_ requests: [Request]) throws(Failure) -> Failure? {
         let results: [Failure?] = Fanout.map(requests) { request in
             guard let address = request.node.client else { return nil }
             do throws(Failure) {
                 let reply: Reply = try Connection(to: address).ask(request.words, deadline: monotonicNow() + .milliseconds(2000))
                 guard reply.isError, let text = reply.text else { return nil }
-                return Failure("\(address): \(text)", cause: text.hasPrefix("ERR ") ? .refused : nil)
+                return Failure("\(address): \(text)")
             } catch { return error }
         }
         if let denial = results.compactMap({ $0 }).first(where: { $0.message.contains("NOPERM") }) { throw denial }
-        return zip(requests, results).compactMap { request, failure in failure.map { (request.node.id, $0) } }
+        return results.compactMap { $0 }.first
     }
 }

@@ -18,10 +18,6 @@ enum ClusterCommands {
                     arity: 3, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.3.0",
                     complexity: "O(1)", summary: "Adds a node with the given peer address and returns its ID."),
                 CommandDefinition(
-                    "drain", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.7.0",
-                    complexity: "O(1)", summary: "Keeps the leadership away from this node, until UNDRAIN or its restart.",
-                    version: .leaderWishes),
-                CommandDefinition(
                     "help", arity: 2, [.loading, .stale], group: .coracle, since: "0.3.0", complexity: "O(1)",
                     summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
@@ -33,9 +29,6 @@ enum ClusterCommands {
                     complexity: "O(1)",
                     summary: "Removes a node permanently. To remove itself, the leader transfers leadership and answers TRYAGAIN."
                 ),
-                CommandDefinition(
-                    "undrain", arity: 2, [.admin, .noScript, .loading, .stale], group: .coracle, since: "0.7.0",
-                    complexity: "O(1)", summary: "Ends KV.MEMBER DRAIN.", version: .leaderWishes),
             ]),
         CommandDefinition(
             "kv.snapshot", arity: -2, [], group: .coracle, since: "0.2.0", complexity: "Depends on the subcommand.",
@@ -151,9 +144,10 @@ enum ClusterCommands {
                 "For `kvctl top`: samples this node's load for some seconds, and returns what it has found since the last call.",
             version: .profiling),
         CommandDefinition(
-            "kv.transfer-leader", "[node:i]",
+            "kv.transfer-leader", "[node:i | DRAIN | UNDRAIN]",
             arity: -1, [.admin, .noScript], group: .coracle, since: "0.1.0", complexity: "O(1)",
-            summary: "Starts a leadership transfer to another node. OK does not mean that it has completed."),
+            summary: "Starts a leadership transfer to another node. OK does not mean that it has completed. "
+                + "DRAIN keeps the leadership away from this node, until UNDRAIN or its restart."),
     ]
 
     private static func shard(

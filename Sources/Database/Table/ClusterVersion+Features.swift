@@ -201,6 +201,6 @@ extension ClusterVersion {
     @inlinable package static var settingsQueries: Self { eighth }
     /// A node sends its health report with its status to the other shards' nodes that have an HTTP port.
     @inlinable package static var unaskedHealthReports: Self { eighth }
-    /// The frame `leaderWish`, and KV.MEMBER DRAIN and UNDRAIN.
+    /// The frame `leaderWish`, which says who should lead.
     @inlinable package static var leaderWishes: Self { eighth }
 }

@@ -44,6 +44,8 @@ struct AdministrationCommands: LocalCommandFamily {
     private func kvTransferLeader() {
         var target: NodeID?
         if arguments.count > 1 {
+            let word: String = arguments[1].slice(0, min(arguments[1].count, 8)).text.uppercased()
+            if arguments.count == 2 && (word == "DRAIN" || word == "UNDRAIN") { return setDrained(word == "DRAIN") }
             guard let number = parseInteger(arguments[1]), number > 0, number <= Int64(UInt32.max),
                 raft.configuration.voters.contains(NodeID(UInt32(number)))
             else { return replyError("ERR no such node in this cluster") }
@@ -66,6 +68,15 @@ struct AdministrationCommands: LocalCommandFamily {
         case .alreadyInProgress:
             replyError("ERR a leadership transfer is already in progress")
         }
+    }
+
+    /// These are arguments and not a new command, because a held upgrade refuses new commands, and needs drains.
+    private func setDrained(_ isDrained: Bool) {
+        if spreader.isDrained != isDrained {
+            context.log(.notice, "this node is \(isDrained ? "" : "no longer ")drained, requested by \(connection.address)")
+        }
+        spreader.isDrained = isDrained
+        connection.writer.ok()
     }
 
     // MARK: DEBUG

@@ -132,8 +132,7 @@ final class LocalCommands: ScriptNode {
             .sentinelReplicas,
             .sentinelPeers, .sentinelSlaves:
             SentinelCommands(call: call).run(local)
-        case .memberAdd, .memberDrain, .memberHelp, .memberList, .memberRemove, .memberUndrain:
-            MemberCommands(call: call, replica: replica, spreader: spreader).run(local)
+        case .memberAdd, .memberHelp, .memberList, .memberRemove: MemberCommands(call: call, replica: replica).run(local)
         case .snapshotLog: snapshots.logExporter.serve(from: arguments[2], to: connection)
         case .snapshotRemote, .snapshotReport, .snapshotRetire: BackupReportCommands(call: call, own: clients.own).run(local)
         case .snapshotTake, .snapshotStatus, .snapshotList, .snapshotAbort, .snapshotFetch, .snapshotRemove, .snapshotHelp:

@@ -7,27 +7,15 @@ import RESP
 struct MemberCommands: LocalCommandFamily {
     let call: LocalCall
     let replica: Replica
-    let spreader: LeaderSpreader
 
     func run(_ local: LocalCommand) {
         switch local {
         case .memberAdd: memberAdd()
         case .memberList: memberList()
         case .memberRemove: memberRemove()
-        case .memberDrain: setDrained(true)
-        case .memberUndrain: setDrained(false)
         case .memberHelp: CommandHelp.reply("KV.MEMBER", Self.memberHelp, connection.writer)
         default: unreachable("a local command is routed to its own family")
         }
-    }
-
-    /// KV.MEMBER DRAIN and UNDRAIN.
-    private func setDrained(_ isDrained: Bool) {
-        if spreader.isDrained != isDrained {
-            context.log(.notice, "this node is \(isDrained ? "" : "no longer ")drained, requested by \(connection.address)")
-        }
-        spreader.isDrained = isDrained
-        connection.writer.ok()
     }
 
     /// KV.MEMBER LIST: for each member, in order of id: its id, state, peer address, client address, release and newest supported
@@ -190,9 +178,7 @@ struct MemberCommands: LocalCommandFamily {
 
     static let memberHelp = [
         "ADD <host:port>", "    Add a node with this peer address and return its ID.",
-        "DRAIN", "    Keep the leadership away from this node, until UNDRAIN or its restart.",
         "LIST", "    Return the members of the cluster.",
         "REMOVE <node>", "    Remove a node permanently.",
-        "UNDRAIN", "    End DRAIN.",
     ]
 }

@@ -121,7 +121,9 @@ extension InfoSection {
                 $0.node.options.server.listeners.location.machine
             },
             .text("zone", "The node's `--zone`, if it has one.") { $0.node.options.location.zone },
-            .gauge("drained", "1 from KV.MEMBER DRAIN until KV.MEMBER UNDRAIN.") { $0.node.spreader.isDrained ? 1 : 0 },
+            .gauge("drained", "1 from KV.TRANSFER-LEADER DRAIN until KV.TRANSFER-LEADER UNDRAIN.") {
+                $0.node.spreader.isDrained ? 1 : 0
+            },
             .text("cluster_id", "Cluster ID, in hexadecimal.") { "\($0.node.options.clusterID)" },
             .gauge(
                 "cluster_version", "Active cluster version: the highest that all nodes of this shard support, unless it is held."

@@ -43,7 +43,7 @@ final class LeaderSpreader {
     private var chosenTerm: Term = .zero
     /// An operator's transfer that has no outcome yet: the term in which it began, and when it is given up.
     private var operatorTransfer: (term: Term, deadline: Instant)?
-    /// Set by KV.MEMBER DRAIN.
+    /// Set by KV.TRANSFER-LEADER DRAIN.
     var isDrained: Bool = false
 
     init(

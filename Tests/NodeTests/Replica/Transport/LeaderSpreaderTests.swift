@@ -38,10 +38,10 @@ import Testing
     }
 
     private func gatherOnFirstMachine(_ cluster: MiniCluster) {
-        send("KV.MEMBER DRAIN", toMachines: [2, 3], cluster)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [2, 3], cluster)
         cluster.skip(milliseconds: 1_500)
         #expect(leaders(cluster).allSatisfy { $0 == 1 })
-        send("KV.MEMBER UNDRAIN", toMachines: [2, 3], cluster)
+        send("KV.TRANSFER-LEADER UNDRAIN", toMachines: [2, 3], cluster)
     }
 
     @Test func leadersSpreadWithTheFewestTransfersAndThenStay() throws {
@@ -62,18 +62,18 @@ import Testing
 
     @Test func aDrainedMachineGetsNoLeaderUntilItIsUndrained() throws {
         let cluster = try cluster(shards: 3)
-        send("KV.MEMBER DRAIN", toMachines: [1], cluster)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [1], cluster)
         #expect(cluster.call("INFO everything").contains("drained:1"))
         cluster.skip(milliseconds: 8_000)
         expectEqual(Set(leaders(cluster)), [2, 3])
-        send("KV.MEMBER UNDRAIN", toMachines: [1], cluster)
+        send("KV.TRANSFER-LEADER UNDRAIN", toMachines: [1], cluster)
         cluster.skip(milliseconds: 8_000)
         expectEqual(leaders(cluster).sorted(), [1, 2, 3])
     }
 
     @Test func aShardWhoseNodesAreAllDrainedKeepsItsLeader() throws {
         let cluster = try cluster(shards: 1)
-        send("KV.MEMBER DRAIN", toMachines: [1, 2, 3], cluster)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [1, 2, 3], cluster)
         cluster.skip(milliseconds: 1_000)
         let before = transfers(cluster)
         cluster.skip(milliseconds: 4_000)
@@ -103,9 +103,9 @@ import Testing
 
     @Test func aLaggingNodeIsChosenOnlyOnceItHasCaughtUp() throws {
         let cluster = try cluster(shards: 1) { $0.leaders.zone = "zone2" }
-        send("KV.MEMBER DRAIN", toMachines: [2, 3], cluster)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [2, 3], cluster)
         cluster.skip(milliseconds: 1_500)
-        send("KV.MEMBER UNDRAIN", toMachines: [2, 3], cluster)
+        send("KV.TRANSFER-LEADER UNDRAIN", toMachines: [2, 3], cluster)
         let before = transfers(cluster)
         cluster.holds = { machine, _ in machine.id == NodeID(2) }
         expectEqual(cluster.call("SET k v"), "+OK")
@@ -135,9 +135,9 @@ import Testing
             options.leaders.zone = "zone2"
             if options.id == NodeID(3) { options.release.semantics = Array(options.release.semantics.prefix(7)) }
         }
-        send("KV.MEMBER DRAIN", toMachines: [2], cluster)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [2], cluster)
         cluster.skip(milliseconds: 1_500)
-        send("KV.MEMBER UNDRAIN", toMachines: [2], cluster)
+        send("KV.TRANSFER-LEADER UNDRAIN", toMachines: [2], cluster)
         cluster.skip(milliseconds: 5_000)
         #expect([[1], [3]].contains(leaders(cluster)))
         #expect(!cluster.machines.flatMap(\.lines).contains { $0.contains("is unexpected") })
