@@ -70,9 +70,10 @@ def test_a_failed_add_names_the_cause_and_leaves_the_cluster_unsharded(
         assert "shard 1 is in the cluster" in add(code=0).stdout
 
 
-def test_a_cluster_too_large_for_snapshots_needs_force(new_cluster):
+def test_a_held_cluster_too_large_for_snapshots_needs_force(new_cluster):
     cluster = new_cluster(nodes=1)
-    error = cluster.kvctl("cluster", "up", "--detach", "--shards", 86, code=1).stderr
+    options = ["--detach", "--shards", 86, "--hold-version", 7]
+    error = cluster.kvctl("cluster", "up", *options, code=1).stderr
     assert "258 nodes" in error and "--force" in error
     assert not (cluster.directory / "cluster.json").exists()
 
