@@ -3,6 +3,9 @@
 package final class DriverStatistics {
     /// The network backend: "epoll" or "io_uring".
     package var network = "epoll"
+    /// The threads that serve clients, including the main thread.
+    package var threadCount: Int = 1
+    package static let threadsMax: Int = 64
     /// Event-loop iterations ("turns").
     package var turns: UInt64 = 0
     /// Slices of background work. The node counts them, so that the driver can tell such a turn from an empty one.
@@ -68,6 +71,8 @@ package final class DriverStatistics {
 
     /// Reads the process's CPU time. Clients subtract two readings, so a periodic sample would be too old.
     package var cpuMicroseconds: () -> (user: UInt64, system: UInt64) = { (0, 0) }
+    /// The same for the calling thread.
+    package var threadCPUMicroseconds: () -> (user: UInt64, system: UInt64) = { (0, 0) }
 
     package init() {}
 }

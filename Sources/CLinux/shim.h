@@ -176,10 +176,13 @@ static inline int coracle_aio_take(aio_context_t context, int waits, long long *
 /// Resources used by this process.
 static inline int coracle_getrusage_self(struct rusage *usage) { return getrusage(RUSAGE_SELF, usage); }
 
+/// Resources used by the calling thread.
+static inline int coracle_getrusage_thread(struct rusage *usage) { return (int)syscall(SYS_getrusage, 1L /* RUSAGE_THREAD */, usage); }
+
 /// How often the calling thread has gone to sleep (voluntary context switches); 0 where the kernel doesn't say.
 static inline long coracle_thread_sleeps(void) {
     struct rusage usage;
-    return syscall(SYS_getrusage, 1L /* RUSAGE_THREAD */, &usage) == 0 ? usage.ru_nvcsw : 0;
+    return coracle_getrusage_thread(&usage) == 0 ? usage.ru_nvcsw : 0;
 }
 
 /// Whether a signal is ignored.

@@ -33,7 +33,7 @@ package struct HostAndPort: Hashable, Sendable, CustomStringConvertible {
 }
 
 /// An address of a socket: IPv4, IPv6 or Unix.
-package struct SocketAddress: Sendable {
+package struct SocketAddress: Sendable, BitwiseCopyable {
     var storage: sockaddr_storage
     var length: socklen_t
 

@@ -3,7 +3,7 @@ import Node
 import Posix
 
 /// Identifies a socket of a backend. The generation distinguishes it from earlier sockets in the same slot.
-package struct SocketID: Hashable, Sendable {
+package struct SocketID: Hashable, Sendable, BitwiseCopyable {
     let index: UInt32
     let generation: UInt32
 
@@ -22,7 +22,7 @@ package struct SocketID: Hashable, Sendable {
 }
 
 /// A tag that the owner gives to a listener or a notification descriptor.
-package struct SocketPurpose: Hashable, Sendable {
+package struct SocketPurpose: Hashable, Sendable, BitwiseCopyable {
     package let rawValue: UInt32
     package init(_ rawValue: UInt32) { self.rawValue = rawValue }
 }
@@ -31,7 +31,8 @@ package struct SocketPurpose: Hashable, Sendable {
 package enum SendOutcome: Equatable {
     /// Everything was sent.
     case sent
-    /// The socket's buffer is full. The rest stays in the caller's buffer, and `NetworkSink.writable` or `ended` follows.
+    /// The socket's buffer is full, or an I/O thread has yet to send. The rest stays in the caller's buffer, and
+    /// `NetworkSink.writable`, `sent` or `ended` follows.
     case blocked
     /// The connection is broken. The socket is closed and its id is invalid; no `ended` follows.
     case broken(reason: String)
@@ -57,10 +58,18 @@ package protocol NetworkSink: AnyObject {
     func inputEnded(_ socket: SocketID) -> Bool
     /// A socket that was `blocked` is writable again.
     func writable(_ socket: SocketID)
+    /// An I/O thread has sent `bytes`, possibly 0, of what was passed to `send` or `queueSend`. They are consumed.
+    ///
+    /// - Parameter hadEnded: the later answer to `NetworkBackend.hasEnded`.
+    func sent(_ socket: SocketID, bytes: Int, hadEnded: Bool)
     /// A connection ended or a dial failed. `reason` is nil if the remote end closed it. The id is invalid from now on.
     func ended(_ socket: SocketID, reason: String?)
     /// A watched descriptor was signalled.
     func notified(_ purpose: SocketPurpose)
+}
+
+extension NetworkSink {
+    package func sent(_ socket: SocketID, bytes: Int, hadEnded: Bool) { unreachable("only the server has I/O threads") }
 }
 
 /// The server's socket interface. The backend reads by itself and reports bytes, and it sends on request from a buffer that the
@@ -90,9 +99,19 @@ package protocol NetworkBackend: AnyObject {
     func queueSend(_ socket: SocketID, from buffer: ByteBuffer)
     /// Sends and consumes as much of the queued buffers as possible.
     ///
-    /// - Returns: how many were sent completely. The caller passes the others to `send`, which reports their outcome.
+    /// - Returns: how many were sent completely or left to an I/O thread. The caller passes the others to `send`, which reports their outcome.
     func sendQueued() -> Int
-    /// Whether the remote end has closed the connection or its sending side, even if that has not been reported yet.
+    /// Passes the calls since the last wait on to the I/O threads.
+    ///
+    /// - Parameter awaitsSends: whether `NetworkSink.sent` ends a wait. Otherwise it may come only with the next event.
+    func flush(awaitsSends: Bool)
+    /// Precedes `close` for a client, and accepts no further output for it. True if an I/O thread is still sending: the caller then
+    /// asks again after each `NetworkSink.sent`, so that it knows exactly what was sent before it closes.
+    func finishSending(_ socket: SocketID) -> Bool
+    /// Lets the I/O threads finish their sends and closes, and ends them. Reports only `NetworkSink.sent`.
+    func finish<Sink: NetworkSink>(by deadline: Instant, sink: Sink)
+    /// Whether the remote end has closed the connection or its sending side, even if that has not been reported yet. If an I/O thread
+    /// has yet to send earlier output, it checks again afterwards.
     func hasEnded(_ socket: SocketID) -> Bool
     /// Whether the remote kernel has acknowledged all sent bytes except the last `rest`. It acknowledges nothing once its
     /// application has closed the connection.
@@ -115,4 +134,11 @@ package protocol NetworkBackend: AnyObject {
     ///
     /// - Returns: whether there were any events.
     func wait<Sink: NetworkSink>(until deadline: Instant, now: Instant, sink: Sink) throws(PosixError) -> Bool
+}
+
+/// Without I/O threads, every call has taken effect when it returns.
+extension NetworkBackend {
+    package func flush(awaitsSends: Bool) {}
+    package func finishSending(_ socket: SocketID) -> Bool { false }
+    package func finish<Sink: NetworkSink>(by deadline: Instant, sink: Sink) {}
 }

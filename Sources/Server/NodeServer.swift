@@ -2,10 +2,12 @@ import Node
 
 extension Node: TurnHandler {}
 
-/// The server as it runs in production.
-package typealias NodeServer = Server<SecureBackend<SocketBackend>, Node>
+// `run`, specialised for the production types. The compiler would not specialise a generic call from another module.
 
 extension Server where Backend == SecureBackend<SocketBackend>, Handler == Node {
-    /// `run`, specialised for the production types. The compiler would not specialise a generic call from another module.
+    package func runNode() -> ServerEnd { run() }
+}
+
+extension Server where Backend == ThreadedBackend, Handler == Node {
     package func runNode() -> ServerEnd { run() }
 }

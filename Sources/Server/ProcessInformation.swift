@@ -30,9 +30,12 @@ package enum ProcessInformation {
         statistics.residentBytes = residentPages() * page
     }
 
-    package static func cpuMicroseconds() -> (user: UInt64, system: UInt64) {
+    package static func cpuMicroseconds() -> (user: UInt64, system: UInt64) { cpuTimes(coracle_getrusage_self) }
+    static func threadCPUMicroseconds() -> (user: UInt64, system: UInt64) { cpuTimes(coracle_getrusage_thread) }
+
+    private static func cpuTimes(_ read: (UnsafeMutablePointer<rusage>?) -> Int32) -> (user: UInt64, system: UInt64) {
         var usage: rusage = rusage()
-        if coracle_getrusage_self(&usage) != 0 { return (0, 0) }
+        if read(&usage) != 0 { return (0, 0) }
         func microseconds(_ time: timeval) -> UInt64 { UInt64(time.tv_sec) * 1_000_000 + UInt64(time.tv_usec) }
         return (microseconds(usage.ru_utime), microseconds(usage.ru_stime))
     }

@@ -24,6 +24,7 @@ extension Server {
             awaited[connection] = place
             notifyIfOutputSent(connection, buffer)
         }
+        flush()
         try disk.advance()
         for (connection, afterOutput) in effects.closeClients { closeClient(connection, afterOutput: afterOutput) }
         for link in effects.closePeers { closePeer(link) }
@@ -35,7 +36,11 @@ extension Server {
         if let settings = effects.settings { apply(settings) }
         if let code = effects.exit { end = .finished(code: code) }
         effects.removeAll()
+        flush()
     }
+
+    @inline(__always)
+    private func flush() { backend.flush(awaitsSends: !awaited.isEmpty || !closing.isEmpty || !dropping.isEmpty) }
 
     func apply(_ settings: DriverSettings) {
         clientsMax = min(settings.clientsMax, options.clientsMax)
@@ -74,6 +79,22 @@ extension Server {
             logger.log(.debug, "client \(connection.rawValue) closed: \(reason)")
             lost(connection, socket)
         }
+    }
+
+    package func sent(_ socket: SocketID, bytes: Int, hadEnded: Bool) {
+        guard hadEnded || !awaited.isEmpty || !closing.isEmpty || !dropping.isEmpty,
+            case .client(let connection, _) = owner(of: socket)
+        else { return }
+        if hadEnded { awaitingAcknowledgement.insert(connection) }
+        if awaited[connection] != nil, let buffer = handler.output(of: connection) { notifyIfOutputSent(connection, buffer) }
+        if dropping.contains(connection) {
+            dropClient(connection)
+        } else if closing[connection] != nil {
+            if bytes > 0 { closing[connection] = now.instant + options.lingerTime }
+            sendOutput(of: connection)
+        }
+        // The connection's end may be reported in this same wait, and must come later.
+        if !deferredEvents.isEmpty && end == nil { deliverDeferredEvents() }
     }
 
     /// Notifies the node once a client's output has been sent up to the position that the node waits for.
@@ -122,7 +143,9 @@ extension Server {
     }
 
     private func setReading(_ connection: ConnectionID, _ isEnabled: Bool) {
-        guard let socket = clients[connection.rawValue], closing[connection] == nil else { return }
+        guard let socket = clients[connection.rawValue], closing[connection] == nil, !dropping.contains(connection) else {
+            return
+        }
         backend.setReading(socket, enabled: isEnabled)
     }
 
@@ -138,11 +161,7 @@ extension Server {
 
     private func closeClient(_ connection: ConnectionID, afterOutput: Bool) {
         guard let socket = clients[connection.rawValue] else { return }
-        if !afterOutput {
-            backend.close(socket)
-            lost(connection, socket)
-            return
-        }
+        if !afterOutput || dropping.contains(connection) { return dropClient(connection) }
         setOwner(of: socket, .client(connection, isClosing: true))
         closing[connection] = now.instant + options.lingerTime
         backend.setReading(socket, enabled: false)
@@ -153,14 +172,22 @@ extension Server {
 
     /// All output is sent: shuts down the sending side and gives the client time to read.
     private func closeGracefully(_ connection: ConnectionID) {
-        guard let socket = clients[connection.rawValue], !unacknowledged.contains(connection) else { return }
+        guard let socket = clients[connection.rawValue], !unacknowledged.contains(connection), !backend.finishSending(socket)
+        else { return }
         backend.closeGracefully(socket, deadline: now.instant + options.drainTime)
         lost(connection, socket)
     }
 
-    /// Closes a client that did not read its remaining output in time.
+    /// Closes a client without waiting for it to read its remaining output.
     func dropClient(_ connection: ConnectionID) {
         guard let socket = clients[connection.rawValue] else { return }
+        if backend.finishSending(socket) {
+            setOwner(of: socket, .client(connection, isClosing: true))
+            backend.setReading(socket, enabled: false)
+            closing[connection] = nil
+            dropping.insert(connection)
+            return
+        }
         backend.close(socket)
         lost(connection, socket)
     }

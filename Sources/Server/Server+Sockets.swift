@@ -142,6 +142,7 @@ extension Server {
     func forget(_ connection: ConnectionID) {
         clients[connection.rawValue] = nil
         closing[connection] = nil
+        if !dropping.isEmpty { dropping.remove(connection) }
         if !awaited.isEmpty { awaited[connection] = nil }
         if !awaitingAcknowledgement.isEmpty { awaitingAcknowledgement.remove(connection) }
     }

@@ -23,8 +23,8 @@ import Storage
 /// 5. close connections and dial peers;
 /// 6. if the log write has completed or entries have committed, deliver `turnEnded` again and repeat steps 3 to 5.
 ///
-/// Single-threaded. Anything that blocks for longer than a log write on a fast disk runs on the threads of `DiskQueue` and
-/// `Resolver`.
+/// Single-threaded, although `ThreadedBackend` has other threads make the clients' system calls. Anything that blocks for longer
+/// than a log write on a fast disk runs on the threads of `DiskQueue` and `Resolver`.
 package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: NetworkSink {
     let options: ServerOptions
     /// The current client limit, which CONFIG SET can lower.
@@ -56,6 +56,8 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
     var lastWeb: UInt64 = 0
     /// Clients to close once their output is sent, with the deadline for that.
     var closing: [ConnectionID: Instant] = [:]
+    /// Clients to close as soon as their I/O thread has finished sending.
+    var dropping: Set<ConnectionID> = []
     /// Clients for which the node waits until the output is sent up to a position (`ByteBuffer.passed`).
     var awaited: [ConnectionID: Int] = [:]
     /// The subset of `awaited` whose output must also be acknowledged by the remote kernel (`NodeEffects.awaitArrival`).
@@ -119,6 +121,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         self.logger = logger
         self.statistics = statistics
         statistics.cpuMicroseconds = ProcessInformation.cpuMicroseconds
+        statistics.threadCPUMicroseconds = ProcessInformation.threadCPUMicroseconds
         self.effects = effects
         dialler = Dialler(addresses: options.peers)
         now = SystemClock.now()
@@ -151,6 +154,7 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
 
     /// Runs turns until the node has shut down, a second signal arrives, or the disk fails.
     package func run() -> ServerEnd {
+        defer { backend.finish(by: SystemClock.instant() + options.drainTime, sink: self) }
         while true {
             do throws(ServerEnd) {
                 try turn()
@@ -263,7 +267,10 @@ package final class Server<Backend: NetworkBackend, Handler: TurnHandler>: Netwo
         } catch {
             end = .diskFailed(error)
         }
-        if deferredEvents.isEmpty { return }
+        if !deferredEvents.isEmpty { deliverDeferredEvents() }
+    }
+
+    func deliverDeferredEvents() {
         let events = deferredEvents
         deferredEvents.removeAll(keepingCapacity: true)
         for event in events { deliver(event) }
@@ -449,6 +456,7 @@ enum Purpose {
     static let clusterClients = SocketPurpose(8)
     static let sentinelClients = SocketPurpose(9)
     static let unixClients = SocketPurpose(10)
+    static let threads = SocketPurpose(11)
 }
 
 extension SocketPurpose {

@@ -21,6 +21,11 @@ extension SocketBackend {
         _ = makeUrgent(Int(socket.index), bits: bits)
     }
 
+    /// Lets an eventfd end `wait`, but not `deferPolling`.
+    func watchQuietly(_ descriptor: Int32) throws(PosixError) {
+        _ = try add(descriptor, role: .notifier, purpose: Purpose.threads, bits: coracle_epollin() | coracle_epollet())
+    }
+
     /// Accepts pending connections, up to the limit per turn.
     func accept<Sink: NetworkSink>(_ index: Int, sink: Sink) {
         check(slots[index].role == .listener, "only listeners accept")
@@ -66,6 +71,10 @@ extension SocketBackend {
             refuse(descriptor, sink.refusal(on: purpose, outOfDescriptors: true) ?? "")
             sink.refused(on: purpose, outOfDescriptors: true)
             return
+        }
+        if let lend, purpose.isForClients {
+            statistics.accepts += 1
+            return lend(descriptor, purpose, address)
         }
         do throws(PosixError) {
             let socket = try add(descriptor, role: .open, purpose: purpose, bits: streamBits)

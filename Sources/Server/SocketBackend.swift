@@ -95,6 +95,10 @@ package final class SocketBackend: NetworkBackend {
     var queuedSends: [(index: Int, buffer: Unmanaged<ByteBuffer>)] = []
     /// How many queued buffers were sent completely since the last `sendQueued`.
     var completeSends: Int = 0
+    /// With I/O threads, on the main thread: takes each accepted client's descriptor, purpose and address in place of the sink.
+    var lend: ((Int32, SocketPurpose, SocketAddress) -> Void)?
+    /// On an I/O thread, which doesn't own its connections' descriptors: called in place of closing one.
+    var giveBack: ((SocketID) -> Void)?
 
     /// Creates a backend with no sockets.
     ///
@@ -125,7 +129,7 @@ package final class SocketBackend: NetworkBackend {
     }
 
     deinit {
-        for slot in slots where slot.role != .free && slot.role != .notifier { Glibc.close(slot.descriptor) }
+        for slot in slots where slot.role != .free && slot.role != .notifier && giveBack == nil { Glibc.close(slot.descriptor) }
         if reserve >= 0 { Glibc.close(reserve) }
         Glibc.close(epoll)
         Glibc.close(urgentEpoll)
@@ -252,6 +256,12 @@ package final class SocketBackend: NetworkBackend {
 
     /// Puts a descriptor into the table and registers it for `bits`. On failure the descriptor is closed.
     func add(_ descriptor: Int32, role: Role, purpose: SocketPurpose, bits: UInt32) throws(PosixError) -> SocketID {
+        let socket: SocketID = insert(descriptor, role: role, purpose: purpose)
+        try register(socket, bits: bits)
+        return socket
+    }
+
+    func insert(_ descriptor: Int32, role: Role, purpose: SocketPurpose) -> SocketID {
         let index: Int
         if let free = freeSlots.popLast() {
             index = free
@@ -262,15 +272,20 @@ package final class SocketBackend: NetworkBackend {
         check(slots[index].role == .free, "a slot is taken only when it is free")
         let generation = slots[index].generation &+ 1
         slots[index] = Slot(descriptor: descriptor, generation: generation, role: role, purpose: purpose)
+        return id(index)
+    }
+
+    /// On failure the slot is released.
+    func register(_ socket: SocketID, bits: UInt32) throws(PosixError) {
+        let index: Int = Int(socket.index)
         var event = epoll_event()
         event.events = bits
-        event.data.u64 = id(index).packed
-        if epoll_ctl(epoll, EPOLL_CTL_ADD, descriptor, &event) != 0 {
+        event.data.u64 = socket.packed
+        if epoll_ctl(epoll, EPOLL_CTL_ADD, slots[index].descriptor, &event) != 0 {
             let code = coracle_errno()
             release(index)
             throw .system(operation: "register a socket", code: code)
         }
-        return id(index)
     }
 
     /// Changes the events that epoll reports for a slot.
@@ -285,7 +300,14 @@ package final class SocketBackend: NetworkBackend {
     /// Closes the slot's descriptor, which also removes it from epoll, and frees the slot.
     func release(_ index: Int) {
         check(slots[index].role != .free, "a slot is released once")
-        if slots[index].role != .notifier { Glibc.close(slots[index].descriptor) }
+        if slots[index].role != .notifier {
+            if let giveBack {
+                _ = epoll_ctl(epoll, EPOLL_CTL_DEL, slots[index].descriptor, nil)
+                giveBack(id(index))
+            } else {
+                Glibc.close(slots[index].descriptor)
+            }
+        }
         slots[index].role = .free
         slots[index].descriptor = -1
         freeSlots.append(index)

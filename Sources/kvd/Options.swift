@@ -109,6 +109,8 @@ struct Options: Sendable {
     var logLevel: LogLine.Level
     var logFormat: LogFormat = .text
     var network: NetworkMode
+    /// The main thread and the I/O threads.
+    var threadCount: Int = 1
     var diskMode: DiskMode
     var usesDirectIO: Bool
     var security: SecurityOptions
@@ -203,6 +205,11 @@ extension Options {
     private static let network = Option<NetworkMode>(
         "network", default: .auto, placeholder: "mode",
         help: "The network backend. 'auto' uses io_uring if the kernel (6.1 or newer) allows it, and epoll otherwise.")
+    private static let ioThreads = Option<Int>(
+        "io-threads", default: 1, placeholder: "n",
+        help: "Threads that serve clients, including the main thread. The others receive, send and do TLS; commands stay on the "
+            + "main thread. Give each a core of its own.",
+        problem: { $0 >= 1 && $0 <= DriverStatistics.threadsMax ? nil : "a number from 1 to \(DriverStatistics.threadsMax)" })
     private static let diskMode = Option<DiskMode>(
         "disk-mode", default: .auto, placeholder: "mode",
         help: "How the log is written: with io_submit ('async', needs direct I/O), by the event loop ('inline') or by a writer "
@@ -244,7 +251,7 @@ extension Options {
             logFormat, electionTimeout,
             heartbeat,
             segmentBytes,
-            stateFileLogBytes, stateRate, digestCheckSeconds, network, diskMode,
+            stateFileLogBytes, stateRate, digestCheckSeconds, network, ioThreads, diskMode,
             directIO, hugePages, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.resetUsers, AccessFlags.resetUser,
             AccessFlags.protectedMode,
@@ -340,6 +347,7 @@ extension Options {
             usesDirectIO: values[directIO] == .on,
             security: security, plainAddress: values[ifGiven: SecurityFlags.plainListen]?.value, listeners: ListenerFlags(values))
         options.warnings = warnings
+        options.threadCount = values[ioThreads]
         options.logFormat = values[logFormat]
         if let message = options.listeners.problem(hasHTTP: options.webAddress != nil) {
             return .failure(Problem(message: message))

@@ -10,6 +10,7 @@ extension Startup {
             ("dir", absolute.map { String(cString: $0) } ?? options.dataPath),
             ("loglevel", options.logLevel == .info ? "verbose" : Logger.name(of: options.logLevel)),
             ("logfile", logger.filePath ?? ""),
+            ("io-threads", String(options.threadCount)),
         ]
         if let path = options.listeners.unixPath {
             options.node.parameters += [

@@ -38,10 +38,10 @@ struct Startup {
         defer { unixSocketFile?.remove() }
         for warning in options.warnings { logger.log(.warning, warning) }
         do {
-            let server = try start()
+            let serve: () -> ServerEnd = try start()
             TimerSlack.shorten()
             ServiceManager.notify("READY=1\nSTATUS=")
-            return code(of: server.runNode())
+            return code(of: serve())
         } catch let error as StorageError {
             logger.log(.error, "can't start: \(error); \(advice(on: error))")
         } catch {
@@ -51,7 +51,9 @@ struct Startup {
     }
 
     /// Performs every step that can fail before the first client connects, ordered so that a failure leaves nothing behind.
-    private mutating func start() throws -> NodeServer {
+    ///
+    /// - Returns: the event loop.
+    private mutating func start() throws -> () -> ServerEnd {
         let signals = try SignalInbox()
         raiseLimits()
         memoryLimit = MemoryLimits(override: options.server.memoryLimitBytes).measure()?.limitBytes
@@ -106,17 +108,23 @@ struct Startup {
             options: options.security,
             credentials: credentials, logger: logger,
             statistics: statistics)
-        let server = try NodeServer(
-            options: options.server, backend: backend, handler: node, disk: disk, signals: signals, logger: logger,
-            statistics: statistics, effects: effects)
-        server.trimmer = trimmer
-        for socket in peers { try server.listenForPeers(on: socket) }
-        for socket in clients { try server.listenForClients(on: socket) }
-        for socket in plain { try backend.listenForPlainClients(on: socket) }
-        for socket in cluster { try server.listenForClients(on: socket, as: .cluster) }
-        for socket in sentinel { try server.listenForClients(on: socket, as: .sentinel) }
-        if let unix { try server.listenForClients(on: unix, as: .unix) }
-        for socket in web { try server.listenForWeb(on: socket) }
+        func server<Backend: NetworkBackend>(on network: Backend) throws(PosixError) -> Server<Backend, Node> {
+            let server: Server<Backend, Node> = try Server(
+                options: options.server, backend: network, handler: node, disk: disk, signals: signals, logger: logger,
+                statistics: statistics, effects: effects)
+            server.trimmer = trimmer
+            for socket in peers { try server.listenForPeers(on: socket) }
+            for socket in clients { try server.listenForClients(on: socket) }
+            for socket in plain { try backend.listenForPlainClients(on: socket) }
+            for socket in cluster { try server.listenForClients(on: socket, as: .cluster) }
+            for socket in sentinel { try server.listenForClients(on: socket, as: .sentinel) }
+            if let unix { try server.listenForClients(on: unix, as: .unix) }
+            for socket in web { try server.listenForWeb(on: socket) }
+            return server
+        }
+        let serve: () -> ServerEnd =
+            try options.threadCount == 1
+            ? server(on: backend).runNode : server(on: ThreadedBackend(backend, count: options.threadCount)).runNode
         logger.log(
             .notice,
             "kvd \(Version.coracle) serves clients on \(text(clients + plain)), peers on \(text(peers)), "
@@ -124,6 +132,10 @@ struct Startup {
                 + "\(directory.path); network: \(statistics.network); log writes: \(statistics.diskMode.rawValue), "
                 + "\(probe.isDirect ? "direct" : "through the page cache"), \(probe.typical.rawValue / 1000) us per write at start-up"
         )
+        if options.threadCount > 1 {
+            logger.log(
+                .notice, "\(options.threadCount) threads: the main thread, and \(options.threadCount - 1) for clients' I/O")
+        }
         if !cluster.isEmpty { logger.log(.notice, "serving Redis Cluster clients on \(text(cluster))") }
         if !sentinel.isEmpty { logger.log(.notice, "serving Sentinel clients on \(text(sentinel))") }
         if let path = options.listeners.unixPath { logger.log(.notice, "serving clients on the Unix socket \(path)") }
@@ -133,7 +145,7 @@ struct Startup {
                 "io_submit blocks on this file system (as on btrfs and on ext4 with data=journal), so a thread writes the log")
         }
         warnOfOpenPeerPort(peers)
-        return server
+        return serve
     }
 
     private mutating func beginLoading(_ listeners: LoadingServer.Listeners, _ credentials: Credentials, _ signals: SignalInbox)
@@ -217,12 +229,13 @@ struct Startup {
 
     private mutating func raiseLimits() {
         // The reserve for peers covers one shard.
-        let shardLinks: Int = 2 * options.node.otherShards.count
-        let budget = DescriptorBudget.claim(forClients: options.server.clientsMax + shardLinks)
+        let others: Int =
+            2 * options.node.otherShards.count + ThreadedBackend.descriptorsPerThread * (options.threadCount - 1)
+        let budget = DescriptorBudget.claim(forClients: options.server.clientsMax + others)
         socketCeiling = budget.socketCeiling
         options.server.reservedClients = budget.reservedClients
         options.node.server.reservedClients = budget.reservedClients
-        let fitting = max(1, budget.clients - shardLinks)
+        let fitting = max(1, budget.clients - others)
         if fitting == options.server.clientsMax { return }
         logger.log(
             .warning,

@@ -101,9 +101,9 @@ final class EchoHandler: TurnHandler {
 }
 
 /// A server on free ports. The test runs its turns directly, without a separate thread.
-final class Harness {
+final class ServerHarness<Backend: NetworkBackend> {
     let handler = EchoHandler()
-    let server: Server<SecureBackend<SocketBackend>, EchoHandler>
+    let server: Server<Backend, EchoHandler>
     let statistics = DriverStatistics()
     let disk: DiskQueue
     let directory: TemporaryDirectory
@@ -127,8 +127,9 @@ final class Harness {
             try SocketBackend(options: backend, statistics: statistics), options: security,
             credentials: try Credentials(security),
             logger: Logger(level: .error, node: "test"), statistics: statistics)
+        let chosen: Backend? = try network as? Backend ?? ThreadedBackend(network, count: 3) as? Backend
         server = try Server(
-            options: options, backend: network, handler: handler, disk: disk, signals: signals,
+            options: options, backend: #require(chosen), handler: handler, disk: disk, signals: signals,
             logger: Logger(level: .error, node: "test"), statistics: statistics)
         let any = try SocketAddress.resolve(HostAndPort("127.0.0.1:0"), numericOnly: true)
         let clients = try BoundSocket(any)
@@ -155,6 +156,10 @@ final class Harness {
     /// Schedules effects for the next turn.
     func wish(_ wish: @escaping (inout NodeEffects) -> Void) { handler.wishes.append(wish) }
 }
+
+typealias Harness = ServerHarness<SecureBackend<SocketBackend>>
+/// With two I/O threads.
+typealias ThreadedHarness = ServerHarness<ThreadedBackend>
 
 /// A non-blocking client connection.
 final class TestClient {

@@ -173,6 +173,8 @@ struct PrometheusName {
         "total_net_input_bytes": PrometheusName("client_input_bytes_total"),
         "total_net_output_bytes": PrometheusName("socket_output_bytes_total"),
         "used_cpu_sys": PrometheusName("cpu_system_seconds_total"), "used_cpu_user": PrometheusName("cpu_user_seconds_total"),
+        "used_cpu_sys_main_thread": PrometheusName("main_thread_cpu_system_seconds_total"),
+        "used_cpu_user_main_thread": PrometheusName("main_thread_cpu_user_seconds_total"),
         "disk_bytes_written": PrometheusName("disk_written_bytes_total"),
         "entry_bytes_proposed": PrometheusName("proposed_bytes_total"),
         "maxmemory": PrometheusName("maxmemory_bytes"), "memory_warning": PrometheusName("memory_warning"),

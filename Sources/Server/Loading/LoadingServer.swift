@@ -4,6 +4,10 @@ import Node
 import Posix
 import Synchronization
 
+#if SANITIZE_THREADS
+    private typealias Mutex = ObservedMutex
+#endif
+
 /// Answers clients, probes and signals on a thread of its own, while the main thread recovers the node.
 ///
 /// It begins only after a delay, so the ports of a node that starts quickly open when it can serve. It closes its connections at the

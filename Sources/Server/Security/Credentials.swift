@@ -5,7 +5,7 @@ import Node
 import Posix
 
 /// A node's certificates and secrets, as loaded from their files.
-package struct Credentials {
+package struct Credentials: Sendable {
     var clients: (any TLSContext)?
     var peers: (any TLSContext)?
     /// The node proves its membership with the first, and accepts all.

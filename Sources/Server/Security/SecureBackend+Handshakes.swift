@@ -204,7 +204,7 @@ extension SecureBackend {
         statistics.handshakeFailures += 1
         if !failureLog.admits("\(handshake.host) \(reason)", on: handshake.purpose, now: SystemClock.instant()) { return }
         let kind = handshake.purpose == Purpose.peers ? "peer" : handshake.purpose == Purpose.web ? "HTTP client" : "client"
-        logger.log(.warning, "handshake with the \(kind) at \(handshake.address.text) failed: \(reason)")
+        warn("handshake with the \(kind) at \(handshake.address.text) failed: \(reason)")
     }
 }
 

@@ -53,6 +53,8 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
     var rejected: Handshake?
     var failureLog = FailureLog()
     var didRejectPeer: (String, String) -> Void = { _, _ in }
+    /// Logs a failed handshake. An I/O thread replaces it, because a logger belongs to one thread.
+    var warn: (String) -> Void
 
     /// Indexed by socket slot.
     var streams: [(socket: SocketID, stream: TLSStream)?] = []
@@ -70,6 +72,7 @@ package final class SecureBackend<Lower: NetworkBackend>: NetworkBackend, Secure
         self.credentials = credentials
         self.logger = logger
         self.statistics = statistics
+        warn = { logger.log(.warning, $0) }
         clientQueue = HandshakeQueue(turnTime: options.turnHandshakeTime)
         peerQueue = HandshakeQueue(turnTime: options.turnHandshakeTime)
         isActive = options.authenticatesPeers || options.clientTLS != .off || options.webTLS != .off

@@ -78,6 +78,7 @@ import Testing
         configured_hz:0
         executable:
         config_file:
+        io_threads_active:0
 
         # Clients
         connected_clients:0
@@ -235,6 +236,8 @@ import Testing
         # CPU
         used_cpu_sys:0.0
         used_cpu_user:0.0
+        used_cpu_sys_main_thread:0.0
+        used_cpu_user_main_thread:0.0
 
         # Modules
         module:name=ReJSON,ver=0

@@ -36,6 +36,7 @@ extension InfoSection {
             .constant("hz", "10"), .constant("configured_hz", "10"),
             .text("executable", "Path of the `kvd` binary.") { $0.node.options.server.executable },
             .text("config_file", "Path of the configuration file (`kvd --config`).") { $0.node.options.server.configurationPath },
+            .gauge("io_threads_active", "1 if `kvd --io-threads` is above 1.") { $0.driver.threadCount > 1 ? 1 : 0 },
         ])
 
     static let clients = InfoSection(
@@ -254,6 +255,12 @@ extension InfoSection {
             },
             .number("used_cpu_user", .counter, "User CPU time, in seconds.") {
                 .decimal($0.driver.cpuMicroseconds().user, digits: 6)
+            },
+            .number("used_cpu_sys_main_thread", .counter, "System CPU time of the thread that executes commands, in seconds.") {
+                .decimal($0.driver.threadCPUMicroseconds().system, digits: 6)
+            },
+            .number("used_cpu_user_main_thread", .counter, "User CPU time of the thread that executes commands, in seconds.") {
+                .decimal($0.driver.threadCPUMicroseconds().user, digits: 6)
             },
         ])
 
