@@ -150,6 +150,10 @@ package struct RedisConfiguration {
     private mutating func convert(_ directive: Directive) {
         let value: String = directive.value
         if let option = RedisConfiguration.optionNames[directive.name] { return set(option, value, from: directive) }
+        if directive.name == "io-threads" {
+            guard let count = Int(value), count >= 1 else { return omit(directive, "its value is not a number of threads") }
+            return set("io-threads", String(min(count, DriverStatistics.threadsMax)), from: directive)
+        }
         if directive.name == "loglevel" {
             guard let level = RedisConfiguration.logLevels[value.lowercased()] else { return omit(directive, "unknown level") }
             return set("log-level", level, from: directive)

@@ -38,7 +38,7 @@ enum RedisDirectives {
             "Coracle frees, rehashes, expires and evicts in bounded steps"
         ),
         (["activedefrag", "active-defrag-", "jemalloc-"], "Coracle doesn't use jemalloc, and defragments memory by itself"),
-        (["io-threads"], "a node serves its clients on one thread"),
+        (["io-threads-"], "I/O threads always both receive and send"),
         (["list-compress-depth"], "lists are not compressed"),
         (["sanitize-dump-payload"], "RESTORE always validates its payload"),
     ]

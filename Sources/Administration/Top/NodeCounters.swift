@@ -22,6 +22,9 @@ package struct NodeCounters {
         var commands: [String: Calls] = [:]
         /// CPU usage; 1 is one full core.
         var processor: Double
+        /// The main thread's part of that, and its time in the kernel. Nil if the node's release doesn't report them.
+        var mainThread: (total: Double, system: Double)?
+        var hasIOThreads: Bool = false
 
         var total: Calls { commands.values.reduce(Calls(), +) }
     }
@@ -35,6 +38,8 @@ package struct NodeCounters {
     /// The server's `run_id`, which changes at each restart.
     private var run = ""
     private var processorSeconds = 0.0
+    private var mainThreadSeconds: (user: Double?, system: Double?)
+    private var hasIOThreads: Bool = false
     private var commands: [String: Calls] = [:]
     let load: NodeLoad?
     /// The error, if the node has refused KV.TOP.
@@ -53,6 +58,9 @@ package struct NodeCounters {
             let value = line.dropFirst(name.count + 1)
             if name == "run_id" { run = String(value) }
             if name == "used_cpu_sys" || name == "used_cpu_user" { processorSeconds += number(value) }
+            if name == "used_cpu_user_main_thread" { mainThreadSeconds.user = number(value) }
+            if name == "used_cpu_sys_main_thread" { mainThreadSeconds.system = number(value) }
+            if name == "io_threads_active" { hasIOThreads = value == "1" }
             guard name.hasPrefix("cmdstat_"), !NodeCounters.ownCommands.contains(name.dropFirst(8).prefix { $0 != "|" }) else {
                 continue
             }
@@ -81,7 +89,10 @@ package struct NodeCounters {
         else { return nil }
         let seconds = Double((time - before.time).rawValue) / 1e9
         func rate(_ now: Double, _ then: Double) -> Double { min(max(0, now - then) / seconds, 1e15) }
-        var rates = Rates(processor: rate(processorSeconds, before.processorSeconds))
+        var rates = Rates(processor: rate(processorSeconds, before.processorSeconds), hasIOThreads: hasIOThreads)
+        if case (let user?, let system?) = mainThreadSeconds, case (let userThen?, let systemThen?) = before.mainThreadSeconds {
+            rates.mainThread = (rate(user + system, userThen + systemThen), rate(system, systemThen))
+        }
         for (name, now) in commands {
             let then = before.commands[name] ?? Calls()
             if now.count == then.count && now.errors == then.errors { continue }

@@ -31,9 +31,24 @@ package struct TopView {
             status.nodes.compactMap { node in
                 now[node.id]?.load.map { ClusterLoad.Source(node: node.id, shard: status.shard(of: node).rawValue, load: $0) }
             })
-        suspects = load.suspects(commandsPerSecond: sums.values.reduce(0) { $0 + $1.count })
+        suspects = load.suspects(commandsPerSecond: sums.values.reduce(0) { $0 + $1.count }) + TopView.busyThread(rates)
         loadRefusal =
             status.nodes.compactMap { node in now[node.id]?.loadRefusal.map { "node \(node.id) refused KV.TOP: \($0)" } }.first
+    }
+
+    /// The busiest main thread, if it is nearly saturated. I/O threads can take over only its time in the kernel, and TLS.
+    private static func busyThread(_ rates: [Int: NodeCounters.Rates]) -> [ClusterLoad.Suspect] {
+        let threads: [(node: Int, total: Double, system: Double)] = rates.compactMap { node, rates in
+            rates.mainThread.map { (node, $0.total, $0.system) }
+        }
+        guard let worst = threads.max(by: { ($0.total, $1.node) < ($1.total, $0.node) }), worst.total >= 0.8 else { return [] }
+        let advice: String =
+            rates[worst.node]?.hasIOThreads == false && worst.system >= worst.total / 2
+            ? "--io-threads would move most of that to other cores" : "only cheaper commands or more shards relieve it much"
+        let detail: String =
+            "node \(worst.node)'s main thread uses \(Int(min(worst.total, 1) * 100))% of a core, "
+            + "\(Int(min(worst.system / worst.total, 1) * 100))% of it in the kernel; \(advice)"
+        return [ClusterLoad.Suspect(kind: "busy-thread", detail: detail)]
     }
 
     /// The view as text.
@@ -80,6 +95,7 @@ package struct TopView {
         row += columns(rates[node.id]?.total)
         row += [
             "cores": Column("CPU", share: rates[node.id]?.processor),
+            "mainThreadCores": Column("MAIN", share: rates[node.id]?.mainThread?.total),
             "lag": Column("LAG", status.lag(of: node)),
             "role": node.value("role"),
             "connectedClients": Column("CLIENTS", node.value("connected-clients")),

@@ -30,6 +30,12 @@ import Transfer
 
     private func convert(_ text: String) -> RedisConfiguration { RedisConfiguration(Array(text.utf8)) }
 
+    @Test func theNumberOfThreadsIsConverted() {
+        let converted = ["4", "128", "0", "many"].map { convert("port 0\nio-threads-do-reads yes\nio-threads \($0)") }
+        expectEqual(converted.map(\.options), [["io-threads 4"], ["io-threads 64"], [], []])
+        expectEqual(converted.map { $0.omitted.count { $0.name.hasPrefix("io-threads") } }, [1, 1, 2, 2])
+    }
+
     @Test func everyDirectiveIsConvertedOrExplained() {
         let converted: RedisConfiguration = convert(RedisCheckTests.sample)
         expectEqual(

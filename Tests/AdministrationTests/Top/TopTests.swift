@@ -9,7 +9,9 @@ import Client
 /// The rates that `kvctl top` computes from two samples of the counters.
 @Suite struct TopTests {
     private func view(_ later: String, top: Reply? = nil) -> TopView {
-        let first = "run_id:a\r\nused_cpu_user:1.0\r\ncmdstat_set:calls=100,usec=900,failed_calls=0\r\n"
+        let first =
+            "run_id:a\r\nused_cpu_user:1.0\r\ncmdstat_set:calls=100,usec=900,failed_calls=0\r\n"
+            + "used_cpu_user_main_thread:0\r\nused_cpu_sys_main_thread:0\r\n"
         let node = NodeStatus(id: 1, client: Address(port: 7001), peer: nil, process: nil, state: .running)
         return TopView(
             ClusterStatus([node]), before: [1: NodeCounters(info: first, at: Instant(nanoseconds: 0))],
@@ -22,6 +24,17 @@ import Client
         #expect(
             view.fields.line.contains(
                 #""commandsPerSecond":100.00,"meanMicroseconds":500.00,"errorsPerSecond":2.00,"cores":0.50"#))
+    }
+
+    @Test(arguments: [
+        (0.2, 1.6, 0, "90% of a core, 88% of it in the kernel; --io-threads would"), (0.2, 1.6, 1, "only cheaper commands"),
+        (1.6, 0.2, 0, "only cheaper commands"), (0.2, 1.0, 0, nil),
+    ])
+    func aBusyMainThreadIsASuspect(user: Double, system: Double, threads: Int, text: String?) {
+        let later = "run_id:a\ncmdstat_set:calls=300\nio_threads_active:\(threads)\n"
+        let view = view(later + "used_cpu_user_main_thread:\(user)\nused_cpu_sys_main_thread:\(system)")
+        let lines = view.lines.map(\.text).filter { $0.hasPrefix("busy thread: node 1") }
+        expectEqual(lines.map { $0.contains(text ?? "") }, text == nil ? [] : [true])
     }
 
     @Test(arguments: ["run_id:b\ncmdstat_set:calls=300", "run_id:a\ncmdstat_set:calls=3", "run_id:a\ncmdstat_set:calls=inf", ":"])
