@@ -72,6 +72,10 @@ let unoptimized: [SwiftSetting] =
 /// For small modules in which unoptimized tests would spend much of their time (docs/decisions/0055-release-builds.md).
 let optimized: [SwiftSetting] = [.unsafeFlags(["-O"], .when(configuration: .debug))]
 
+/// With CORACLE_SANITIZE_THREADS=1 (`.ci/run threads`), ThreadSanitizer instruments the modules whose code runs on several threads.
+let sanitizesThreads: Bool = Context.environment["CORACLE_SANITIZE_THREADS"] == "1"
+let threaded: [SwiftSetting] = sanitizesThreads ? [.unsafeFlags(["-sanitize=thread"]), .define("SANITIZE_THREADS")] : []
+
 func library(_ name: String, path: String? = nil, _ dependencies: [Target.Dependency] = [], _ own: [SwiftSetting] = []) -> Target
 {
     .target(name: name, dependencies: dependencies, path: path ?? "Sources/\(name)", swiftSettings: settings + own)
@@ -92,6 +96,7 @@ func server() -> Target {
     let target: Target = program(
         "kvd", ["ArgumentParsing", "Base", "Storage", "Database", "Commands", "Node", "Posix", "Server"], [order])
     target.exclude = [profile]
+    if sanitizesThreads { target.linkerSettings?.append(.unsafeFlags(["-sanitize=thread"])) }
     return target
 }
 
@@ -206,8 +211,8 @@ let package = Package(
         .systemLibrary(name: "CLinux", path: "Sources/CLinux"),
         .systemLibrary(name: "COpenSSL", path: "Sources/COpenSSL"),
         library(
-            "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))]),
-        library("Server", ["Base", "CLinux", "RESP", "HTTP", "Database", "Storage", "Node", "Posix"]),
+            "Posix", ["Base", "CLinux", "Storage", .target(name: "COpenSSL", condition: .when(traits: ["TLS"]))], threaded),
+        library("Server", ["Base", "CLinux", "RESP", "HTTP", "Database", "Storage", "Node", "Posix"], threaded),
         server(),
 
         .systemLibrary(name: "CZstd", path: "Sources/CZstd"),
