@@ -98,6 +98,15 @@ def memory(lines: list[dict]) -> str:
     return table(["Bytes per key", "`used_memory` (Valkey)", "Resident (Valkey)"], rows)
 
 
+def threads(lines: list[dict]) -> str:
+    cells = [(command, field) for command in ("SET", "GET") for field in ("mainMicroseconds", "allMicroseconds")]
+    rows = (
+        [f"{line['server']}, `--io-threads {line['threads']}`", *(f"{line[command][field]:.1f}" for command, field in cells)]
+        for line in lines
+    )
+    return table(["µs per request", "SET, main thread", "SET, all threads", "GET, main thread", "GET, all threads"], rows)
+
+
 def zones(lines: list[dict]) -> str:
     cells = [(command, role) for role in ("leader", "follower") for command in ("SET", "GET")]
     rows = []
@@ -137,7 +146,7 @@ def moves(lines: list[dict]) -> str:
 
 
 BLOCKS: dict[str, Callable[[list[dict]], str]] = {
-    block.__name__: block for block in (throughput, workloads, sharding, memory, zones, failover, migration, moves)
+    block.__name__: block for block in (throughput, threads, workloads, sharding, memory, zones, failover, migration, moves)
 }
 
 
