@@ -7,6 +7,8 @@ The servers take turns, and the figures are medians.
 import argparse
 import contextlib
 import json
+import os
+import signal
 from pathlib import Path
 from statistics import median
 
@@ -27,19 +29,32 @@ def microseconds(port: int, pid: int, command: str, requests: int) -> tuple[floa
     return (main_thread_seconds(pid) - before[0]) * 1e6 / requests, (cpu_seconds([pid])[0] - before[1]) * 1e6 / requests
 
 
+def take_turn(name: str, port: int, pid: int, command: str, requests: int) -> tuple[float, float]:
+    """Valkey is paused outside its turns, because its threads keep spinning and would disturb the next server."""
+    os.kill(pid, signal.SIGCONT)
+    figures = microseconds(port, pid, command, requests)
+    if name == "Valkey":
+        os.kill(pid, signal.SIGSTOP)
+    return figures
+
+
 def measure(options: argparse.Namespace) -> list[dict]:
     with contextlib.ExitStack() as stack:
         servers = {}
         for threads in (1, options.threads):
             work = stack.enter_context(directory_on_disk())
             leader = stack.enter_context(running_cluster(work, options=["--io-threads", threads])).leader()
-            valkey = stack.enter_context(running_redis(work, "--io-threads", threads, aof=True, program=options.valkey))
+            # Linux shares the CPU between sessions (autogroup), and each kvd has its own.
+            valkey = stack.enter_context(
+                running_redis(work, "--io-threads", threads, aof=True, program=options.valkey, start_new_session=True)
+            )
+            stack.callback(os.kill, valkey.process.pid, signal.SIGCONT)
             servers |= {("Coracle", threads): (leader.port, leader.pid), ("Valkey", threads): (valkey.port, valkey.process.pid)}
         lines = {(name, threads): {"server": name, "threads": threads} for name, threads in sorted(servers)}
         for command in COMMANDS:
             # The first round is the warm-up.
             rounds = [
-                {side: microseconds(*server, command, options.requests) for side, server in servers.items()}
+                {side: take_turn(side[0], *server, command, options.requests) for side, server in servers.items()}
                 for _ in range(options.rounds + 1)
             ][1:]
             for side, line in lines.items():

@@ -47,7 +47,7 @@ def test_threads_without_clients_sleep_while_the_node_works(cluster):
         until("the follower's threads are not woken", sleeps_through_writes)
 
 
-def test_subscribers_that_read_keep_up_with_a_publisher_that_never_pauses(cluster):
+def test_subscribers_on_all_threads_get_a_flood_of_messages_in_order(cluster):
     leader = cluster.leader()
     subscribers = [leader.connect(binary=True) for _ in range(8)]
     for subscriber in subscribers:
