@@ -52,6 +52,7 @@ import Structures
     package var access: AccessState
     package internal(set) var budget: MemoryBudget = MemoryBudget()
     var pubSub: PubSubState
+    var historyPrefetcher: KeyPrefetcher = KeyPrefetcher()
     /// Nil in an unsharded cluster.
     var shard: ShardState?
     @usableFromInline package var scripting: ScriptingState = ScriptingState()

@@ -90,6 +90,8 @@ extension Keyspace {
         }
         subtablesOfDepth[depth] -= 1
         subtablesOfDepth[depth + 1] += 2
+        // Hashing a key reads its entry. Requested together, those cache misses overlap.
+        old.forEachEntry { prefetch($0.pointer, lines: 1) }
         var moved = 0
         for index in 0..<Subtable.slots {
             guard let entry = old.entry(at: index) else { continue }

@@ -26,6 +26,7 @@ extension StateMachine {
     /// One step for the open entry, which adds the keys of the lookahead's next `count` items.
     @inline(never)
     func prefetchItems(_ count: Int) {
+        if execution.pubSub.history.expectsChannels { prefetchChannels() }
         let scriptCalls: ScriptCallFilter = table.scriptCalls
         prefetcher.requestEntries()
         for _ in 0..<count {
@@ -33,6 +34,14 @@ extension StateMachine {
             addPrefetchedKey(key, database: database)
         }
         prefetcher.requestSlots()
+    }
+
+    /// After a PUBLISH, the lookahead's next keys are probably channels too.
+    @inline(never)
+    private func prefetchChannels() {
+        var ahead: KeyLookahead = lookahead
+        let scriptCalls: ScriptCallFilter = table.scriptCalls
+        execution.pubSub.history.prefetchChannels { ahead.next(scriptCalls)?.key }
     }
 
     /// Prefetches for the next `KeyPrefetcher.depth` commands of the transaction in `arguments`, starting at argument `first`. Most

@@ -2,7 +2,7 @@ import Base
 
 /// A channel in the history: its retained messages, or at least its last offset.
 ///
-/// Applications with a channel for each user or request have many channels with one message. Such a channel takes one small
+/// Applications with a channel for each user or request have many channels with one or two messages. Such a channel takes one small
 /// allocation, which ends with its name.
 final class ChannelHistory: ManagedBuffer<ChannelHistory.Fields, UInt8> {
     struct Fields {
@@ -10,11 +10,12 @@ final class ChannelHistory: ManagedBuffer<ChannelHistory.Fields, UInt8> {
         fileprivate var lastSequence: UInt64 = 0
         fileprivate var lastOffset: UInt64 = 0
         fileprivate var byteCount: Int = 0
-        /// The sequence numbers of the retained messages before the last one, oldest first.
-        fileprivate var earlier: Sequences?
+        /// 0 without messages.
+        fileprivate var firstSequence: UInt64 = 0
+        /// The sequence numbers of the retained messages between the first and the last, oldest first.
+        fileprivate var between: Sequences?
         fileprivate let nameCount: UInt32
         fileprivate let kind: TopicKind
-        fileprivate var hasLastMessage: Bool = false
     }
 
     fileprivate final class Sequences {
@@ -45,16 +46,18 @@ final class ChannelHistory: ManagedBuffer<ChannelHistory.Fields, UInt8> {
     var lastOffset: UInt64 { header.lastOffset }
     /// The stored size of its messages.
     var byteCount: Int { header.byteCount }
-    var hasNoMessages: Bool { !header.hasLastMessage }
-    var messageCount: Int { hasNoMessages ? 0 : 1 + (header.earlier?.queue.count ?? 0) }
+    var hasNoMessages: Bool { header.firstSequence == 0 }
+    var hasSeveralMessages: Bool { !hasNoMessages && header.firstSequence != lastSequence }
+    var messageCount: Int { hasSeveralMessages ? 2 + (header.between?.queue.count ?? 0) : hasNoMessages ? 0 : 1 }
     /// The sequence number of its oldest message.
-    var firstSequence: UInt64? { hasNoMessages ? nil : header.earlier?.queue.first ?? lastSequence }
+    var firstSequence: UInt64? { hasNoMessages ? nil : header.firstSequence }
 
     /// The sequence number of a message, counted from the oldest.
     func sequence(at position: Int) -> UInt64 {
         check(position >= 0 && position < messageCount, "a position lies inside a channel's messages")
-        guard let earlier = header.earlier, position < earlier.queue.count else { return lastSequence }
-        return earlier.queue[position]
+        if position == 0 { return header.firstSequence }
+        guard let between = header.between, position <= between.queue.count else { return lastSequence }
+        return between.queue[position - 1]
     }
 
     func setLast(sequence: UInt64, offset: UInt64) {
@@ -63,21 +66,24 @@ final class ChannelHistory: ManagedBuffer<ChannelHistory.Fields, UInt8> {
     }
 
     func append(sequence: UInt64, offset: UInt64, bytes: Int) {
-        if header.hasLastMessage {
-            let earlier: Sequences = header.earlier ?? Sequences()
-            earlier.queue.append(lastSequence)
-            header.earlier = earlier
+        if hasSeveralMessages {
+            if header.between == nil { header.between = Sequences() }
+            header.between?.queue.append(lastSequence)
+        } else if hasNoMessages {
+            header.firstSequence = sequence
         }
         setLast(sequence: sequence, offset: offset)
-        header.hasLastMessage = true
         header.byteCount += bytes
     }
 
     func removeFirst(bytes: Int) {
-        check(header.hasLastMessage, "only a stored message is removed")
+        check(!hasNoMessages, "only a stored message is removed")
         header.byteCount -= bytes
-        if header.earlier?.queue.popFirst() != nil { return }
-        header.hasLastMessage = false
-        header.earlier = nil
+        if let next = header.between?.queue.popFirst() {
+            header.firstSequence = next
+            return
+        }
+        header.firstSequence = hasSeveralMessages ? lastSequence : 0
+        header.between = nil
     }
 }

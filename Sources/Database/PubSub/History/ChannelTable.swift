@@ -6,6 +6,9 @@ struct ChannelTable {
     private struct Slot {
         var hash: UInt64 = 0
         var channel: ChannelHistory?
+
+        /// Reading the reference would count it, and so miss the cache for the channel.
+        var isFilled: Bool { hash != 0 }
     }
 
     private let seed: UInt64
@@ -15,14 +18,18 @@ struct ChannelTable {
 
     init(seed: UInt64) { self.seed = seed }
 
-    private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 { Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) }
+    /// Never 0.
+    private func hash(_ kind: TopicKind, _ name: ByteView) -> UInt64 {
+        Base.hash(name, seed: seed &+ UInt64(kind.rawValue)) | 1 << 63
+    }
+
     private func home(_ hash: UInt64) -> Int { Int(truncatingIfNeeded: hash) & (slots.count &- 1) }
     private func next(_ index: Int) -> Int { (index &+ 1) & (slots.count &- 1) }
 
     /// The slot that has the channel, or the empty one where it belongs.
     private func index(_ kind: TopicKind, _ name: ByteView, _ hash: UInt64) -> Int {
         var index: Int = home(hash)
-        while slots[index].channel != nil {
+        while slots[index].isFilled {
             if slots[index].hash == hash, let channel = slots[index].channel, channel.kind == kind,
                 channel.withName({ $0.equals(name) })
             {
@@ -48,9 +55,9 @@ struct ChannelTable {
 
     private mutating func grow() {
         var old: [Slot] = exchange(&slots, with: Array(repeating: Slot(), count: slots.count * 2))
-        for from in old.indices where old[from].channel != nil {
+        for from in old.indices where old[from].isFilled {
             var index: Int = home(old[from].hash)
-            while slots[index].channel != nil { index = next(index) }
+            while slots[index].isFilled { index = next(index) }
             // A copy would count references, and so miss the cache for each channel.
             swap(&slots[index], &old[from])
         }
@@ -58,16 +65,17 @@ struct ChannelTable {
 
     mutating func remove(_ channel: ChannelHistory) {
         var hole: Int = home(channel.hash)
-        while slots[hole].channel !== channel {
-            check(slots[hole].channel != nil, "a channel with a history is in the table")
+        while slots[hole].hash != channel.hash || slots[hole].channel !== channel {
+            check(slots[hole].isFilled, "a channel with a history is in the table")
             hole = next(hole)
         }
         // Shift later channels back into the hole, unless that would move them before their home slot.
         let mask: Int = slots.count - 1
         var index: Int = next(hole)
-        while slots[index].channel != nil {
+        while slots[index].isFilled {
             if (index &- home(slots[index].hash)) & mask >= (index &- hole) & mask {
-                slots.swapAt(hole, index)
+                // Unlike the array, its buffer swaps without counting references.
+                slots.withUnsafeMutableBufferPointer { $0.swapAt(hole, index) }
                 hole = index
             }
             index = next(index)
@@ -76,8 +84,12 @@ struct ChannelTable {
         count -= 1
     }
 
-    func prefetchSlot(of channel: ChannelHistory) {
-        slots.withUnsafeBytes { prefetch(ByteView($0).start + home(channel.hash) * MemoryLayout<Slot>.stride, lines: 1) }
+    /// Where the search for a channel begins, for prefetching.
+    func slotAddress(of channel: ChannelHistory) -> UnsafeRawPointer { slotAddress(channel.hash) }
+    func slotAddress(_ kind: TopicKind, _ name: ByteView) -> UnsafeRawPointer { slotAddress(hash(kind, name)) }
+
+    private func slotAddress(_ hash: UInt64) -> UnsafeRawPointer {
+        slots.withUnsafeBytes { ByteView($0).start + home(hash) * MemoryLayout<Slot>.stride }
     }
 
     /// All channels, in an order that differs between nodes.

@@ -78,10 +78,17 @@ extension Execution {
         trimToLimits(atMost: HistoryLimits.removedPerMessage)
     }
 
-    /// With many channels, most of a PUBLISH's time goes into cache misses in the tables. This lets them overlap.
     private func prefetchMessage(_ sequence: UInt64) {
         let location: Keyspace.Location = system.locate(system.hashOf(systemKeys.key(.history, sequenceKey(sequence))))
         prefetch(location.subtable.slotAddress(of: location.tag), lines: 1)
+    }
+
+    private func prefetchOldest() {
+        historyPrefetcher.requestEntries()
+        pubSub.history.prefetchOldest {
+            historyPrefetcher.add(systemKeys.key(.history, sequenceKey($0)), in: .passUnretained(system))
+        }
+        historyPrefetcher.requestSlots()
     }
 
     /// Stores a newly published message; returns its stored size.
@@ -106,7 +113,7 @@ extension Execution {
     /// Trims the oldest messages of a channel that exceeds its limits. The newest message stays.
     private func trimToLimits(in channel: ChannelHistory) {
         for _ in 0..<HistoryLimits.removedPerMessage {
-            if channel.messageCount <= 1 { return }
+            if !channel.hasSeveralMessages { return }
             if channel.messageCount <= historyLimits.messages && channel.byteCount <= historyLimits.bytes { return }
             removeFirst(of: channel)
         }
@@ -158,8 +165,8 @@ extension Execution {
         for _ in 0..<count {
             guard let oldest = pubSub.history.oldest() else { break }
             if oldest.time >= start && !hasTooManyMessages { break }
-            pubSub.history.prefetchOldest(prefetchMessage)
-            if oldest.channel.messageCount > 1 { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
+            if pubSub.history.countTrim() { prefetchOldest() }
+            if oldest.channel.hasSeveralMessages { removeFirst(of: oldest.channel) } else { trimLastMessage(oldest.channel) }
         }
         evictEmptyChannels(atMost: count + 1)
     }

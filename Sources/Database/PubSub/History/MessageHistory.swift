@@ -25,6 +25,9 @@ struct MessageHistory {
     private(set) var byteCount = 0
     /// The highest sequence number of any channel that was evicted from the history.
     var evictedThrough: UInt64 = 0
+    /// The table is large, and has had a message since the last `prefetchChannels`.
+    private(set) var expectsChannels: Bool = false
+    private var trimCount: Int = 0
 
     init(seed: UInt64) { channels = ChannelTable(seed: seed) }
 
@@ -51,6 +54,7 @@ struct MessageHistory {
         channel.append(sequence: position.sequence, offset: offset, bytes: bytes)
         order.append(position)
         messageCount += 1
+        expectsChannels = channels.count > MessageHistory.prefetchedChannelsMin
         byteCount += bytes + HistoryLimits.messageOverhead
         if order.count > 2 * messageCount + 1024 { dropStaleEntries() }
     }
@@ -112,21 +116,6 @@ struct MessageHistory {
         return nil
     }
 
-    /// Prefetches the channels that a full history trims and evicts a few messages from now. Calls `body` with the sequence numbers
-    /// of their system keys.
-    func prefetchOldest(_ body: (UInt64) -> Void) {
-        let distance: Int = 4
-        if order.count > distance {
-            prefetch(Unmanaged.passUnretained(order[distance].channel).toOpaque(), lines: 2)
-            body(order[distance].sequence)
-        }
-        if emptyChannels.count > 2 * distance {
-            prefetch(Unmanaged.passUnretained(emptyChannels[2 * distance].channel).toOpaque(), lines: 2)
-            channels.prefetchSlot(of: emptyChannels[distance].channel)
-            body(emptyChannels[distance].sequence)
-        }
-    }
-
     private mutating func dropStaleEntries() {
         var left = RingBuffer<Place>()
         while let position = order.popFirst() { if isKept(position) { left.append(position) } }
@@ -148,5 +137,51 @@ struct MessageHistory {
             low += 1
         }
         return none
+    }
+}
+
+// MARK: prefetching
+
+// With many channels, most of a PUBLISH's time goes into cache misses. Only adjacent requests overlap (`KeyPrefetcher`), so these
+// functions work for several messages at a time.
+extension MessageHistory {
+    /// A smaller table stays in the cache.
+    private static var prefetchedChannelsMin: Int { 1024 }
+
+    /// Prefetches the slots of the channels that the next `KeyPrefetcher.step` commands probably publish to.
+    mutating func prefetchChannels(_ nextName: () -> ByteView?) {
+        expectsChannels = false
+        prefetchEach { _ in
+            nextName().flatMap { $0.count > Execution.topicBytesMax ? nil : channels.slotAddress(.channel, $0) }
+        }
+    }
+
+    /// Call before the oldest message is trimmed. Returns true if it is time for `prefetchOldest`.
+    mutating func countTrim() -> Bool {
+        trimCount &+= 1
+        return trimCount % KeyPrefetcher.step == 0 && channels.count > MessageHistory.prefetchedChannelsMin
+    }
+
+    /// Prefetches the channels that a full history trims and evicts two steps from now. Calls `body` with the sequence numbers of
+    /// their system keys, at most `KeyPrefetcher.depth` times.
+    func prefetchOldest(_ body: (UInt64) -> Void) {
+        let step: Int = KeyPrefetcher.step
+        if order.count >= 3 * step {
+            prefetchEach { UnsafeRawPointer(Unmanaged.passUnretained(order[2 * step + $0].channel).toOpaque()) }
+            for index in 2 * step..<3 * step { body(order[index].sequence) }
+        }
+        if emptyChannels.count >= 3 * step {
+            prefetchEach { UnsafeRawPointer(Unmanaged.passUnretained(emptyChannels[2 * step + $0].channel).toOpaque()) }
+            prefetchEach { channels.slotAddress(of: emptyChannels[step + $0].channel) }
+            for index in 2 * step..<3 * step { body(emptyChannels[index].sequence) }
+        }
+    }
+
+    @inline(__always)
+    private func prefetchEach(_ address: (Int) -> UnsafeRawPointer?) {
+        withUnsafeTemporaryAllocation(of: UnsafeRawPointer?.self, capacity: KeyPrefetcher.step) { addresses in
+            for index in 0..<KeyPrefetcher.step { addresses.initializeElement(at: index, to: address(index)) }
+            for index in 0..<KeyPrefetcher.step { if let start = addresses[index] { prefetch(start, lines: 2) } }
+        }
     }
 }
