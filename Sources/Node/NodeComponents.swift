@@ -105,6 +105,7 @@ final class NodeComponents {
         visitor.visit(replication.space)
         visitor.visit(files.reclaimer)
         visitor.visit(logWriter)
+        visitor.visit(clients.messageBatches)
         visitor.visit(clients.gate)
         visitor.visit(clients.table)
         visitor.visit(clients.large)

@@ -132,6 +132,8 @@ extension NodeOptions {
         source.vary(&limits.peerOutputBytesMax, 50_000)
         source.vary(&limits.trackedKeyBytesMax, 0, 20, 200)
         source.vary(&limits.proposalRoundsMax, 1, 2)
+        limits.batchedSubscribersMin = source.pick(1, 1, 2, 32)
+        limits.pausePerSubscriber = source.pick(.microseconds(4), .milliseconds(1), .milliseconds(5))
     }
 }
 

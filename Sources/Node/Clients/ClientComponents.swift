@@ -11,6 +11,7 @@ struct ClientComponents {
     let pause: ClientPause
     let pauseBarrier: PauseBarrier
     let replicaWaits: ReplicaWaits
+    let messageBatches: MessageBatches
     let subscribers: Subscribers
     let describer: ClientDescriber
     let tracker: KeyTracker
@@ -44,7 +45,8 @@ struct ClientComponents {
         pause = ClientPause(context, replication.replica, table, responder)
         pauseBarrier = PauseBarrier(context, replication, table, pause, responder)
         replicaWaits = ReplicaWaits(context, replication.transport, replication.replica, table, responder)
-        subscribers = Subscribers(context, replication.replica, replication.proposer, table, gate)
+        messageBatches = MessageBatches(context, replication.replica, table)
+        subscribers = Subscribers(context, replication.replica, replication.proposer, table, gate, messageBatches)
         describer = ClientDescriber(context, replication.replica, subscribers)
         tracker = KeyTracker(context, replication.replica, replication.proposer, table, subscribers)
         users = UserDirectory(context, replication.replica, replication.proposer)

@@ -124,6 +124,10 @@ package struct NodeLimits: Sendable {
     package var fragmentWindowBytes = 512 << 10
     /// The number of one client's proposals in flight. Above this, the client waits.
     package var clientProposalsMax = 10_000
+    /// After a turn that has sent messages to this many connections, further messages may wait (`MessageBatches`).
+    package var batchedSubscribersMin: Int = 32
+    /// How long they may wait for each of those connections. It is about half of what a send takes.
+    package var pausePerSubscriber: Nanoseconds = .microseconds(4)
     /// Pipelined writes become one transaction if they change shards this often. Each change would cost a log round, and a
     /// transaction that meets a lock wastes four.
     package var writeRunChangesMin: Int = 32

@@ -19,6 +19,8 @@ struct SubscriberState {
     private(set) var openThrough: UInt64 = .max
     /// When its unsent messages began to exceed the soft output limit.
     fileprivate(set) var slowSince: Instant?
+    /// `MessageBatches` is going to send its output.
+    var isBatched: Bool = false
     /// Set once it has had a name in any shard.
     var order: MessageOrder?
     /// False once it has begun to end a subscription, because no held message may follow that reply.
@@ -42,6 +44,7 @@ final class Subscribers: NodeComponent {
     private let proposer: Proposer
     private let clients: ClientTable
     private let gate: ReplyGate
+    private let batches: MessageBatches
     /// The history of the sequence number (`StateMachine.changes`), and its value before this turn's entries were applied.
     private var marks: ChangeMarks
     private var sequenceBeforeTurn: UInt64
@@ -55,12 +58,16 @@ final class Subscribers: NodeComponent {
     private var holding: [ClientConnection] = []
     private var holdDeadline: Instant = .never
 
-    init(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ gate: ReplyGate) {
+    init(
+        _ context: NodeContext, _ replica: Replica, _ proposer: Proposer, _ clients: ClientTable, _ gate: ReplyGate,
+        _ batches: MessageBatches
+    ) {
         self.context = context
         self.replica = replica
         self.proposer = proposer
         self.clients = clients
         self.gate = gate
+        self.batches = batches
         marks = ChangeMarks(context.now.instant, changes: replica.changes)
         sequenceBeforeTurn = replica.changes
         clients.messagesWrittenThrough = sequenceBeforeTurn
@@ -145,7 +152,14 @@ final class Subscribers: NodeComponent {
 
     /// Writes a message, given in RESP2 form, to a client.
     func push(_ message: ByteView, to number: UInt64) {
-        guard let connection = clients.recipient(number), !isMuted(connection) else { return }
+        // Counting a reference would wait for the previous subscriber's copy to reach the cache.
+        clients.unretained(number)?._withUnsafeGuaranteedRef { push(message, to: $0) }
+    }
+
+    @inline(__always)
+    private func push(_ message: ByteView, to connection: ClientConnection) {
+        if connection.isClosing { return clients.closeForUnknownOutcome(connection) }
+        if connection.subscriber.mutedThrough != 0 && isMuted(connection) { return }
         if let order = connection.subscriber.order { return push(message, to: connection, in: order, from: nil) }
         pushUnmuted(message, to: connection)
     }
@@ -154,6 +168,8 @@ final class Subscribers: NodeComponent {
     func pushInvalidation(_ message: ByteView, to connection: ClientConnection) {
         if connection.isClosing { return clients.closeForUnknownOutcome(connection) }
         pushUnmuted(message, to: connection)
+        // The client's cache is stale until then, so it waits for no batch.
+        if connection.subscriber.isBatched { clients.didReply(connection) }
     }
 
     @inline(__always)
@@ -175,7 +191,7 @@ final class Subscribers: NodeComponent {
                 before: min(sequenceBeforeTurn, held), through: min(deliveredThrough, held))
         }
         if connection.version == .three { connection.output.overwrite(at: start, integer: UInt8(ascii: ">")) }
-        clients.didReply(connection)
+        batches.didWrite(to: connection)
         // While `ReplyGate` holds replies, a large output does not mean that the client is slow.
         if connection.output.count > context.configuration.subscriberLimits.lowest && !gate.isHolding {
             enforceOutputLimit(connection)

@@ -50,7 +50,7 @@ import Testing
 
     @Test func aNodeStartsAtThePositionOfItsRecoveredState() throws {
         let (recovered, table) = (try publish(), ClientTable(context))
-        _ = Subscribers(context, bench.replica, bench.proposer, table, parts.clients.gate)
+        _ = Subscribers(context, bench.replica, bench.proposer, table, parts.clients.gate, parts.clients.messageBatches)
         expectEqual(table.messagesWrittenThrough, recovered)
     }
 
