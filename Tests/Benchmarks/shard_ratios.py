@@ -199,7 +199,7 @@ HOT_LOADS: dict[str, Load] = {
         hot("MGET", TEN_BULKS, keys=10, mixed_with=("SET", 1)), 0.35
     ),
     "MGET of 10 keys, 5 % MSET": Load(
-        hot("MGET", TEN_BULKS, keys=10, mixed_with=("MSET", 10))
+        hot("MGET", TEN_BULKS, keys=10, mixed_with=("MSET", 10)), 0.2
     ),
     "MSET of 10 keys": Load(hot("MSET", OK, keys=10)),
 }

@@ -82,6 +82,7 @@ extension NodeOptions {
     private mutating func drawShardLimits(_ source: inout OptionSource) {
         source.vary(&limits.groupBytesMax, 1, 400)
         source.vary(&limits.busyTurnRoundsMin, 1, 2)
+        source.vary(&limits.lockWaitsMax, 0, 0, 1)
         source.vary(&limits.readRunReplyBytesMax, 64, 300)
         source.vary(&limits.guestReadWindowBytes, 100, 1_000)
         source.vary(&limits.readFrameBytesMax, 1, 100)

@@ -138,6 +138,8 @@ package struct NodeLimits: Sendable {
     /// A frame and its read index cost a shard more than a dozen reads. So after a turn that has sent this many rounds of reads, new
     /// ones wait until those are answered, and then travel together (`ReadRounds`). A few clients never wait.
     package var busyTurnRoundsMin: Int = 4
+    /// How often a read across shards waits for a locked key before it takes locks itself (`LockedReads`).
+    package var lockWaitsMax: Int = 3
     /// The origin can't estimate the size of replies, so a shard answers the reads of a pipeline up to this size at a time.
     package var readRunReplyBytesMax: Int = 256 << 10
     /// A guest's reads wait while this much is unsent. Otherwise a pipeline of large reads would fill memory and delay heartbeats.

@@ -31,6 +31,7 @@ final class ShardComponents {
     let readRounds: ReadRounds
     let runs: PipelineRuns
     private let groups: WriteGroups
+    private let lockedReads: LockedReads
     let resender: Resender
     let frames: ShardFrameRouter
 
@@ -63,9 +64,10 @@ final class ShardComponents {
         remoteInterests = RemoteInterests(context, replication, clients)
         waits = CrossShardWaits(context, replication, clients, remoteInterests)
         readRounds = ReadRounds(context, clients)
-        let reads: CrossShardReads = CrossShardReads(context, replication.replica, clients, readRounds)
         let sender: TransactionSender = TransactionSender(context, replication.replica, clients)
         groups = WriteGroups(context, replication.replica, clients, sender)
+        lockedReads = LockedReads(context, clients.table, groups)
+        let reads: CrossShardReads = CrossShardReads(context, replication.replica, clients, readRounds, lockedReads)
         let crossShard: CrossShardCommands = CrossShardCommands(
             context, replication, clients, sources: sources, watches: watches, reads: reads, waits: waits,
             homes: HomeChooser(replication.replica, rounds, marginBytes: context.options.limits.homeMarginBytes), sender: sender,
@@ -109,6 +111,7 @@ final class ShardComponents {
         }
         visitor.visit(directory)
         visitor.visit(links)
+        visitor.visit(lockedReads)
         visitor.visit(readRounds)
         visitor.visit(guestReads)
         visitor.visit(scriptCalls)

@@ -46,7 +46,8 @@ import Testing
         }
     }
 
-    @Test func readThatNeedsLocksIsRefusedOnlyIfAllWritesAre() {
+    @Test func readThatNeedsLocksIsRefusedOnlyIfAllWritesAre() throws {
+        let bench: GuestBench = try GuestBench { $0.limits.lockWaitsMax = 0 }
         for (refused, reply): (RefusedWrites, String) in [(.all, "-FULL"), (.growing, "")] {
             bench.report { ($0.role.refusedWrites, $0.diskError) = (refused, "FULL") }
             let client: ClientConnection = bench.client("MGET a b")

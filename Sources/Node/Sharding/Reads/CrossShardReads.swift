@@ -18,18 +18,20 @@ final class CrossShardReads {
     private let responder: Responder
     private let shards: ShardEndpoints
     private let rounds: ReadRounds
+    private let locked: LockedReads
     private var spares: [SplitRead] = []
     private let groups: KeysByShard = KeysByShard()
     /// The current command of a MULTI block.
     private let arguments: Arguments = Arguments()
 
-    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientComponents, _ rounds: ReadRounds) {
+    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientComponents, _ rounds: ReadRounds, _ locked: LockedReads) {
         self.context = context
         self.replica = replica
         recorder = clients.recorder
         responder = clients.responder
         shards = clients.endpoints
         self.rounds = rounds
+        self.locked = locked
     }
 
     // MARK: dividing
@@ -98,14 +100,31 @@ final class CrossShardReads {
             if case .error(let error) = failure, !read.isBlock {
                 return finish(read, for: connection) { writer in error.withView { writer.preformatted($0) } }
             }
-            let needsLocks: Bool = failure != nil || round == CrossShardReads.roundsMax
-            if let error = shards.refusal(by: read.run.shards, isWrite: needsLocks) {
-                return finish(read, for: connection) { $0.error(text: read.isBlock ? TransactionNeeds.abortError(error) : error) }
-            }
+            let mayWait: Bool =
+                if case .incomplete = failure { read.lockWaits < context.options.limits.lockWaitsMax } else { false }
+            let needsLocks: Bool = !mayWait && (failure != nil || round == CrossShardReads.roundsMax)
+            if mayWait || needsLocks { read.precedence.take()?.end() }
+            if refuses(read, needsLocks: needsLocks, for: connection) { return }
+            if mayWait { return waitForLock(read, for: connection, otherwise: fallback) }
             if !needsLocks { return ask(read, round: round + 1, for: connection, otherwise: fallback) }
             context.statistics.crossShardReadFallbacks += 1
             fallback(read.command, restoreArguments(of: read, for: connection), connection)
         }
+    }
+
+    /// The write changes the key, so the rounds begin again.
+    private func waitForLock(_ read: SplitRead, for connection: ClientConnection, otherwise fallback: @escaping Fallback) {
+        read.lockWaits += 1
+        read.precedence = locked.wait(connection) { [unowned self] connection in
+            if !refuses(read, needsLocks: false, for: connection) { ask(read, round: 1, for: connection, otherwise: fallback) }
+        }
+    }
+
+    /// Answers with an error if one of the shards can't take the next step.
+    private func refuses(_ read: SplitRead, needsLocks: Bool, for connection: ClientConnection) -> Bool {
+        guard let error = shards.refusal(by: read.run.shards, isWrite: needsLocks) else { return false }
+        finish(read, for: connection) { $0.error(text: read.isBlock ? TransactionNeeds.abortError(error) : error) }
+        return true
     }
 
     private func finish(_ read: SplitRead, for connection: ClientConnection, _ write: (ReplyWriter) -> Void) {

@@ -18,6 +18,9 @@ final class SplitRead {
     let run: CommandRun
     private(set) var command: Command
     private(set) var item: CommandBatch.Item
+    /// How often it has waited in `LockedReads`.
+    var lockWaits: Int = 0
+    var precedence: WriteGroups.Precedence?
     private var watched: [ShardID] = []
     /// The request as `StoredArguments`.
     private let request: ByteBuffer = ByteBuffer(capacity: CommandRun.retainedBytes)
@@ -40,6 +43,8 @@ final class SplitRead {
     func begin(_ new: Request) {
         command = new.command
         item = new.item
+        lockWaits = 0
+        precedence = nil
         watched = new.watched
         run.item = new.item
         run.item.kind = .command

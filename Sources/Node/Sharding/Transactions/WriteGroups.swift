@@ -16,12 +16,29 @@ final class WriteGroups: NodeComponent {
         let instant: Instant
     }
 
+    /// A read that has met a lock while writes were in flight. Further writes wait until it is answered, or else it would meet theirs.
+    final class Precedence {
+        fileprivate let connection: ConnectionID
+        fileprivate let position: UInt64
+        fileprivate var latest: Instant
+
+        fileprivate init(_ connection: ClientConnection, until latest: Instant) {
+            self.connection = connection.id
+            position = connection.requests.answeredCount
+            self.latest = latest
+        }
+
+        func end() { latest = Instant(nanoseconds: 0) }
+    }
+
     /// It counts each argument with `MemoryBudget.overheadBytes`.
     private static let writeBytesMax: Int = 64 << 10
     private static let holdMax: Nanoseconds = .milliseconds(20)
     /// After a refusal, no write is held for this many times as long as the group has taken.
     private static let pauseFactor: UInt64 = 10
     private static let pauseMax: Nanoseconds = .milliseconds(3_000)
+    /// The next group waits for one write for each of this many reads that the last writes have stopped.
+    private static let readsPerAwaitedWrite: Int = 4
 
     private let context: NodeContext
     private let replica: Replica
@@ -35,6 +52,9 @@ final class WriteGroups: NodeComponent {
     /// The time and `Topology.changes` when the first of them arrived.
     private var heldSince: (instant: Instant, mapChanges: UInt64) = (Instant(nanoseconds: 0), 0)
     private var sent: [Sent] = []
+    /// Until then the writes probably share hot keys with reads, so a second transaction would only keep those locked for longer.
+    private var contendedUntil: Instant = Instant(nanoseconds: 0)
+    private var precedences: RingBuffer<Precedence> = RingBuffer()
     /// The clients of an answered group usually send their next writes at once. The next group waits for this many, until then.
     private var expected: (count: Int, until: Instant) = (0, Instant(nanoseconds: 0))
     private var pauseEnd: Instant = Instant(nanoseconds: 0)
@@ -92,16 +112,45 @@ final class WriteGroups: NodeComponent {
             && clients.open(transaction.connection.rawValue)?.requests.answeredCount == transaction.position
     }
 
+    /// When the writes in flight stop counting as such, unless they are answered first; nil if there are none.
+    var busyUntil: Instant? { sent.last(where: isBusy).map { $0.instant + WriteGroups.holdMax } }
+
+    func givePrecedence(to connection: ClientConnection) -> Precedence {
+        let precedence: Precedence = Precedence(connection, until: context.now.instant + WriteGroups.holdMax)
+        precedences.append(precedence)
+        contendedUntil = precedence.latest
+        return precedence
+    }
+
+    /// Call when the writes that have stopped this many reads are answered. The next write would stop as many, so it is worth a wait
+    /// for more writes to share its locks.
+    func noteResumed(reads: Int, after wait: Nanoseconds) {
+        let (now, count): (Instant, Int) = (context.now.instant, reads / WriteGroups.readsPerAwaitedWrite)
+        if count < 2 { return }
+        let until: Instant = now + min(WriteGroups.holdMax, Nanoseconds(2 &* wait.rawValue))
+        expected = now < expected.until ? (max(expected.count, count), max(expected.until, until)) : (count, until)
+    }
+
+    private func holds(_ precedence: Precedence) -> Bool {
+        context.now.instant < precedence.latest
+            && clients.open(precedence.connection.rawValue)?.requests.answeredCount == precedence.position
+    }
+
     /// When the held writes are sent, unless another one arrives or is answered first.
     private var releaseTime: Instant {
         if context.lifecycle.isStopping || heldSince.mapChanges != context.topology.changes { return context.now.instant }
         let latest: Instant = heldSince.instant + WriteGroups.holdMax
+        if let first = (0..<precedences.count).first(where: { holds(precedences[$0]) }) {
+            return min(latest, precedences[first].latest)
+        }
         let inFlight: Int = sent.reduce(0) { isBusy($1) ? $0 + $1.writeCount : $0 }
         if inFlight >= context.options.limits.ungroupedWritesMax { return latest }
+        if inFlight > 0 && context.now.instant < contendedUntil { return min(latest, contendedUntil) }
         return held.count < expected.count ? min(latest, expected.until) : context.now.instant
     }
 
     func beforeProposing() {
+        while let first = precedences.first, !holds(first) { _ = precedences.popFirst() }
         if !held.isEmpty && releaseTime <= context.now.instant { release() }
     }
 
