@@ -6,7 +6,12 @@ extension SnapshotParticipant {
     /// opening, which must be the first frame after the handshake.
     ///
     /// - Parameter hasEarlierLimits: the peer's release doesn't support cluster version 8.
-    package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, hasEarlierLimits: Bool = false, now: Instant) {
+    ///
+    /// - Parameter defersNews: the news of restarts waits for the channel's next frame, so the caller must send `takeNews` before each.
+    ///   Most links of a large cluster are idle, and a machine's restart would otherwise put a frame for each of its nodes on all.
+    package mutating func channelOpened(
+        _ peer: NodeID, incarnation: Incarnation, hasEarlierLimits: Bool = false, defersNews: Bool = false, now: Instant
+    ) {
         check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
         learn([NodeIncarnation(peer, incarnation)], except: peer)
@@ -17,7 +22,7 @@ extension SnapshotParticipant {
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
         peers[index].membersMax = hasEarlierLimits ? SnapshotOptions.earlierMembersMax : SnapshotOptions.membersMax
         peers[index].channelsOpened += 1
-        peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened)
+        peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened, newsSent: defersNews ? newsCount : nil)
         let opening = SnapshotOpening(
             channel: peers[index].channelsOpened, colour: colour, floor: floor,
             open: open.map(\.marker), ended: ended, incarnations: incarnations)
@@ -42,6 +47,7 @@ extension SnapshotParticipant {
         guard let index = position(peer), peers[index].outgoing != nil else {
             unreachable("frames are sent on open channels")
         }
+        check(peers[index].outgoing?.newsSent ?? newsCount == newsCount, "the news of restarts precedes a frame")
         peers[index].outgoing?.sent += 1
         return colour
     }

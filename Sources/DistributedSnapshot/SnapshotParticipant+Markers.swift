@@ -166,8 +166,30 @@ extension SnapshotParticipant {
                 addPeer(nodeIncarnation)
             }
             newer.append(nodeIncarnation)
+            newsCount += 1
+            if let index = position(nodeIncarnation.node) { peers[index].learnedAt = newsCount }
         }
-        if !newer.isEmpty { broadcast(.incarnations(newer), except: source) }
+        if newer.isEmpty { return }
+        for index in peers.indices where peers[index].node != source {
+            guard let outgoing = peers[index].outgoing else { continue }
+            if outgoing.newsSent == nil {
+                send(.incarnations(newer), to: peers[index].node)
+            } else if !open.isEmpty, let news = takeNews(at: index) {
+                // A part may be waiting for a node that is gone.
+                effects.append(.send(to: peers[index].node, payload: news))
+            }
+        }
+    }
+
+    /// The message that must precede the next frame on a channel that defers news; nil if there is none.
+    package mutating func takeNews(for peer: NodeID) -> [UInt8]? { position(peer).flatMap { takeNews(at: $0) } }
+
+    mutating func takeNews(at index: Int) -> [UInt8]? {
+        guard let sent = peers[index].outgoing?.newsSent, sent < newsCount else { return nil }
+        peers[index].outgoing?.newsSent = newsCount
+        let news: SnapshotMessage = .incarnations(
+            peers.filter { $0.learnedAt > sent }.map { NodeIncarnation($0.node, $0.newestIncarnation) })
+        return (news.shortened(to: peers[index].membersMax) ?? news).encoded()
     }
 
     /// Some node has forgotten the snapshots up to this id. Its frames may depend on what it did after recording one of them. So

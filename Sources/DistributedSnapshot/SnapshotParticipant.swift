@@ -15,6 +15,8 @@ package struct SnapshotParticipant: Sendable {
     package var node: NodeID { options.node }
     /// The other nodes that have been seen, ascending by id. The list never shrinks within an incarnation.
     var peers: [SnapshotPeer] = []
+    /// Counts the newer incarnations that this node has learned of.
+    var newsCount: UInt64 = 0
     /// Snapshots that are not over, in the order in which this node heard of them.
     var open: [OpenSnapshot] = []
     /// Snapshots that are over, oldest first, at most `endedMax`.
@@ -184,12 +186,15 @@ package struct SnapshotParticipant: Sendable {
     /// Sends a message on the channel to the peer, if it is open.
     mutating func send(_ message: SnapshotMessage, to peer: NodeID) {
         guard let index = position(peer), peers[index].outgoing != nil else { return }
+        if let news = takeNews(at: index) { effects.append(.send(to: peer, payload: news)) }
         effects.append(.send(to: peer, payload: (message.shortened(to: peers[index].membersMax) ?? message).encoded()))
     }
 
     mutating func broadcast(_ message: SnapshotMessage, except source: NodeID? = nil) {
         let payload = message.encoded()
-        for peer in peers where peer.outgoing != nil && peer.node != source {
+        for index in peers.indices where peers[index].outgoing != nil && peers[index].node != source {
+            if let news = takeNews(at: index) { effects.append(.send(to: peers[index].node, payload: news)) }
+            let peer: SnapshotPeer = peers[index]
             effects.append(.send(to: peer.node, payload: message.shortened(to: peer.membersMax)?.encoded() ?? payload))
         }
     }

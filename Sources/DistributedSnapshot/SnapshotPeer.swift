@@ -8,6 +8,8 @@ struct SnapshotPeer: Sendable {
     let node: NodeID
     /// The newest incarnation that any node has reported.
     var newestIncarnation: Incarnation
+    /// `SnapshotParticipant.newsCount` when that was reported.
+    var learnedAt: UInt64 = 0
     /// Both are set while the link is open.
     var incoming: Incoming?
     var outgoing: Outgoing?
@@ -36,6 +38,8 @@ struct SnapshotPeer: Sendable {
     struct Outgoing: Sendable {
         let number: UInt64
         var sent: UInt64 = 0
+        /// If the channel defers the news of restarts: `SnapshotParticipant.newsCount` when it last carried them.
+        var newsSent: UInt64?
     }
 
     /// The current counts of the channel from the peer, once its opening has arrived.

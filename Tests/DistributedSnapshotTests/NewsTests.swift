@@ -21,4 +21,23 @@ import Testing
         expectEqual(receive(news, from: NodeID(2)), [.send(to: NodeID(3), payload: news.encoded())])
         expectEqual(receive(news, from: NodeID(2)), [])
     }
+
+    @Test func aChannelThatDefersNewsCarriesAllOfItBeforeItsNextFrameOrMessage() {
+        let now: Instant = Instant(nanoseconds: 0)
+        var participant = SnapshotParticipant(options: SnapshotOptions(node: NodeID(1), incarnation: Incarnation(1)), now: now)
+        func open(_ node: UInt32) -> [SnapshotEffect] {
+            participant.channelOpened(NodeID(node), incarnation: Incarnation(7), defersNews: true, now: now)
+            return participant.takeEffects()
+        }
+        func news(_ nodes: UInt32...) -> [UInt8] {
+            SnapshotMessage.incarnations(nodes.map { NodeIncarnation(NodeID($0), Incarnation(7)) }).encoded()
+        }
+        // Only the openings.
+        expectEqual([2, 3, 4].map { open($0).count }, [1, 1, 1])
+        expectEqual([2, 2, 4].map { participant.takeNews(for: NodeID($0)) }, [news(3, 4), nil, nil])
+        participant.send(.floor(SnapshotID(9)), to: NodeID(3))
+        expectEqual(
+            participant.takeEffects(),
+            [news(4), SnapshotMessage.floor(SnapshotID(9)).encoded()].map { .send(to: NodeID(3), payload: $0) })
+    }
 }

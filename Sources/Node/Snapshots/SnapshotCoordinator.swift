@@ -47,13 +47,23 @@ final class SnapshotCoordinator: NodeComponent {
     func channelOpened(to peer: NodeID, incarnation: Incarnation, on link: PeerLink) {
         context.channelEvents?.append(.opened(link.id))
         let isEarlier: Bool = transport(to: peer)[peer]?.release?.newest ?? .first < .abridgedManifests
-        update { $0.channelOpened(peer, incarnation: incarnation, hasEarlierLimits: isEarlier, now: context.now.instant) }
+        update {
+            $0.channelOpened(
+                peer, incarnation: incarnation, hasEarlierLimits: isEarlier, defersNews: peer.shard != context.id.shard,
+                now: context.now.instant)
+        }
     }
 
     func channelClosed(to peer: NodeID) { update { $0.channelClosed(peer, now: context.now.instant) } }
 
     /// Counts a frame that is about to be sent, and returns its colour.
     func colour(ofFrameTo peer: NodeID) -> SnapshotID { participant.frameSent(to: peer) }
+
+    /// Call before a counted frame to another shard.
+    func sendNews(to peer: NodeID) {
+        guard let news = participant.takeNews(for: peer), let link = transport(to: peer).openLink(to: peer) else { return }
+        transport(to: peer).send(.snapshot, colour: participant.colour, on: link) { $0.append(news) }
+    }
 
     /// Whether a frame may be processed. If not, its link is closed.
     func admits(_ frame: PeerFrame, from peer: NodeID, on link: PeerLink) -> Bool {

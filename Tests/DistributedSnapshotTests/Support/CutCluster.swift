@@ -196,6 +196,8 @@ final class CutCluster {
 
     // MARK: Links
 
+    var defersNews: (Int, Int) -> Bool = { _, _ in false }
+
     /// x's end of the link with y opens, if the link is fresh.
     func open(_ x: Int, _ y: Int) {
         if machines[x].participant == nil || machines[y].participant == nil || isOpen[x][y] || isClosing[x][y] { return }
@@ -205,7 +207,7 @@ final class CutCluster {
         }
         isOpen[x][y] = true
         let run = Incarnation(machines[y].incarnation)
-        call(x) { $0.channelOpened(machines[y].id, incarnation: run, now: now.instant) }
+        call(x) { $0.channelOpened(machines[y].id, incarnation: run, defersNews: defersNews(x, y), now: now.instant) }
     }
 
     /// Closes x's end. Frames in flight to x are lost. Of those in flight to y, `keeping` still arrive until y notices.
@@ -237,6 +239,9 @@ final class CutCluster {
 
     func send(_ x: Int, _ y: Int, amount: Int) {
         let machine = machines[x]
+        if canSend(x, y), let news = machine.participant?.takeNews(for: machines[y].id) {
+            call(x) { $0.effects.append(.send(to: machines[y].id, payload: news)) }
+        }
         guard canSend(x, y), machine.balance >= amount, let colour = machine.participant?.frameSent(to: machines[y].id) else {
             return
         }

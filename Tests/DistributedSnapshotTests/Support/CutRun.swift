@@ -31,6 +31,7 @@ final class CutRun {
             options.recordingsMax = recordings
             options.endedMax = memory
         }
+        if seed % 3 > 0 { cluster.defersNews = { x, y in seed % 3 == 1 || x % 2 != y % 2 } }
         weights = [0]
         self.generator = generator
         let base: [UInt64] = [60, 120, 8, 3, 8, 12, plan.crashes ? 2 : 0, 6, 5, 12]

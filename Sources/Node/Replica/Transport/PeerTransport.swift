@@ -9,7 +9,7 @@ protocol PeerTransportDelegate: AnyObject {
     func take(_ frame: PeerFrame, on link: PeerLink)
     /// An open link has ended. `isMember` is false if the peer has just left the configuration.
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool)
-    /// The snapshot colour for the next counted frame to a peer.
+    /// The snapshot colour for the next counted frame to a peer. It may send a frame that must precede that one.
     func colour(ofFrameTo peer: NodeID) -> SnapshotID
 }
 
@@ -308,8 +308,9 @@ final class PeerTransport: NodeComponent {
     /// Sends a frame that is part of the channel state in a distributed snapshot.
     @inline(__always)
     func sendCounted(_ type: PeerFrameType, to peer: NodeID, on link: PeerLink, _ payload: (ByteBuffer) -> Void) {
+        let colour: SnapshotID = delegate.colour(ofFrameTo: peer)
         let start: Int = link.output.buffer.count
-        send(type, colour: delegate.colour(ofFrameTo: peer), on: link, payload)
+        send(type, colour: colour, on: link, payload)
         if context.channelEvents != nil {
             context.channelEvents?.append(
                 .sent(link.id, checksum: link.output.buffer.view.integer(at: start + 4, as: UInt32.self)))

@@ -70,7 +70,9 @@ final class ShardFrameRouter: PeerTransportDelegate {
 
     func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
     func colour(ofFrameTo peer: NodeID) -> SnapshotID {
-        links[peer]?.hasChannel == true ? snapshots.colour(ofFrameTo: peer) : .none
+        if links[peer]?.hasChannel != true { return .none }
+        snapshots.sendNews(to: peer)
+        return snapshots.colour(ofFrameTo: peer)
     }
 
     func linkEnded(_ link: PeerLink, to peer: Peer, isMember: Bool) {
