@@ -26,6 +26,8 @@ final class ClusterOperator: Component {
         }
         if let target = operatorPlan.takeTarget() {
             client.send(["KV.TRANSFER-LEADER", "\(target)"], .any, to: buffer)
+        } else if options.placesLeaders && client.random.chance(1, in: 2) {
+            client.send(["KV.TRANSFER-LEADER", client.random.chance(2, in: 3) ? "DRAIN" : "UNDRAIN"], .any, to: buffer)
         } else if client.random.chance(1, in: 2) {
             client.send(["KV.TRANSFER-LEADER"], .any, to: buffer)
         } else {

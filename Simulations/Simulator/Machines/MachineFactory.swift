@@ -85,7 +85,7 @@ final class MachineFactory: Component {
         if options.belongsToProcedure || options.isSharded && options.seed % 4 == 2 {
             result.server.listeners.http = ClientAddress(text: "machine\(machine.id):7200")
         }
-        if options.seed % 5 == 3 && options.latencyBound == nil {
+        if options.placesLeaders {
             // The nodes with the same place in their shards count as one machine, although they fail separately.
             let place: UInt32 = machine.id.rawValue % 10_000
             result.server.listeners.location = NodeLocation(machine: "host\(place % 3)", zone: "zone\(place % 3)")

@@ -145,6 +145,8 @@ package struct RunOptions: Sendable {
     var staysAtPreviousVersion: Bool = false
     /// The branches that the product takes on request.
     var rareBranches: [EnabledBranch] = []
+    /// Whether the nodes have machines and zones, and the operator drains some.
+    var placesLeaders: Bool { seed % 5 == 3 && latencyBound == nil }
     /// Whether each replica has an `AllocationHistory`.
     var variesAllocations: Bool = false
     /// Whether the applications of a sharded run delay links, so that an aimed command arrives in time.

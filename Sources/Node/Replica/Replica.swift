@@ -32,6 +32,8 @@ final class Replica: NodeComponent {
     private(set) var resync: Resync?
     /// The state machine's `RepairState.fault`. `RollbackDetector` sets it.
     var shardFault: RepairState.Fault?
+    /// The peers that are drained, or whose disks are stalled. `LeaderSpreader` sets it.
+    var unwillingLeaders: [NodeID] = []
     /// A shard of the cluster that the state lacks. `ForgottenShardDetector` sets it, together with `shardFault`.
     var forgottenShard: ShardID?
     /// Nil while a leader is known.
@@ -275,7 +277,20 @@ final class Replica: NodeComponent {
     func persisted(_ sequence: UInt64) { raft.persisted(sequence, now: context.now) }
     func applied(through index: LogIndex) { raft.applied(through: index) }
     func announceCommit(to peer: NodeID) { raft.announceCommit(to: peer) }
-    func transferLeadership(to peer: NodeID?) -> TransferOutcome { raft.transferLeadership(to: peer, now: context.now) }
+
+    /// Without a target, one of `unwillingLeaders` is chosen only if no other voter can take over.
+    func transferLeadership(to peer: NodeID?) -> TransferOutcome {
+        if peer == nil && !unwillingLeaders.isEmpty {
+            let others: [PeerStatus] = raft.peers.filter { !unwillingLeaders.contains($0.peer) }
+            for other in others.ordered(by: { ($1.matchIndex, $0.peer) < ($0.matchIndex, $1.peer) }) {
+                if case .started(let target) = raft.transferLeadership(to: other.peer, now: context.now) {
+                    return .started(target)
+                }
+            }
+        }
+        return raft.transferLeadership(to: peer, now: context.now)
+    }
+
     func installFailed(index: LogIndex) { raft.installFailed(index: index) }
 
     func changeMembers(_ change: MembershipChange, addresses: [NodeID: String]) -> Raft.ChangeOutcome {

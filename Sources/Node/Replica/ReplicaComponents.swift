@@ -50,7 +50,6 @@ struct ReplicaComponents {
         shardLinks = ShardLinks(context, replica)
         busyKeepalive = BusyKeepalive(context, transport, replica, otherShards: shardLinks)
         placement = LeaderPlacement(context, transport, replica, shardLinks)
-        spreader = LeaderSpreader(context, transport, replica, shardLinks, placement)
         scripts = ScriptSupervisor(context, replica, proposer, busyKeepalive)
         readIndex = ReadIndexQueue(context, disk, replica, proposer, scripts, busyKeepalive)
         upgrader = ClusterUpgrader(context, transport, replica, proposer, otherShards: shardLinks)
@@ -59,6 +58,7 @@ struct ReplicaComponents {
         store = StateFileStore(context, disk, replica, proposer)
         space = DiskSpace(context, disk, transport, replica, store, archive, otherShards: shardLinks)
         diskWatch = DiskWatch(context, disk, space)
+        spreader = LeaderSpreader(context, transport, replica, shardLinks, placement, diskWatch)
         misses = MissedKeys(context: context, replica: replica, proposer: proposer)
     }
 }

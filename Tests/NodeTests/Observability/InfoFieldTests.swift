@@ -49,7 +49,8 @@ import Testing
         * id :0 incarnation :0 cluster-id 0 cluster-version :0 held-cluster-version :0 version 0.0.0 report …
         role leader term :0 leader :0 commit-index :0 applied-index
         :0 last-index :0 durable-index :0 log-bytes :0 connected-clients :0 keys :0 used-memory :0 uptime-seconds :0
-        proposals-waiting-bytes :0 standing whole peer-0-match :0 peer-0-active :0 peer-0-match :0 peer-0-active :0 drained :0 *
+        proposals-waiting-bytes :0 standing whole peer-0-match :0 peer-0-active :0 peer-0-match :0 peer-0-active :0 drained :0
+        moves-leaders :0 *
         total.allocated :0 startup.allocated :0 replication.backlog :0 clients.slaves :0 clients.normal :0
         cluster.links :0 aof.buffer :0 lua.caches :0 functions.caches :0 overhead.total :0 keys.count :0
         keys.bytes-per-key :0 dataset.bytes :0 allocator.resident :0 fragmentation 0
@@ -257,6 +258,7 @@ import Testing
         machine:
         zone:
         drained:0
+        moves_leaders:0
         cluster_id:0
         cluster_version:0
         held_cluster_version:0

@@ -58,7 +58,7 @@ struct AdministrationCommands: LocalCommandFamily {
         switch replica.transferLeadership(to: target) {
         case .started(let successor):
             context.log(.notice, "transferring leadership to node \(successor), requested by \(connection.address)")
-            spreader.keepNextLeader()
+            spreader.keepNextLeader(successor)
             context.isTurnWanted = true
             connection.writer.ok()
         case .notLeader(let hint):

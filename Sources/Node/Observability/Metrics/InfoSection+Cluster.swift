@@ -124,6 +124,9 @@ extension InfoSection {
             .gauge("drained", "1 from KV.TRANSFER-LEADER DRAIN until KV.TRANSFER-LEADER UNDRAIN.") {
                 $0.node.spreader.isDrained ? 1 : 0
             },
+            .gauge("moves_leaders", "1 unless the node runs with `--move-leaders off`.") {
+                $0.node.options.leaders.movesLeaders ? 1 : 0
+            },
             .text("cluster_id", "Cluster ID, in hexadecimal.") { "\($0.node.options.clusterID)" },
             .gauge(
                 "cluster_version", "Active cluster version: the highest that all nodes of this shard support, unless it is held."

@@ -20,7 +20,7 @@ struct MetricReply: Sendable {
         "uptime-seconds": "uptime_in_seconds", "proposals-waiting-bytes": "proposals_waiting_bytes", "standing": "standing",
         "standing-reason": "standing_reason", "peer-*": "peer", "warning": "storage_warning", "access-warning": "access_warning",
         "memory-warning": "memory_warning", "state-file-fetch": "state_file_fetch", "machine": "machine", "zone": "zone",
-        "drained": "drained",
+        "drained": "drained", "moves-leaders": "moves_leaders",
     ])
 
     static let memory = MetricReply([

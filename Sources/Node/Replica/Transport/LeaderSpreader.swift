@@ -37,29 +37,32 @@ final class LeaderSpreader {
     private let replica: Replica
     private let shardLinks: ShardLinks
     private let placement: LeaderPlacement
+    private let diskWatch: DiskWatch
     private var followers: [NodeID: Follower] = [:]
     /// The commit index in the last rounds, oldest first.
     private var commits: [LogIndex] = []
     private var chosenTerm: Term = .zero
-    /// An operator's transfer that has no outcome yet: the term in which it began, and when it is given up.
-    private var operatorTransfer: (term: Term, deadline: Instant)?
+    /// An operator's transfer that has no outcome yet: the term in which it began, its target, and when it is given up.
+    private var operatorTransfer: (term: Term, target: NodeID, deadline: Instant)?
     /// Set by KV.TRANSFER-LEADER DRAIN.
     var isDrained: Bool = false
 
     init(
         _ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ shardLinks: ShardLinks,
-        _ placement: LeaderPlacement
+        _ placement: LeaderPlacement, _ diskWatch: DiskWatch
     ) {
         self.context = context
         self.transport = transport
         self.replica = replica
         self.shardLinks = shardLinks
         self.placement = placement
+        self.diskWatch = diskWatch
     }
 
     private var options: LeaderOptions { context.options.leaders }
 
     private var rank: LeaderWish.Rank {
+        if diskWatch.waitSeconds > 0 { return .stalled }
         if isDrained { return .drained }
         return !options.zone.isEmpty && options.zone == context.options.location.zone ? .preferred : .ordinary
     }
@@ -69,15 +72,15 @@ final class LeaderSpreader {
     /// An operator has asked for the present leader.
     func keepLeader() { chosenTerm = replica.raft.term }
 
-    /// An operator has started a transfer. The next leader stays.
-    func keepNextLeader() {
+    /// An operator has started a transfer. Its target stays the leader.
+    func keepNextLeader(_ target: NodeID) {
         let time: Nanoseconds = Nanoseconds(2 * context.options.raft.electionTimeoutMax.rawValue)
-        operatorTransfer = (replica.raft.term, context.now.instant + time)
+        operatorTransfer = (replica.raft.term, target, context.now.instant + time)
     }
 
     private func followOperatorTransfer() {
-        guard let (term, deadline) = operatorTransfer else { return }
-        let hasSucceeded: Bool = replica.raft.term > term && replica.raft.leader != nil
+        guard let (term, target, deadline) = operatorTransfer else { return }
+        let hasSucceeded: Bool = replica.raft.term > term && replica.raft.leader == target
         if hasSucceeded { keepLeader() }
         if hasSucceeded || context.now.instant > deadline { operatorTransfer = nil }
     }
@@ -88,10 +91,12 @@ final class LeaderSpreader {
         guard let wish = LeaderWish(payload) else { return transport.close(link, because: "a leader wish is malformed") }
         followers[node, default: Follower()].wish = wish
         chosenTerm = max(chosenTerm, wish.chosenTerm)
+        replica.unwillingLeaders = transport.peers.map(\.id).filter { followers[$0]?.wish?.rank ?? .ordinary < .ordinary }
     }
 
     func linkEnded(to node: NodeID) {
         followers[node] = transport[node] == nil ? nil : Follower(transfers: followers[node]?.transfers)
+        replica.unwillingLeaders.removeAll { $0 == node }
     }
 
     private func sendWish() {
@@ -131,6 +136,8 @@ final class LeaderSpreader {
         guard options.movesLeaders, chosenTerm != replica.raft.term, !replica.machine.isSuspended else { return false }
         // A change of leader would abort a move.
         if replica.machine.shard?.moves.isIdle == false { return false }
+        // The next leader may not have the log that follows a state file on its way, and the transfer would start again.
+        if replica.raft.peers.contains(where: { $0.state == .stateFile && $0.recentActive }) { return false }
         // A node of an earlier release can't say that an operator has chosen this leader.
         return transport.connectedPeers.allSatisfy { followers[$0.id]?.wish != nil }
     }
@@ -149,14 +156,15 @@ final class LeaderSpreader {
             // A difference of one would only be turned around.
             let evensOut: Bool = !own.isEmpty && !machine.isEmpty && found.load + 2 <= loads[own, default: 0]
             let isBetter: Bool = found.rank > rank || found.rank == rank && !isDrained && evensOut
-            return isBetter && isFit(peer) ? found : nil
+            return isBetter && found.rank != .stalled && isFit(peer) ? found : nil
         }
         return candidates.ordered { ($1.rank, $0.load, $0.peer.id) < ($0.rank, $1.load, $1.peer.id) }
     }
 
     /// Whether the peer could take over without a pause for clients, and would not hand the leadership back.
     private func isFit(_ peer: Peer) -> Bool {
-        guard replica.raft.configuration.isVoter(peer.id), peer.diskSpace.level == .sufficient,
+        // Operators also drain machines in order to enlarge their disks.
+        guard replica.raft.configuration.isVoter(peer.id), peer.diskSpace.level <= (isDrained ? .low : .sufficient),
             placement.isAsWellConnected(peer), let progress = replica.raft.peers.first(where: { $0.peer == peer.id })
         else { return false }
         let applied: LogIndex = LogIndex(peer.health?.appliedIndex ?? 0)
@@ -170,8 +178,8 @@ final class LeaderSpreader {
 
     private func wait(for peer: Peer) -> Nanoseconds {
         let shards: UInt64 = UInt64(max(1, shardLinks.shards.count))
-        let turn: UInt64 = max(
-            Keepalives.interval.rawValue, min(options.delay.rawValue / 10, LeaderSpreader.turnsTime.rawValue / shards))
+        let turn: UInt64 = min(
+            max(Keepalives.interval.rawValue, options.delay.rawValue / 10), LeaderSpreader.turnsTime.rawValue / shards)
         let delay: UInt64 = options.delay.rawValue << min(recentTransfers(to: peer), LeaderSpreader.doublingsMax)
         return Nanoseconds(delay + turn * UInt64(context.id.shard.rawValue))
     }
@@ -182,7 +190,8 @@ final class LeaderSpreader {
             reason = "this node is drained"
         } else {
             markCoverage("leaderSpread")
-            reason = target.rank > rank ? "it is in the leader zone" : "its machine leads fewer shards"
+            let placement: String = target.rank > rank ? "it is in the leader zone" : "its machine leads fewer shards"
+            reason = rank == .stalled ? "this node's disk is slow" : placement
             let count: Int = recentTransfers(to: target.peer) + 1
             followers[target.peer.id]?.transfers = (count, context.now.instant)
         }

@@ -4,6 +4,8 @@ import Base
 package struct LeaderWish: Equatable {
     /// Each node states its own, so nodes with different options can't hand the leadership back and forth.
     enum Rank: UInt8, Comparable {
+        /// Its log has been waiting for the disk.
+        case stalled
         case drained, ordinary, preferred
 
         static func < (a: Rank, b: Rank) -> Bool { a.rawValue < b.rawValue }

@@ -53,6 +53,44 @@ import Testing
         expectEqual(transfers(cluster) - before, 2)
     }
 
+    @Test(arguments: [false, true]) func aShardKeepsItsLeaderUntilItsMoveHasEnded(moves: Bool) throws {
+        let cluster = try cluster(shards: 2)
+        gatherOnFirstMachine(cluster)
+        // The target commits nothing, so the move stays unfinished.
+        cluster.holds = { machine, _ in machine.id.shard == ShardID(1) }
+        if moves { #expect(ShardedClient(cluster, on: 0)("KV.SHARD MOVE 0 1").hasPrefix(":")) }
+        cluster.skip(milliseconds: 3_200)
+        expectEqual(cluster.machines[0].node?.raft.canServe, moves)
+        cluster.holds = { _, _ in false }
+        cluster.skip(milliseconds: 6_000)
+        expectEqual(cluster.machines[0].node?.context.topology.slots.owner(ofSlot: 0), ShardID(moves ? 1 : 0))
+        expectEqual(Set(leaders(cluster)).count, 2)
+    }
+
+    @Test(arguments: [2, 3]) func aTransferWithoutATargetAvoidsADrainedNode(drained: Int) throws {
+        let cluster = try cluster(shards: 1)
+        gatherOnFirstMachine(cluster)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [drained], cluster)
+        cluster.skip(milliseconds: 600)
+        let before = transfers(cluster)
+        expectEqual(cluster.call("KV.TRANSFER-LEADER"), "+OK")
+        cluster.skip(milliseconds: 2_000)
+        expectEqual(leaders(cluster), [5 - drained])
+        expectEqual(transfers(cluster) - before, 1)
+    }
+
+    @Test(arguments: [2, 3]) func anIdleNodeWhoseDiskIsStalledIsNotChosen(stalled: Int) throws {
+        let cluster = try cluster(shards: 1)
+        gatherOnFirstMachine(cluster)
+        cluster.holds = { machine, _ in machine.id == NodeID(UInt32(stalled)) }
+        _ = cluster.call("KV.STATUS", on: stalled - 1)
+        cluster.skip(milliseconds: 3_000)
+        send("KV.TRANSFER-LEADER DRAIN", toMachines: [1], cluster)
+        cluster.skip(milliseconds: 400)
+        expectEqual(leaders(cluster), [5 - stalled])
+        expectEqual(cluster.machines[0].lines.last { $0.contains("transferring") }?.contains("to node \(5 - stalled),"), true)
+    }
+
     @Test func itCanBeTurnedOffAndADrainStillWorks() throws {
         let cluster = try cluster(shards: 2) { $0.leaders.movesLeaders = false }
         gatherOnFirstMachine(cluster)

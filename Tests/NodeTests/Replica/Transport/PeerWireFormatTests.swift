@@ -47,7 +47,7 @@ import Testing
     @Test func aFrameThatCannotBeReadClosesItsLink() throws {
         var rows: [(bytes: [UInt8], reason: String)] = [
             (frame(15, w), "a frame has the unknown type 15"),
-            (frame(14, w.byte(3).u64(1)), "a leader wish is malformed"),
+            (frame(14, w.byte(4).u64(1)), "a leader wish is malformed"),
             (w.u32(671_088_641).filled(24).bytes, "a frame of 671088641 bytes is over the limit of 671088640"),
             // Only the first bytes of a connection can be the start of TLS.
             (w.byte(0x16, 3).filled(26).bytes, "a frame of … bytes is over the limit …"),
