@@ -177,7 +177,8 @@ extension Options {
         help: "Raft election timeout. A follower starts an election after a random time in this range without a leader, "
             + "or sooner if its link to the leader closes.")
     private static let heartbeat = Option<UInt64>(
-        "heartbeat-ms", default: 50, placeholder: "ms", help: "Raft heartbeat interval.",
+        "heartbeat-ms", default: 50, placeholder: "ms",
+        help: "Raft heartbeat interval. With longer election timeouts, the default is a tenth of the shortest, up to 200.",
         problem: { $0 >= 1 && $0 <= 10_000 ? nil : "a number from 1 to 10000" })
     private static let segmentBytes = Option<ByteSize>(
         "segment-bytes", default: ByteSize(mebibytes: 64), placeholder: "size",
@@ -309,10 +310,12 @@ extension Options {
         }
         addresses[id] = addresses[id] ?? values[peerListen].value
         let timeout = values[electionTimeout]
-        if values[heartbeat] * 2 > timeout.lowerBound {
+        // A follower that still has the default timeouts must not miss the heartbeats.
+        let heartbeatTime: UInt64 = values[ifGiven: heartbeat] ?? min(max(values[heartbeat], timeout.lowerBound / 10), 200)
+        if heartbeatTime * 2 > timeout.lowerBound {
             return .failure(
                 Problem(
-                    message: "--heartbeat-ms \(values[heartbeat]) is too long for --election-timeout-ms \(timeout.argumentText); "
+                    message: "--heartbeat-ms \(heartbeatTime) is too long for --election-timeout-ms \(timeout.argumentText); "
                         + "use at most half of the lower bound (\(timeout.lowerBound / 2))"))
         }
         let nodes = addresses.map { NodeOptions.Member(id: $0.key, address: $0.value.description) }.ordered { $0.id < $1.id }
@@ -325,7 +328,7 @@ extension Options {
         node.scriptClock = { SystemClock.instant() }
         node.raft.electionTimeoutMin = .milliseconds(timeout.lowerBound)
         node.raft.electionTimeoutMax = .milliseconds(timeout.upperBound)
-        node.raft.heartbeatInterval = .milliseconds(values[heartbeat])
+        node.raft.heartbeatInterval = .milliseconds(heartbeatTime)
         node.log.segmentBytes = values[segmentBytes].bytes
         node.leaders = LeaderFlags.options(values)
         node.stateFiles.logBytesMin = values[stateFileLogBytes].bytes

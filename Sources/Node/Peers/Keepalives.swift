@@ -9,6 +9,8 @@ import Database
 final class Keepalives: NodeComponent {
     /// The same on all nodes, whatever their election timeouts.
     static let interval: Nanoseconds = .milliseconds(250)
+    /// How much longer a follower waits for its leader's keepalive, to send its own in the same turn.
+    private static let followerDelay: Nanoseconds = .milliseconds(10)
 
     private let context: NodeContext
     private let transport: PeerTransport
@@ -68,6 +70,7 @@ final class Keepalives: NodeComponent {
         // If this node was paused, the silence on its links is not the peers' fault.
         let wasPaused: Bool = now - activeDeadline > Keepalives.interval
         activeDeadline = now + Keepalives.interval
+        if replica.raft.leader ?? context.id != context.id { activeDeadline = activeDeadline + Keepalives.followerDelay }
         hadPeers = true
         // The peers' last known votes and acknowledgements must survive a power loss of all nodes.
         for peer in transport.peers { rejoin.persistKnownState(of: peer) }
@@ -143,6 +146,13 @@ final class Keepalives: NodeComponent {
             digests.receive(health.counters, of: node)
         }
         peer.shardConnectivity = ShardConnectivity(&reader)
+        if node == replica.raft.leader { joinLeadersRound() }
+    }
+
+    /// A wake-up after a long sleep costs far more than the keepalives do, so the nodes of an idle shard send theirs together.
+    private func joinLeadersRound() {
+        let now: Instant = context.now.instant
+        if activeDeadline <= now + Nanoseconds(Keepalives.interval.rawValue / 2) { activeDeadline = min(activeDeadline, now) }
     }
 
     func takeLeaderWish(_ payload: ByteView, from node: NodeID, on link: PeerLink) {

@@ -4,7 +4,7 @@ import Database
 /// What a hello says about its sender's shard. A later shard may have the same number and node ids, so a node needs this before it
 /// gives up a link for the sender's. Earlier releases neither send nor read it.
 ///
-///     UInt8 `tag` | UInt64 identity | UInt64 generation | UInt8 `Flags` | UInt8 members
+///     UInt8 `tag` | UInt64 identity | UInt64 generation | UInt8 `Flags`, and `StatusPeriod` in the upper two bits | UInt8 members
 struct ShardHello: Equatable, Sendable {
     struct Flags: OptionSet, Sendable {
         let rawValue: UInt8
@@ -26,12 +26,13 @@ struct ShardHello: Equatable, Sendable {
     var generation: UInt64 = 0
     var flags: Flags = []
     var memberCount: UInt8 = 0
+    var statusPeriod: StatusPeriod = .everyRound
 
     func encode(into output: ByteBuffer) {
         output.append(byte: ShardHello.tag)
         output.append(integer: identity)
         output.append(integer: generation)
-        output.append([flags.rawValue, memberCount])
+        output.append([flags.rawValue | statusPeriod.exponent << 6, memberCount])
     }
 }
 
@@ -51,6 +52,7 @@ extension ShardHello {
         guard reader.integer(UInt8.self) == ShardHello.tag, let identity = reader.integer(UInt64.self),
             let generation = reader.integer(UInt64.self), let tail = reader.bytes(2)
         else { return nil }
-        self.init(identity: identity, generation: generation, flags: Flags(rawValue: tail[0]), memberCount: tail[1])
+        self.init(identity: identity, generation: generation, flags: Flags(rawValue: tail[0] & 63), memberCount: tail[1])
+        statusPeriod = StatusPeriod(exponent: tail[0] >> 6)
     }
 }

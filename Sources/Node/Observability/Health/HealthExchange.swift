@@ -16,8 +16,20 @@ final class HealthExchange: NodeComponent {
     private static let requestRateMax: Int = 50
     /// With more observers than this, not every status has a report. That is still more often than they would ask.
     private static let observersPerStatusMax: Int = 150
-    /// A report is ignored once its node has missed this many rounds.
-    private static let missedRoundsMax: UInt64 = 3
+    /// Per second. A node that is only being monitored counts as idle.
+    private static let idleCommandsMax: Int = 20
+    /// How late an unasked report may be.
+    private static let lateness: Nanoseconds = .milliseconds(1_200)
+
+    /// The longest time between unasked reports with which a node stays visible.
+    static func reportGapMax(nodes: Int) -> Nanoseconds { Nanoseconds(reportAgeMax(nodes: nodes).rawValue - lateness.rawValue) }
+
+    /// A report is ignored once its node has missed three rounds.
+    private static func reportAgeMax(nodes: Int) -> Nanoseconds {
+        Nanoseconds(tickInterval.rawValue * UInt64(4 * ticksPerRound(nodes: nodes)))
+    }
+
+    private static func ticksPerRound(nodes: Int) -> Int { 1 + nodes / requestRateMax }
 
     private let context: NodeContext
     private let transport: PeerTransport
@@ -30,7 +42,7 @@ final class HealthExchange: NodeComponent {
     private let view: NodeView
     private var nextTickAt: Instant = Instant(nanoseconds: 0)
     private var ticksUntilRound: Int = 0
-    private var round: UInt64 = 0
+    private var reportAgeMax: Nanoseconds = HealthExchange.reportAgeMax(nodes: 0)
     /// Many nodes may ask in one turn.
     private var answer: (at: Instant, text: String)?
     /// `ShardDirectory.keepalives` in the last turn.
@@ -82,7 +94,12 @@ final class HealthExchange: NodeComponent {
             $0.link != nil && $0.peer.listeners.http != nil && links.transport.shares(.unaskedHealthReports, with: $0.peer)
         }
         let rounds: UInt64 = UInt64(1 + observers.count / HealthExchange.observersPerStatusMax)
-        if !observers.isEmpty && statusRound % rounds == 0 { announce(ownReport) }
+        let period: StatusPeriod = StatusPeriod(atMost: Nanoseconds(ShardLinks.keepaliveInterval.rawValue * rounds))
+        guard !observers.isEmpty, period.includes(round: statusRound, of: context.id) else { return }
+        let report: NodeReport = ownReport
+        let isInUse: Bool = max(report.commands, announced?.commands ?? 0) > HealthExchange.idleCommandsMax
+        let isNews: Bool = isInUse || report.withoutGauges != announced?.withoutGauges
+        announce(report, to: observers.filter { isNews || $0.statusPeriod.includes(round: statusRound, of: context.id) })
     }
 
     /// A few observers can hear of a problem at the next tick, which comes sooner than the next status.
@@ -91,11 +108,12 @@ final class HealthExchange: NodeComponent {
             return
         }
         let report: NodeReport = ownReport
-        if report.withoutGauges != announced?.withoutGauges { announce(report) }
+        if report.withoutGauges != announced?.withoutGauges { announce(report, to: observers) }
     }
 
-    private func announce(_ report: NodeReport) {
+    private func announce(_ report: NodeReport, to observers: [RemoteNode]) {
         announced = report
+        if observers.isEmpty { return }
         let text: String = report.text
         for link in observers.compactMap(\.link) { links.transport.send(.healthReport, on: link) { $0.append(text: text) } }
     }
@@ -106,21 +124,21 @@ final class HealthExchange: NodeComponent {
         ticksUntilRound -= 1
         if ticksUntilRound > 0 { return }
         let others: [RemoteNode] = context.topology.hasLinks ? links.all : []
-        ticksUntilRound = 1 + (transport.peers.count + others.count) / HealthExchange.requestRateMax
-        round += 1
+        ticksUntilRound = HealthExchange.ticksPerRound(nodes: transport.peers.count + others.count)
+        reportAgeMax = HealthExchange.reportAgeMax(nodes: transport.peers.count + others.count)
         for peer in transport.peers where hasReports(peer.release) {
             if let link = transport.openLink(to: peer.id) { transport.send(.healthRequest, on: link) { _ in } }
         }
         for node in others where hasReports(node.peer.release) {
             guard let link = node.link else { continue }
-            let isRecent: Bool = missedRounds(of: node.peer, on: link) < HealthExchange.missedRoundsMax
+            let isRecent: Bool = currentReport(of: node.peer, on: link) != nil
             if isRecent && links.transport.shares(.unaskedHealthReports, with: node.peer) { continue }
             links.transport.send(.healthRequest, on: link) { _ in }
         }
     }
 
-    private func missedRounds(of peer: Peer, on link: PeerLink) -> UInt64 {
-        peer.report.flatMap { $0.link == link.id ? round - $0.round : nil } ?? .max
+    private func currentReport(of peer: Peer, on link: PeerLink) -> [UInt8]? {
+        peer.report.flatMap { $0.link == link.id && context.now.instant - $0.at <= reportAgeMax ? $0.text : nil }
     }
 
     private func hasReports(_ release: Release?) -> Bool { release.map { $0.newest >= .healthReports } ?? false }
@@ -128,7 +146,7 @@ final class HealthExchange: NodeComponent {
     /// Takes a `healthRequest` or a `healthReport`. A malformed report leaves its node unknown.
     func take(_ frame: PeerFrame, from peer: Peer?, on link: PeerLink, of carrier: PeerTransport) {
         if frame.type == .healthReport {
-            peer?.report = frame.payload.count <= NodeReport.bytesMax ? (link.id, round, frame.payload.array) : nil
+            peer?.report = frame.payload.count <= NodeReport.bytesMax ? (link.id, context.now.instant, frame.payload.array) : nil
             return
         }
         disk.probeIfQuiet()
@@ -167,7 +185,7 @@ final class HealthExchange: NodeComponent {
             observation.problem = "node \(context.id) is not connected to it"
             return observation
         }
-        if missedRounds(of: peer, on: link) <= HealthExchange.missedRoundsMax, let text = peer.report?.text,
+        if let text = currentReport(of: peer, on: link),
             let report = NodeReport(text: String(decoding: text, as: UTF8.self))
         {
             observation.report = report

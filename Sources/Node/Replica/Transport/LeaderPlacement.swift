@@ -10,6 +10,8 @@ final class LeaderPlacement {
     private let transport: PeerTransport
     private let replica: Replica
     private let shardLinks: ShardLinks
+    /// `ShardLinks.changes` when all nodes of other shards were last counted.
+    private var counted: (changes: UInt64, connectivity: ShardConnectivity)?
     private var peerIsBetterSince: Instant?
     /// While this leader holds proposals back: the last entry that is durable and applied, and when it was first seen.
     private var stall: (index: LogIndex, since: Instant)?
@@ -40,7 +42,11 @@ final class LeaderPlacement {
 
     /// Nil also while this node should not take over for it.
     var shardConnectivity: ShardConnectivity? {
-        replica.resync != nil || replica.isRefusingCommands ? nil : ShardConnectivity(shardLinks, replica.shardState)
+        if replica.resync != nil || replica.isRefusingCommands { return nil }
+        if let counted, counted.changes == shardLinks.changes { return counted.connectivity }
+        let connectivity: ShardConnectivity? = ShardConnectivity(shardLinks, replica.shardState)
+        counted = connectivity.map { (shardLinks.changes, $0) }
+        return connectivity
     }
 
     /// Transfers leadership if a hung disk or a read-only script has held up the writes for two election timeouts.

@@ -42,8 +42,8 @@ final class Peer {
     private(set) var roundTrips: [Nanoseconds] = []
     static let roundTripsKept: Int = 3
 
-    /// Its last report, with the link and the round in which it arrived (`HealthExchange`). Most are never read, so it is not parsed.
-    var report: (link: PeerLinkID, round: UInt64, text: [UInt8])?
+    /// Its last report, with the link and the time at which it arrived (`HealthExchange`). Most are never read, so it is not parsed.
+    var report: (link: PeerLinkID, at: Instant, text: [UInt8])?
 
     init(id: NodeID, address: String, knownState: KnownPeerState, now: Instant, retryDelay: Nanoseconds) {
         self.id = id

@@ -24,6 +24,8 @@ final class PeerLink {
     var partialFrameHeartbeatAt = Instant(nanoseconds: 0)
     /// When bytes last arrived.
     var heardAt: Instant
+    /// Between shards: what this node has asked for in its hello.
+    var statusPeriod: StatusPeriod = .everyRound
     /// The peer's monotonic time in its last keepalive, and when that keepalive arrived.
     var peerInstant: (reported: Instant, heardAt: Instant)?
     /// The peer has sent a frame after its hello.

@@ -55,6 +55,8 @@ final class RemoteNode {
     var settings: SettingsProgress = SettingsProgress()
 
     var id: NodeID { peer.id }
+    /// How often it needs an unchanged status.
+    var statusPeriod: StatusPeriod { hello?.statusPeriod ?? .everyRound }
 
     fileprivate init(_ peer: Peer, now: Instant, mayKnowThrough: LogIndex) {
         (self.peer, detachedAt, self.mayKnowThrough) = (peer, now, mayKnowThrough)
@@ -260,6 +262,8 @@ final class ShardLinks: NodeComponent {
         )
         hello.shard = ShardHello(context, replica)
         hello.shard?.flags.insert(.offersChannel)
+        link.statusPeriod = context.options.statusPeriod(nodes: nodes.count)
+        hello.shard?.statusPeriod = link.statusPeriod
         if misses(node.shard) { hello.shard?.flags.insert(.missesReceiver) }
         hello.encodeFrame(into: link.output.buffer)
         context.statistics.peerFramesOut += 1

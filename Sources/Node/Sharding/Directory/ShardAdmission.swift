@@ -4,9 +4,6 @@ import Database
 /// Decides whether a hello from another shard comes from that shard as this node knows it, and may replace the link that its sender's
 /// id has.
 struct ShardAdmission {
-    /// A node whose link was silent for longer has missed a keepalive, and may have restarted.
-    private static let silenceMax: Nanoseconds = Nanoseconds(ShardLinks.keepaliveInterval.rawValue * 4 / 3)
-
     let links: ShardLinks
     let replica: Replica
     let now: Instant
@@ -27,10 +24,9 @@ struct ShardAdmission {
             }
         }
         guard let node = links[hello.sender], let link = node.link, node.peer.incarnation != hello.incarnation,
-            now - link.heardAt < ShardAdmission.silenceMax
+            !hasMissedKeepalive(link)
         else { return nil }
         let isExpected: Bool = identity != 0 && identity == stored ?? node.status?.role.identity
-        if isExpected && hello.incarnation > node.peer.incarnation { return nil }
         if isUseless(node) && (isExpected || identity == 0 || stored == nil) { return nil }
         return "node \(hello.sender) is already connected, as incarnation \(node.peer.incarnation) at \(link.address): "
             + "two processes have the same id, unless the first has just exited"
@@ -43,6 +39,11 @@ struct ShardAdmission {
         }
         let isRemoved: Bool = shard.rawValue >= own.slots.shardCount
         return claim.generation < generation(of: shard) || isRemoved && claim.generation == generation(of: shard)
+    }
+
+    /// Its node may then have restarted.
+    private func hasMissedKeepalive(_ link: PeerLink) -> Bool {
+        (now - link.heardAt).rawValue >= link.statusPeriod.time.rawValue * 4 / 3
     }
 
     private func storedIdentity(of shard: ShardID) -> UInt64? { replica.shardState?.members(of: shard)?.identity }

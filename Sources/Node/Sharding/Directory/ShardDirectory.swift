@@ -7,8 +7,6 @@ import Database
 final class ShardDirectory: NodeComponent {
     /// After this many rounds of keepalives without a shard's leader, its stored members may be out of date. An election is shorter.
     private static let leaderlessRoundsMax: UInt64 = 3
-    /// How much longer than a link within a shard these links may be silent, because their keepalives are rarer.
-    private static let addedSilence: Nanoseconds = .milliseconds(2_000)
 
     private let context: NodeContext
     private let replica: Replica
@@ -35,13 +33,15 @@ final class ShardDirectory: NodeComponent {
     private var followed: (links: UInt64, directory: UInt64?, generation: UInt64)?
     /// The nodes whose `settingsQuery` has arrived in this turn.
     private var asking: [RemoteNode] = []
-    /// `ShardState.directoryChanges` when all nodes were last sent the status.
+    /// `ShardState.directoryChanges` and the status, when that last had news for all nodes.
     private var announcedDirectory: UInt64?
+    private var announcedStatus: ShardStatus = ShardStatus()
     /// The last proposal with another shard's members.
     private var lastProposal: UInt64 = 0
     /// Whether the last status was that of a leader in a move. The next move depends on the `OnceLoad` after it.
     private var wasMoving: Bool = false
     private var hasUnstoredMembers: Bool = false
+    private var hasDialledAll: Bool = false
     /// The slot map that this node last sent as a leader, and `Topology.changes` then.
     private var announced: (slots: SlotMap, changes: UInt64)?
 
@@ -77,10 +77,18 @@ final class ShardDirectory: NodeComponent {
             // Another shard may have ended a hold, and a shard of one node has no keepalives of its own.
             if role.leads { upgrader.raiseVersionIfSupported() }
         }
+        if replica.resync != nil && !hasDialledAll { dialAll() }
         if context.options.isNewShard && machine.isBlank { createCandidate() }
         if hasUnstoredMembers && (role.leads || role.serves) && proposer.queue.appliedThrough >= lastProposal {
             storeReportedMembers()
         }
+    }
+
+    /// A node that has lost its data may be on a new machine, so it doesn't wait for the others to dial its old address.
+    private func dialAll() {
+        hasDialledAll = true
+        for node in links.all where node.link == nil { node.peer.unlinkedSince = Instant(nanoseconds: 0) }
+        links.noteChange()
     }
 
     /// On the leader of a new shard: creates the shard, once a node of the cluster has reported the hash seed.
@@ -167,8 +175,7 @@ final class ShardDirectory: NodeComponent {
         if current == role && !isDue && !hasMoved { return answerSettingsQueries() }
         // Adding or removing a shard counts as a setting, and that shard waits to hear of it.
         let directory: UInt64? = replica.machine.shard?.directoryChanges
-        let concernsAll: Bool =
-            isDue || hasMoved || current.withoutSettings != role.withoutSettings || directory != announcedDirectory
+        let concernsAll: Bool = hasMoved || current.withoutSettings != role.withoutSettings || directory != announcedDirectory
         announcedDirectory = directory
         if role.leads && (!current.leads || current.term != role.term) { for node in links.all { links.detach(node) } }
         if current.leads != role.leads || current.term != role.term {
@@ -183,9 +190,12 @@ final class ShardDirectory: NodeComponent {
             addresses.ask()
         }
         let status: ShardStatus = status
-        for node in links.all where concernsAll || awaitsSettings(node) {
-            if role.leads || replica.shardFault != nil { rollbacks.report(to: node) }
-            send(status, to: node)
+        let isNews: Bool = concernsAll || isDue && !status.repeats(announcedStatus)
+        if isNews { announcedStatus = status }
+        for node in links.all {
+            let isRegular: Bool = concernsAll || isDue && node.statusPeriod.includes(round: keepalives, of: context.id)
+            if isRegular && (role.leads || replica.shardFault != nil) { rollbacks.report(to: node) }
+            if isRegular || isNews || awaitsSettings(node) { send(status, to: node) }
         }
         asking.clear()
     }
@@ -286,7 +296,7 @@ final class ShardDirectory: NodeComponent {
         let now: Instant = context.now.instant
         // If this node was paused, the silence on its links is not the other nodes' fault.
         let wasPaused: Bool = now - activeDeadline > ShardLinks.keepaliveInterval
-        let silenceMax: Nanoseconds = Nanoseconds(ShardDirectory.addedSilence.rawValue + context.options.linkSilenceMax.rawValue)
+        let silenceMax: Nanoseconds = context.options.shardLinkSilenceMax
         activeDeadline = now + ShardLinks.keepaliveInterval
         keepalives += 1
         for link in links.all.compactMap(\.link) {

@@ -39,7 +39,8 @@ final class GuestHost: NodeComponent {
         if let known = replica.machine.lastApplied(of: node.id)?.incarnation, known > node.peer.incarnation {
             context.log(
                 .error,
-                "ignoring node \(node.id): its incarnation \(node.peer.incarnation) is older than \(known); check its clock and restart it"
+                "ignoring node \(node.id): its incarnation \(node.peer.incarnation) is older than \(known). "
+                    + "Its clock was set back, or another process has used its id; restart it"
             )
             return true
         }
@@ -100,7 +101,11 @@ final class GuestHost: NodeComponent {
         if keepalives == directory.keepalives { return }
         keepalives = directory.keepalives
         // This advances the positions of idle guests. An old position would look like a gap to the next leader.
-        for node in links.all { sendFeed(to: node, feeds) }
+        for node in links.all {
+            let isBehind: Bool =
+                node.attachment.map { !StatusPeriod.mayWait(from: $0.position, to: replica.appliedIndex) } ?? false
+            if isBehind || node.statusPeriod.includes(round: keepalives, of: context.id) { sendFeed(to: node, feeds) }
+        }
     }
 
     private func appliedMessages(of shard: ShardID) -> UInt64 { replica.machine.lastApplied(of: shard.sender)?.number ?? 0 }

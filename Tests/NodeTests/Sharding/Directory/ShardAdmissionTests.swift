@@ -89,14 +89,17 @@ import Testing
         #expect(!first.lines.contains { $0.contains("lost its data") })
     }
 
-    @Test func onlyALaterIncarnationOfTheSameShardReplacesAWorkingLink() throws {
-        let rows: [(edit: (inout PeerHello) -> Void, reason: String?)] = [
-            ({ _ in }, nil), ({ $0.shard?.identity ^= 2 }, "has the data of another shard 1"),
-            ({ $0.shard = nil }, "is already connected"), ({ $0.incarnation = Incarnation(1) }, "is already connected"),
+    /// A replaced machine that boots has later incarnations than its successor.
+    @Test func aLinkIsReplacedOnlyOnceItHasMissedAKeepalive() throws {
+        let rows: [(edit: (inout PeerHello) -> Void, silence: Int, reason: String?)] = [
+            ({ _ in }, 0, "is already connected"), ({ _ in }, 2_000, nil),
+            ({ $0.shard?.identity ^= 2 }, 0, "has the data of another shard 1"), ({ $0.shard = nil }, 0, "is already connected"),
+            ({ $0.incarnation = Incarnation(1) }, 0, "is already connected"),
         ]
-        for (edit, reason) in rows {
+        for (edit, silence, reason) in rows {
             let console: Console = Console(try .serving(shards: 2), on: 0)
             console.cluster.paused = [1]
+            if silence > 0 { console.cluster.skip(milliseconds: silence) }
             let identity: UInt64 = try #require(console.cluster.machines[1].node?.machine.shard?.record.identity)
             let lines: [String] = refusals(of: 10_001, console) { hello in
                 hello.shard = ShardHello(identity: identity, generation: 1)

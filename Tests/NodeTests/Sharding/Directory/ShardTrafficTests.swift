@@ -103,6 +103,74 @@ import Testing
         expectEqual(client(), Self.loaded)
     }
 
+    // MARK: long timeouts
+
+    /// Shards of one node. The patient ones close a link after 14 s of silence, and the others after 3 s.
+    private func cluster(shards: Int, patient: ClosedRange<Int>, withHTTP: Bool = false) throws -> MiniCluster {
+        let cluster: MiniCluster = try MiniCluster.serving(shards: shards, nodes: 1) { options in
+            if withHTTP { options.server.listeners.http = ClientAddress(text: "0.0.0.0:7201") }
+            if patient.contains(options.id.shard.rawValue) { options.raft.electionTimeoutMax = .milliseconds(6_000) }
+        }
+        cluster.skip(milliseconds: 3_000)
+        return cluster
+    }
+
+    private func counts(of writes: [Write], from sender: Int, in cluster: MiniCluster) -> [Int] {
+        cluster.machines.map { receiver in writes.count { $0.from == cluster.machines[sender].id && $0.to == receiver.id } }
+    }
+
+    @Test func onlyANodeWithLongTimeoutsGetsAnUnchangedStatusLessOften() throws {
+        let cluster: MiniCluster = try cluster(shards: 3, patient: 0...1)
+        let idle: [Write] = writes(in: cluster) { cluster.skip(milliseconds: 24_000) }
+        expectEqual((0..<3).map { counts(of: idle, from: $0, in: cluster) }, [[0, 4, 16], [4, 0, 16], [4, 4, 0]])
+        #expect(!idle.flatMap(\.types).contains(.hello))
+    }
+
+    @Test func aChangedStatusIsNotDelayed() throws {
+        let cluster: MiniCluster = try cluster(shards: 2, patient: 0...1)
+        for count in 1...4 {
+            expectEqual(cluster.call("SET {a}\(count) 1", "SET {b}\(count) 1", on: 1), "+OK +OK")
+            cluster.skip(milliseconds: 1_510)
+            for node in 0...1 { #expect(cluster.call("INFO keyspace", on: node).contains("db0:keys=\(2 * count),")) }
+        }
+    }
+
+    @Test func aSettingCausesNoExtraRoundOfStatuses() throws {
+        let cluster: MiniCluster = try cluster(shards: 3, patient: 0...2)
+        expectEqual(cluster.call(#"SCRIPT LOAD "return 1""#, on: 1), Self.loaded)
+        cluster.skip(milliseconds: 200)
+        let later: [Write] = writes(in: cluster) { cluster.skip(milliseconds: 6_000) }
+        expectEqual(counts(of: later.filter { $0.types.contains(.shardStatus) }, from: 2, in: cluster), [1, 1, 0])
+    }
+
+    @Test func aSmallClusterWithHTTPKeepsItsReportsWhateverItsTimeouts() throws {
+        let cluster: MiniCluster = try cluster(shards: 2, patient: 0...1, withHTTP: true)
+        let idle: [Write] = writes(in: cluster) { cluster.skip(milliseconds: 12_000) }
+        expectEqual(counts(of: idle, from: 0, in: cluster), [0, 8])
+        #expect(!idle.flatMap(\.types).contains(.healthRequest))
+    }
+
+    @Test(arguments: [(3, 1_500, 6_000), (93, 6_000, 6_000), (747, 6_000, 6_000)])
+    func thePeriodFitsTheTimeoutsAndTheHealthRounds(nodes: Int, observer: UInt64, other: UInt64) throws {
+        var options: NodeOptions = try #require(cluster(shards: 2, patient: 0...0).machines[0].node).context.options
+        expectEqual(options.statusPeriod(nodes: nodes).time, .milliseconds(other))
+        options.server.listeners.http = ClientAddress(text: "0.0.0.0:7201")
+        expectEqual(options.statusPeriod(nodes: nodes).time, .milliseconds(observer))
+        options.raft.electionTimeoutMax = .milliseconds(500)
+        expectEqual(options.statusPeriod(nodes: nodes), .everyRound)
+    }
+
+    @Test func theNodesOfAnIdleShardSendTheirKeepalivesTogether() throws {
+        let cluster: MiniCluster = try cluster(shards: 2, nodes: 3)
+        let follower: Int = try #require((0..<3).first { $0 != cluster.indexOfLeader(in: 0) })
+        cluster.paused = [follower]
+        cluster.skip(milliseconds: 380)
+        cluster.paused = []
+        cluster.skip(milliseconds: 5_000)
+        let deadlines: [Instant] = cluster.machines.prefix(3).compactMap { $0.node?.components.peers.keepalives.activeDeadline }
+        #expect(try #require(deadlines.max()) - #require(deadlines.min()) <= .milliseconds(10))
+    }
+
     // MARK: health reports
 
     @Test func anIdleLinkCarriesOneWritePerKeepaliveAlsoWithHTTP() throws {
