@@ -31,6 +31,7 @@ systemctl() {
     case $unit in *@*) instance=${unit#*@} ;; esac
     case $1 in
     start | enable)
+        if [ -n "$instance" ] && [ -e "$HOME/pid$instance" ] && kill -0 "$(cat "$HOME/pid$instance")"; then return; fi
         kvd --config "/etc/coracle/${instance:-kvd}.conf" --segment-bytes 1mb >>"$HOME/kvd$instance.log" 2>&1 &
         echo $! >"$HOME/pid$instance" ;;
     stop | kill)
@@ -49,7 +50,7 @@ each_unit() {
 }
 runuser() { shift 3; "$@"; }
 chown() { :; }
-locally() { printf '%s\n' "$@" | sed -E "s|^root@10\.0\.0\.(.):($HOME)?|$WORK/host\1|"; }
+locally() { printf '%s\n' "$@" | sed -E "s|^root@\[?10\.0\.0\.(.)]?:($HOME)?|$WORK/host\1|"; }
 scp() { cp $(locally "$@"); }
 rsync() { cp -aT $(locally "$2" "$3"); }
 """

@@ -71,6 +71,34 @@ def test_configure_protects_other_files(machine, tmp_path):
     assert "it has db1, db2, db3" in machine(VALID, "configure", "db4", code=64).stderr
 
 
+def test_configure_refuses_changes_with_which_a_node_could_not_restart(machine):
+    machine(VALID, "configure", "db1")
+    grown = VALID.replace("shards 2", "shards 3")
+    assert "with 'shards 2', but the description now has 'shards 3'" in machine(grown, "configure", "db1", code=1).stderr
+    assert "now has the members 1, 2, 3, 4" in machine(VALID + "machine db4 h4", "configure", "db1", code=1).stderr
+    # A restored cluster has another id.
+    machine(grown.replace(ID, "a" * 32), "configure", "db1")
+
+
+def test_added_shards_leave_the_running_nodes_alone(machine, tmp_path):
+    text = VALID + "kvd data data-{id}\n"
+    machine(text, "configure", "db1")
+    changed = machine(text + "added-shards 1", "configure", "db1", "--json").json()["changed"]
+    assert changed == ["etc/20001.conf", "units/coracle-nodes.target"]
+    assert options_in(tmp_path / changed[0])["new-shard"] == "yes"
+    assert "ok: node 20001" in run(built("kvd"), "--config", changed[0], "--check", cwd=tmp_path).stdout
+
+
+def test_a_machine_can_listen_on_another_address_than_it_announces(machine, tmp_path):
+    machine(HEAD + "machine a 127.0.0.9 listen 0.0.0.0\ncluster-port 7201\nkvd data data-{id}", "configure", "a")
+    options = options_in(tmp_path / "etc/1.conf")
+    assert [options[name] for name in ("listen", "peer-listen", "announce", "cluster-announce", "peer-announce")] == [
+        *("0.0.0.0:7001", "0.0.0.0:7101"),
+        *("127.0.0.9:7001", "127.0.0.9:7201", "127.0.0.9:7101"),
+    ]
+    assert "ok: node 1" in run(built("kvd"), "--config", "etc/1.conf", "--check", cwd=tmp_path).stdout
+
+
 def test_certificate_names_every_node_and_the_host(machine):
     def names(text, name):
         return machine(text, "show", name, "--field", "subject-alt-name").stdout
@@ -127,6 +155,9 @@ MISTAKES = [
     (HEAD + "".join(f"machine m{n} h{n}\n" for n in range(10)), ":12: shard 0 would exceed the limit of 9 nodes"),
     (VALID + "http-port 7102", ":6: 'http-port' needs the ports 7102 to 7103, one for each shard, but 'peer-port'"),
     (VALID + "client-port 65535", ":6: 'client-port' needs the ports 65535 to 65536"),
+    (VALID + "machine db4 h4 listen h4", ":6: 'listen' expects an IP address"),
+    (VALID + "added-shards 249\npeer-port 8001", ":6: a cluster has at most 250 shards"),
+    (VALID + "kvd leader-zone eats", "no machine is in the leader-zone 'eats'"),
     (VALID + "kvd timeout", ":6: expected 'kvd OPTION VALUE'"),
     (VALID + "kvd --timeout 1", ":6: expected 'kvd OPTION VALUE'"),
     (VALID + "kvd listen *:7001", ":6: the other lines determine the kvd option 'listen'"),

@@ -1,10 +1,11 @@
 """`kvctl machine list`, `drain`, `undrain` and `replace`."""
 
+import contextlib
 import shutil
 
 import pytest
 from compatibility.releases import HOLDABLE, programs_of
-from harness import Process, until
+from harness import Process, ReplyError, SmallDisk, built, run, until
 
 OPTIONS = ["--election-timeout-ms", "1000..2000"]
 
@@ -72,6 +73,36 @@ def test_drain_moves_the_leaders_and_keeps_a_quorum(new_cluster):
     assert "1 of 2 nodes ready" in cluster.kvctl("machine", "undrain", "--wait", 2, "db3", code=1).stderr
 
 
+def test_a_node_with_a_full_disk_is_not_part_of_a_quorum(new_cluster, cleanup, tmp_path):
+    cluster = three_machines(new_cluster)
+    disk = cleanup.enter_context(SmallDisk(tmp_path / "disk", 64))
+    cluster[2].data = disk.path / "2"
+    cluster.start()
+    lead_from(cluster, 1)
+    with contextlib.suppress(OSError), open(disk.path / "filler", "wb", buffering=0) as filler:
+        while True:
+            filler.write(bytes(1 << 16))
+
+    def is_full():
+        with contextlib.suppress(ReplyError):
+            cluster[1].ask("SET", "b", "x" * 100_000)
+        return "no space for the log" in cluster.kvctl("health", code=None).stdout
+
+    until("node 2 can't write its log", is_full)
+    assert "node 2 on db2 is not serving" in cluster.kvctl("machine", "drain", "db1", code=1).stderr
+    cluster.kill()
+
+
+def test_undrain_waits_for_a_server_that_is_restarting(new_cluster, cleanup, tmp_path):
+    cluster = three_machines(new_cluster).start()
+    cluster[1].stop()
+    command = [built("kvctl"), "--server", cluster[1].endpoint, "machine", "undrain", "db1"]
+    assert "refused" in run(*command, "--wait", 1, code=1).stderr
+    waiting = cleanup.enter_context(Process(*command, log=tmp_path / "undrain.log"))
+    cluster[1].start()
+    assert waiting.wait(60) == 0
+
+
 def test_drain_needs_its_permission(new_cluster):
     cluster = three_machines(new_cluster).start()
     cluster[1].ask("ACL", "SETUSER", "viewer", "on", "nopass", "+info", "+kv.status", "+kv.shards", "+kv.member|list")
@@ -133,8 +164,20 @@ def test_empty_nodes_on_a_new_host_replace_a_machine(new_cluster, cleanup, tmp_p
     for node in on(cluster, 3):
         node.start("--peer-announce", node.peer_endpoint)
     assert replacing.wait(120) == 0, log.read_text()
+    cluster.kvctl("health", "--all")
     assert column(cluster, "hosts") == [["127.0.0.1"], ["127.0.0.2"], ["127.0.0.4"]]
     assert cluster.kvctl("--json", "machine", "replace", "db3", "127.0.0.4").json()["nodes"] == [3, 10003]
 
     cluster.kill(on(cluster, 1))
     assert until("the new nodes are part of a quorum", lambda: cluster[3].ask("MGET", *keys)) == keys
+
+
+@pytest.mark.parametrize("switch, new_leaders", [("on", []), ("off", [2])])
+def test_rebalance_moves_only_leaders_that_do_not_spread_by_themselves(new_cluster, switch, new_leaders):
+    cluster = three_machines(new_cluster)
+    for node in cluster:
+        node.options += ["--leader-zone", "zone1", "--move-leaders", switch]
+    cluster.start()
+    lead_from(cluster, 1)
+    until("db1 leads both shards", lambda: column(cluster, "leaders") == [2, 0, 0])
+    assert cluster.kvctl("--json", "shard", "rebalance").json()["newLeaders"] == new_leaders

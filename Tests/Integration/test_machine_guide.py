@@ -17,7 +17,7 @@ SHARDS = int(os.environ.get("SHARDS", "4"))
 HELD = max(HOLDABLE)
 PATIENTLY = {"seconds": 300, "every": 0.5}
 # All nodes share this machine's cores.
-SLOW_ELECTIONS = "kvd election-timeout-ms 1500..3000\nkvd heartbeat-ms 200"
+SLOW_ELECTIONS = "kvd election-timeout-ms 1500..3000"
 
 
 def setup_guide(heading, index=0):
@@ -49,6 +49,8 @@ def test_machines_are_set_up_upgraded_replaced_and_restored_without_losing_a_wri
     writes.check(before_backup)
     with repeating(writes.write):
         writes.reach_every_shard()
+    add_shards(site)
+    writes.check(before_backup)
 
 
 class Writes:
@@ -119,7 +121,9 @@ def upgrade_with_a_hold(site, writes):
     assert f"the cluster is held at version {HELD}" in site.kvctl("status")
     assert {node["clusterVersion"] for node in nodes(site)} == {HELD}
     site.admin(finalize)
-    until("all nodes have the new version", lambda: all(node.get("clusterVersion", 0) > HELD for node in nodes(site)), **PATIENTLY)
+    until(
+        "all nodes have the new version", lambda: all(node.get("clusterVersion", 0) > HELD for node in nodes(site)), **PATIENTLY
+    )
 
 
 def lose_and_replace_a_machine(site, writes):
@@ -178,3 +182,13 @@ def restore(site):
         site.host(number, f"NAME={name}\n{move}{CONFIGURE}{START}")
     wait_until_healthy(site)
     assert old not in {node["clusterId"] for node in nodes(site)}
+
+
+def add_shards(site):
+    site.admin(f"echo 'added-shards 2' >>cluster.conf\n{FUNCTIONS}" + setup_guide("Create the secrets and certificates", 2))
+    for number, name in {1: "db1", 2: "db2", 4: "db3"}.items():
+        site.host(number, f"NAME={name}\n{guide('Renew the certificates')}{CONFIGURE}{START}")
+    for shard in (SHARDS, SHARDS + 1):
+        site.kvctl(f"shard add {shard}")
+    site.kvctl("shard rebalance")
+    site.wait_until_healthy(3 * (SHARDS + 2), **PATIENTLY)

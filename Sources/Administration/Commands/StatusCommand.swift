@@ -38,6 +38,9 @@ enum TransferCommand {
         let target = values[ifGiven: Tool.to]
         if let target, !nodes.mayHave(target) { throw .usage("there is no node \(target)") }
         if target == leader.id {
+            // This makes it the operator's choice, which the leaders' spreading respects.
+            _ = try Connection(to: leader.client).ask(
+                ["KV.TRANSFER-LEADER", "\(leader.id)"], deadline: monotonicNow() + .milliseconds(1000))
             Console.output("node \(leader.id) is already the leader (term \(leader.text("term") ?? "?"))\n")
             return 0
         }

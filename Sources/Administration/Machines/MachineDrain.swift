@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Base
 import Client
+import Database
 import RESP
 
 /// `kvctl machine drain` and `undrain`.
@@ -20,12 +21,12 @@ enum MachineDrain {
                 return node.isDrained == true ? nil : (node, ["KV.TRANSFER-LEADER", "DRAIN"])
             }
             let failure: String? = try send(requests)?.message
-            let shards: Int = watch.survey.shardsNotLed(outside: watch.nodes).count
+            let shards: [ShardID] = watch.survey.shardsNotLed(outside: watch.nodes)
             // Another machine may have failed, or been drained, since the first check.
             if let problem = watch.survey.quorumProblem(without: watch.nodes, countsDrained: false) {
                 return "without it, \(problem)"
             }
-            if shards > 0 { return "\(counted(shards, "shard")) still to hand over" + (failure.map { "; \($0)" } ?? "") }
+            if !shards.isEmpty { return "\(shardList(shards)) still to hand over" + (failure.map { "; \($0)" } ?? "") }
             return watch.unready { node in
                 // A node that runs without answering kvctl might become the leader.
                 let isSettled: Bool = node.client == nil ? !node.isRunning : node.isDrained == true || !canDrain(node)
@@ -47,11 +48,14 @@ enum MachineDrain {
     }
 
     static func undrain(_ values: Values) throws(Failure) -> Int32 {
-        var watch: MachineWatch = try MachineWatch(values[MachineCommands.name], values)
+        var watch: MachineWatch = try MachineWatch.afterRestart(values[MachineCommands.name], values, seconds: values[Tool.wait])
         try watch.wait(seconds: values[Tool.wait], advice: "See 'kvctl status'") { (watch) throws(Failure) in
             let requests: [Request] = watch.nodes.filter { $0.isDrained == true }.map { ($0, ["KV.TRANSFER-LEADER", "UNDRAIN"]) }
             let failure: String? = try send(requests)?.message
-            return watch.unready { $0.isDrained == true ? "is still drained" + (failure.map { " (\($0))" } ?? "") : $0.problem }
+            return watch.unready {
+                $0.isDrained == true
+                    ? "is still drained" + (failure.map { " (\($0))" } ?? "") : watch.survey.serviceProblem(of: $0)
+            }
         }
         let text: String = "machine \(watch.name) is in service: \(counted(watch.nodes.count, "node")) connected and caught up\n"
         Report(["machine": watch.name, "nodes": watch.nodes.map(\.id)], text: text).print(values)

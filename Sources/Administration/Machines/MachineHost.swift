@@ -18,7 +18,9 @@ struct MachineHost: ArgumentValue {
     static var expectation: String { "the machine's host name or IP address, without a port" }
     var argumentText: String { text }
 
-    var isIPAddress: Bool {
+    var isIPAddress: Bool { MachineHost.isIPAddress(text) }
+
+    static func isIPAddress(_ text: String) -> Bool {
         var address: in6_addr = in6_addr()
         return inet_pton(AF_INET, text, &address) == 1 || inet_pton(AF_INET6, text, &address) == 1
     }

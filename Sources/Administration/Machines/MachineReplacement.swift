@@ -28,7 +28,9 @@ enum MachineReplacement {
         }
         let advice: String = "Check the logs of the nodes on \(host), and run this command again to keep waiting"
         try watch.wait(seconds: values[MachineCommands.replacementWait], advice: advice) { watch in
-            watch.unready { $0.isRunning && $0.hosts.contains(host) ? $0.problem : "has not connected from \(host)" }
+            watch.unready {
+                $0.isRunning && $0.hosts.contains(host) ? watch.survey.serviceProblem(of: $0) : "has not connected from \(host)"
+            }
         }
         let text: String =
             "machine \(watch.name) runs on \(host): \(counted(watch.nodes.count, "node")) connected and caught up\n"

@@ -1,6 +1,7 @@
 import ArgumentParsing
 import Client
 import Database
+import Health
 
 /// Combines each node's own status with what its leader knows about it, which also covers the nodes that are down.
 extension MachineSurvey {
@@ -54,13 +55,18 @@ extension MachineSurvey {
             zone: status.text("zone") ?? member?.zone ?? listed?.zone, hosts: [peer, client].compactMap { $0?.host },
             client: hasAnswered ? status.client : nil, isRunning: hasAnswered || status.isLoading || member?.isLinked == true,
             isVoter: member?.state != .joining && member?.state != .learning, isLeader: status.id == group.ownLeader,
-            isDrained: status.number("drained").map { $0 != 0 }, problem: problem(status, member))
+            isDrained: status.number("drained").map { $0 != 0 }, problem: problem(status, member),
+            unreachableShards: status.report?.unreachableShards.map { ShardID($0) } ?? [])
     }
 
     private static func problem(_ status: NodeStatus, _ member: ClusterMember?) -> String? {
         if let progress = status.loadingProgress { return progress }
         if status.state != .running { return status.accessProblem.map { "refuses kvctl: \($0)" } ?? "does not respond" }
         if status.text("standing-reason") != nil || member?.state == .returning { return "is resyncing" }
+        if let report = status.report {
+            if report.isDiskStalled { return "has a stalled disk" }
+            if !report.outOfService.isEmpty { return "is not serving: \(report.outOfService)" }
+        }
         guard status.number("leader") != 0, let member else { return "has no leader" }
         guard let lag = member.lag else { return "has a leader that does not respond" }
         if !member.isLinked { return "is not connected to its leader" }

@@ -20,6 +20,8 @@ struct MachineSurvey {
         var isDrained: Bool?
         /// Why a quorum can't rely on it now; nil if it is connected and has caught up.
         var problem: String?
+        /// The shards whose leaders it can't use for its clients.
+        var unreachableShards: [ShardID] = []
     }
 
     /// In order of id.
@@ -59,6 +61,12 @@ struct MachineSurvey {
             for node in others { example += problem(of: node).map { "; node \(node.id) on \(node.machine) \($0)" } ?? "" }
         }
         return shards.isEmpty ? nil : "\(shardList(shards)) would have no quorum. \(example)"
+    }
+
+    /// Why the node can't serve its clients yet. A shard without any leader is not its fault.
+    func serviceProblem(of node: Node) -> String? {
+        let missing: [ShardID] = node.unreachableShards.filter { shard in nodes.contains { $0.isLeader && $0.shard == shard } }
+        return node.problem ?? (missing.isEmpty ? nil : "can't reach \(shardList(missing))")
     }
 
     /// The shards of these nodes that have no leader among the other nodes.

@@ -24,6 +24,21 @@ struct MachineWatch {
         ids = Set(try survey.nodes(of: name).map(\.id))
     }
 
+    /// For use after a restart, when the nodes in --server may be starting, or busy with its handshakes.
+    static func afterRestart(_ name: String, _ values: Values, seconds: Int) throws(Failure) -> MachineWatch {
+        var patience: Patience = Patience(seconds: seconds)
+        var bar: ProgressBar = ProgressBar("\(name):", isWanted: !values[Tool.json])
+        defer { bar.clear() }
+        while true {
+            do throws(Failure) { return try MachineWatch(name, values) } catch {
+                let isMistake: Bool = error.exitCode == usageExitCode || NodeStatus.accessAdvice(error.message) != nil
+                if isMistake || patience.isExhausted(progress: { [] }) { throw error }
+                bar.show(status: printable(error.message))
+                poll(nil, 0, pauseMilliseconds)
+            }
+        }
+    }
+
     var nodes: [Node] { survey.nodes.filter { ids.contains($0.id) } }
 
     private mutating func refresh() throws(Failure) {

@@ -131,6 +131,8 @@ enum ShardCommands {
         var leaders: [Int] = []
         for id in ShardPlacement(try service.listings()).betterLeaders {
             let (shard, isDryRun): (ShardID, Bool) = (ShardID(ofNode: id), values[ShardOptions.dryRun])
+            // Such a leader also knows the leader zone and the drains, and would treat a transfer as the operator's choice.
+            if (try? service.leaderStatus(of: shard))?.number("moves-leaders") == 1 { continue }
             if !isDryRun, case let reply = try service.send(shard, ["KV.TRANSFER-LEADER", "\(id)"]), reply?.isError != false {
                 Console.error("warning: shard \(shard) keeps its leader: \(printable(reply?.text ?? "it did not respond"))\n")
                 continue

@@ -43,6 +43,8 @@ final class ShardService {
 
     func leaderID(of shard: ShardID) -> Int? { leaders[shard]?.id }
 
+    func leaderStatus(of shard: ShardID) throws(Failure) -> NodeStatus { try Self.status(of: try leader(of: shard), in: cluster) }
+
     // MARK: commands
 
     /// Repeats the command until a leader has answered it, so it must be idempotent.

@@ -11,6 +11,8 @@ struct ClusterDescription {
         let zone: String?
         /// The machine runs one node of each of these.
         let shards: ClosedRange<Int>
+        /// The address to bind, if it is not `host`.
+        var listen: String?
     }
 
     struct Node: Equatable {
@@ -41,6 +43,8 @@ struct ClusterDescription {
 
     let clusterID: ClusterID
     let shardCount: Int
+    /// How many of the shards the cluster was created with. The others came from `kvctl shard add`.
+    let initialShardCount: Int
     let machines: [Machine]
     let ports: [Port: Int]
     /// For every node, in the order of the file.

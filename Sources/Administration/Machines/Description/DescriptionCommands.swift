@@ -84,6 +84,7 @@ enum DescriptionCommands {
             + [GeneratedFile(path: target, text: configuration.target)]
         try requireNoOtherNodes(than: configuration, in: values[into])
         for file in files where !values[replace] { try file.requireReplaceable() }
+        for (node, file) in zip(configuration.nodes, files) where !values[replace] { try requireSameOrigin(file, of: node.id) }
         for directory in [values[into], values[units]] where isAbsent(directory) {
             try makeDirectory(directory)
             if chmod(directory, 0o755) != 0 { throw .system("can't set the permissions of '\(directory)'") }
@@ -96,6 +97,19 @@ enum DescriptionCommands {
             + "and the unit \(target); \(counted(changed.count, "file")) changed\n"
         Report(fields, text: text).print(values)
         return 0
+    }
+
+    /// The node would run until its next restart, and then refuse its data directory or the other shards.
+    private static func requireSameOrigin(_ file: GeneratedFile, of node: Int) throws(Failure) {
+        guard let bytes = try readFile(file.path, bytesMax: ConfigurationFile.bytesMax) else { return }
+        let (old, new) = (
+            MachineConfiguration.origin(in: String(decoding: bytes, as: UTF8.self), of: node),
+            MachineConfiguration.origin(in: file.text, of: node)
+        )
+        guard old.cluster == new.cluster, let (was, now) = zip(old.layout, new.layout).first(where: { $0 != $1 }) else { return }
+        throw Failure(
+            "node \(node) was configured with \(was), but the description now has \(now). Use 'added-shards' for more shards, and "
+                + "'kvctl member add' for more members. If the node has never started, use --replace. Nothing was changed")
     }
 
     /// A wrong name or reordered lines would give this machine the ids of another one, whose nodes may be running.

@@ -11,7 +11,7 @@ struct DescriptionParser {
     private typealias Machine = ClusterDescription.Machine
     private typealias Port = ClusterDescription.Port
 
-    private static let machineSyntax: String = "NAME HOST [zone ZONE] [shards FIRST-LAST]"
+    private static let machineSyntax: String = "NAME HOST [zone ZONE] [shards FIRST-LAST] [listen ADDRESS]"
     private static let defaultPorts: [Port: Int] = [
         .client: ClusterFile.defaults.clientPort, .peer: ClusterFile.defaults.peerPort,
     ]
@@ -22,6 +22,7 @@ struct DescriptionParser {
             Option<String>(
                 "cluster-id", isRequired: true, help: "", problem: { ClusterID(text: $0) == nil ? "32 hexadecimal digits" : nil }),
             Option<Int>("shards", isRequired: true, help: "", problem: Tool.between(1, ShardID.countMax)),
+            Option<Int>("added-shards", help: "", problem: Tool.between(0, ShardID.countMax - 1)),
             Option<String>("machine", isRequired: true, isRepeatable: true, placeholder: machineSyntax, help: ""),
             Option<String>("kvd", isRepeatable: true, placeholder: "OPTION VALUE", help: ""),
         ] + Port.allCases.map { Option<Int>($0.keyword, help: "", problem: Tool.between(1, 65535)) }
@@ -58,11 +59,20 @@ struct DescriptionParser {
     private mutating func description(_ lines: [Line]) -> ClusterDescription {
         func all(_ name: String) -> [Line] { lines.filter { $0.name == name } }
         guard let clusterID = all("cluster-id").first.flatMap({ ClusterID(text: $0.value) }),
-            let shardCount = all("shards").first.flatMap({ Int($0.value) })
+            let initialCount = all("shards").first.flatMap({ Int($0.value) })
         else { unreachable("the required lines were validated") }
-        return ClusterDescription(
-            clusterID: clusterID, shardCount: shardCount, machines: machines(all("machine"), shardCount: shardCount),
-            ports: ports(lines, shardCount: shardCount), options: options(all("kvd")))
+        let shardCount: Int = initialCount + (all("added-shards").first.flatMap { Int($0.value) } ?? 0)
+        if shardCount > ShardID.countMax { fail(all("added-shards").first, "a cluster has at most \(ShardID.countMax) shards") }
+        let description: ClusterDescription = ClusterDescription(
+            clusterID: clusterID, shardCount: shardCount, initialShardCount: initialCount,
+            machines: machines(all("machine"), shardCount: shardCount), ports: ports(lines, shardCount: shardCount),
+            options: options(all("kvd")))
+        if errors.isEmpty, let zone = description.option("leader-zone"),
+            !description.machines.contains(where: { $0.zone == zone })
+        {
+            fail(nil, "no machine is in the leader-zone '\(printable(zone))'")
+        }
+        return description
     }
 
     // MARK: machines
@@ -103,7 +113,7 @@ struct DescriptionParser {
         var attributes: [String: String] = [:]
         for index in stride(from: 2, to: words.count, by: 2) {
             let key: String = words[index].lowercased()
-            guard ["zone", "shards"].contains(key), attributes.updateValue(words[index + 1], forKey: key) == nil else {
+            guard ["zone", "shards", "listen"].contains(key), attributes.updateValue(words[index + 1], forKey: key) == nil else {
                 throw malformed
             }
         }
@@ -112,7 +122,9 @@ struct DescriptionParser {
         }
         guard let host = MachineHost(argument: words[1]) else { throw Failure("the host must be \(MachineHost.expectation)") }
         let shards: ClosedRange<Int> = try range(attributes["shards"] ?? "0-\(shardCount - 1)", shardCount: shardCount)
-        return Machine(name: words[0], host: host.text, zone: attributes["zone"], shards: shards)
+        let listen: String? = attributes["listen"]
+        if let listen, !MachineHost.isIPAddress(listen) { throw Failure("'listen' expects an IP address") }
+        return Machine(name: words[0], host: host.text, zone: attributes["zone"], shards: shards, listen: listen)
     }
 
     private static func range(_ text: String, shardCount: Int) throws(Failure) -> ClosedRange<Int> {

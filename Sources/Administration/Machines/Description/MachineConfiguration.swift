@@ -1,5 +1,6 @@
 import Base
 import Client
+import Database
 import Node
 
 /// What a `ClusterDescription` means for one machine: the texts of its files, and the names in its certificate.
@@ -32,8 +33,11 @@ struct MachineConfiguration {
 
     /// The configuration file of each node, by file name.
     var files: [(name: String, text: String)] {
-        let peers: String = allNodes.map { "\($0.id)=\(peerAddress(of: $0))" }.joined(separator: ",")
+        let all: [(shard: Int, text: String)] = allNodes.map { ($0.shard, "\($0.id)=\(peerAddress(of: $0))") }
         return nodes.map { node in
+            // A node learns of later shards from the cluster.
+            let peers: String = all.filter { $0.shard < max(cluster.initialShardCount, node.shard + 1) }.map(\.text).joined(
+                separator: ",")
             let lines: [String] = (ownOptions(of: node) + [("peers", peers)] + commonOptions(for: node)).map {
                 "\($0.0) \($0.1)\n"
             }
@@ -48,14 +52,20 @@ struct MachineConfiguration {
 
     private func ownOptions(of node: Node) -> [(String, String)] {
         var options: [(String, String)] = [
-            ("id", "\(node.id)"), ("cluster-id", "\(cluster.clusterID)"), ("shards", "\(cluster.shardCount)"),
+            ("id", "\(node.id)"), ("cluster-id", "\(cluster.clusterID)"),
+            node.shard < cluster.initialShardCount ? ("shards", "\(cluster.initialShardCount)") : ("new-shard", "yes"),
             ("machine", machine.name),
         ]
         if let zone = machine.zone { options.append(("zone", zone)) }
         // The unit coracle@ID creates this directory, and may write to it.
         if cluster.option("data") == nil { options.append(("data", "/var/lib/coracle-\(node.id)")) }
         for port in ClusterDescription.Port.allCases {
-            if let address = cluster.address(of: node, port) { options.append((port.option, "\(address)")) }
+            guard let address = cluster.address(of: node, port) else { continue }
+            options.append((port.option, "\(Address(host: machine.listen ?? address.host, port: address.port))"))
+            let announcing: String = port == .client ? "announce" : "\(port.rawValue)-announce"
+            if machine.listen != nil && port != .peer && cluster.option(announcing) == nil {
+                options.append((announcing, "\(address)"))
+            }
         }
         // With this, running nodes follow a machine to a new host, although their `peers` has the old one.
         return options + [("peer-announce", "\(peerAddress(of: node))")]
@@ -63,6 +73,20 @@ struct MachineConfiguration {
 
     private func commonOptions(for node: Node) -> [(String, String)] {
         cluster.options.map { ($0.name, $0.value.replacing(ClusterDescription.idPlaceholder, with: "\(node.id)")) }
+    }
+
+    /// What a node's data directory depends on, in a generated file: the cluster, and the shards and members that it started with.
+    static func origin(in text: String, of node: Int) -> (cluster: String?, layout: [String]) {
+        let lines: [Substring] = text.split(separator: "\n")
+        func value(_ name: String) -> String? {
+            lines.first { $0.hasPrefix(name + " ") }.map { String($0.dropFirst(name.count + 1)) }
+        }
+        let ids: [Int] = (value("peers") ?? "").split(separator: ",").compactMap { Int($0.prefix { $0 != "=" }) }
+        let members: [Int] = ids.filter { ShardID(ofNode: $0) == ShardID(ofNode: node) }
+        return (
+            value("cluster-id"),
+            [value("shards").map { "'shards \($0)'" } ?? "an added shard", "the members \(abridged(members))"]
+        )
     }
 
     /// A systemd target that starts the machine's nodes.
