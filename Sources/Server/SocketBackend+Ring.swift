@@ -36,6 +36,8 @@ extension SocketBackend {
     func readBatch<Sink: NetworkSink>(at start: Int, size: Int, with ring: Ring, sink: Sink) {
         for place in 0..<size {
             let index: Int = Int(SocketID(packed: events[start + place].data.u64).index)
+            // An I/O thread's sink may send while it waits for room.
+            slots[index].hasUnreportedInput = true
             ring.receive(slots[index].descriptor, into: readBuffer + place * options.readStride, count: options.readBytes)
         }
         let results: [Int32] = ring.execute()
@@ -44,6 +46,7 @@ extension SocketBackend {
             guard let index = index(of: SocketID(packed: events[start + place].data.u64)), slots[index].role == .open else {
                 continue
             }
+            slots[index].hasUnreportedInput = false
             let result: Int = Int(results[place])
             // ENOMEM is a failure of the request, not of the connection.
             let readsAgain: Bool =

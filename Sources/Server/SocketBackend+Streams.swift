@@ -98,7 +98,7 @@ extension SocketBackend {
                 slots[index].isBlocked = true
                 return .blocked
             }
-            if unreadBytes(index) > 0 {
+            if slots[index].hasUnreportedInput || unreadBytes(index) > 0 {
                 // Input can be reported only during `wait`.
                 slots[index].isBlocked = true
                 slots[index].isBrokenWhileBlocked = true

@@ -67,6 +67,8 @@ package final class SocketBackend: NetworkBackend {
         var isBlocked = false
         /// The connection broke while it was blocked. No later send or edge reports that, so it is closed once reading stops.
         var isBrokenWhileBlocked: Bool = false
+        /// A batch of receives has taken bytes from the socket that the sink has not seen yet.
+        var hasUnreportedInput: Bool = false
         /// When a connect, a graceful close or a listener's pause times out.
         var deadline = Instant.never
     }

@@ -44,6 +44,52 @@ extension NetworkMode {
         expectEqual(ring.execute().prefix(2), [-EPIPE, 0])
     }
 
+    /// Like an I/O thread whose channel is full, it sends to its other connection while it handles the input of one.
+    private final class SendingSink: NetworkSink {
+        let backend: SocketBackend
+        var sockets: [SocketID] = []
+        var beforeSending: () -> Void = {}
+        var events: [String] = []
+
+        init(_ backend: SocketBackend) { self.backend = backend }
+
+        func received(_ socket: SocketID, _ bytes: ByteView) {
+            events.append(bytes.text)
+            guard events.count == 1 else { return }
+            beforeSending()
+            let reply = ByteBuffer()
+            reply.append(text: "+OK")
+            for other in sockets where other != socket { _ = backend.send(other, from: reply) }
+        }
+
+        func ended(_ socket: SocketID, reason: String?) { events.append("end") }
+        func inputEnded(_ socket: SocketID) -> Bool { false }
+        func woke() {}
+        func refusal(on purpose: SocketPurpose, outOfDescriptors: Bool) -> StaticString? { nil }
+        func accepted(_ socket: SocketID, on purpose: SocketPurpose, address: SocketAddress, local: SocketAddress) {}
+        func refused(on purpose: SocketPurpose, outOfDescriptors: Bool) {}
+        func connected(_ socket: SocketID) {}
+        func writable(_ socket: SocketID) {}
+        func notified(_ purpose: SocketPurpose) {}
+    }
+
+    @Test func inputThatABatchHasReceivedSurvivesAFailedSend() throws {
+        let sink = SendingSink(try SocketBackend(options: .init(mode: .ring), statistics: DriverStatistics()))
+        var remotes: [Int32] = []
+        for _ in 0..<SocketBackend.receivesMax {
+            var pair: [Int32] = [0, 0]
+            try #require(socketpair(AF_UNIX, Int32(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue), 0, &pair) == 0)
+            let socket = sink.backend.insert(pair[0], role: .open, purpose: Purpose.clients)
+            try sink.backend.register(socket, bits: sink.backend.streamBits)
+            sink.sockets.append(socket)
+            remotes.append(pair[1])
+            expectEqual(write(pair[1], "x", 1), 1)
+        }
+        sink.beforeSending = { for remote in remotes { close(remote) } }
+        for _ in 0..<3 { _ = try sink.backend.wait(until: SystemClock.instant(), now: SystemClock.instant(), sink: sink) }
+        expectEqual(sink.events, remotes.map { _ in "x" } + remotes.map { _ in "end" })
+    }
+
     @Test func bytesKeepTheirOrderThroughPausesAndFloods() throws {
         let harness = try Harness(.ring)
         let clients = try (0..<4).map { _ in try connect(harness) }
