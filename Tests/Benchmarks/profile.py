@@ -184,6 +184,11 @@ def run_sharded_loads(cluster: Cluster) -> None:
     run("redis-benchmark", "-p", leader.port, "-r", 100_000, "--csv", *SHARDED_LOADS[1].split())
 
 
+def run_threaded_loads(cluster: Cluster) -> None:
+    print("I/O threads", file=sys.stderr)
+    run("redis-benchmark", "-p", cluster.leader().port, "-r", 100_000, "--csv", *"-n 60000 -c 200 -d 64 -t set,get".split())
+
+
 def record(kvd: Path, work: Path) -> list[Path]:
     """Returns the raw profiles, which the nodes write when they exit."""
     # kvctl starts the kvd in its own directory.
@@ -191,8 +196,9 @@ def record(kvd: Path, work: Path) -> list[Path]:
         shutil.copy(program, work)
     os.environ["LLVM_PROFILE_FILE"] = f"{work}/%p.profraw"
     nodes: int = 0
-    for shards, run_all in ((1, run_loads), (3, run_sharded_loads)):
-        with running_cluster(work / f"shards-{shards}", programs=work, shards=shards) as cluster:
+    for shards, threads, run_all in ((1, 1, run_loads), (3, 1, run_sharded_loads), (1, 2, run_threaded_loads)):
+        options: list[str] = ["--io-threads", str(threads)]
+        with running_cluster(work / run_all.__name__, programs=work, shards=shards, options=options) as cluster:
             run_all(cluster)
             cluster.down()
         nodes += len(cluster.nodes)
