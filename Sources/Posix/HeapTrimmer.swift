@@ -39,13 +39,14 @@ package final class HeapTrimmer {
 
     /// Create it before the heap grows. Nil under a limit on the address space: discarded pages would still count, and the blocks that
     /// a pass holds could make allocations fail.
-    package init?(memoryLimit: Int?) {
+    package init?(memoryLimit: Int?, hasIOThreads: Bool = false) {
         if coracle_address_space_limit() >= 0 || coracle_data_limit() >= 0 { return nil }
         controlsHeapEnd = memoryLimit ?? .max >= FreeHeap.largeLimitBytes
         // The value that the allocator would reach by itself. It stops adjusting it when the other threshold is set.
         if controlsHeapEnd { mallopt(M_MMAP_THRESHOLD, 32 << 20) }
-        // The threshold would keep the other threads' heaps from shrinking too, and a pass doesn't reach them.
-        if controlsHeapEnd { mallopt(M_ARENA_MAX, 1) }
+        // The threshold would keep the other threads' heaps from shrinking too, and a pass doesn't reach them. I/O threads need
+        // their own all the same, or the main thread would wait for the allocator's lock.
+        if controlsHeapEnd && !hasIOThreads { mallopt(M_ARENA_MAX, 1) }
         allowShrinking(false)
     }
 

@@ -21,6 +21,7 @@ enum RedisOptionHints {
         case "sentinel": "use 'sentinel-listen' for Sentinel clients"
         case "daemonize", "pidfile", "supervised": "kvd runs in the foreground; remove this line"
         case "logfile", "syslog-enabled": "kvd logs to standard error; redirect that instead"
+        case "io-threads-do-reads": "I/O threads always read too; remove this line"
         case "include": "kvd reads only one file"
         case "loadmodule": "Coracle does not support modules"
         case "maxmemory": "set it for the whole cluster with CONFIG SET, or limit this process with 'memory-limit'"

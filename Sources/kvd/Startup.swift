@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Base
+import Glibc
 import Node
 import Posix
 import Server
@@ -61,7 +62,7 @@ struct Startup {
             options.node.scaleBuffers(toMemoryLimit: memoryLimit)
             FreeHeap.mapLargeBlocks(memoryLimit: memoryLimit)
         }
-        let trimmer: HeapTrimmer? = HeapTrimmer(memoryLimit: memoryLimit)
+        let trimmer: HeapTrimmer? = HeapTrimmer(memoryLimit: memoryLimit, hasIOThreads: options.threadCount > 1)
         let credentials = try Credentials(options.security)
         let clients = try bind(options.clientAddress)
         let peers = try bind(options.peerAddress)
@@ -135,6 +136,10 @@ struct Startup {
         if options.threadCount > 1 {
             logger.log(
                 .notice, "\(options.threadCount) threads: the main thread, and \(options.threadCount - 1) for clients' I/O")
+        }
+        if case let cores = sysconf(Int32(_SC_NPROCESSORS_ONLN)), cores > 0, options.threadCount > cores {
+            logger.log(
+                .warning, "--io-threads \(options.threadCount) exceeds the machine's \(cores) cores, which only adds latency")
         }
         if !cluster.isEmpty { logger.log(.notice, "serving Redis Cluster clients on \(text(cluster))") }
         if !sentinel.isEmpty { logger.log(.notice, "serving Sentinel clients on \(text(sentinel))") }
