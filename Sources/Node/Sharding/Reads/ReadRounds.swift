@@ -150,7 +150,9 @@ final class ReadRounds: NodeComponent {
         round.missing -= 1
         if round.completion == nil { return }
         if let failure = store(reply, toListFrom: first, of: round.run, from: shard) { round.failure = failure }
-        guard round.missing == 0 || round.failure != nil && round.options.contains(.atomic),
+        // After a lock the reads are repeated, so the other answers must tell which of them have counted their hits and misses.
+        let isFinal: Bool = if case .error = round.failure { round.options.contains(.atomic) } else { false }
+        guard round.missing == 0 || isFinal,
             let completion = round.completion.take(), let connection = clients.open(round.connection.rawValue)
         else { return }
         completion(connection, round.failure)
