@@ -14,7 +14,8 @@ extension SnapshotParticipant {
     ) {
         check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
-        learn([NodeIncarnation(peer, incarnation)], except: peer)
+        // A node links to its neighbours first. They would decline the snapshot of an initiator that hasn't heard of it.
+        learn([NodeIncarnation(peer, incarnation)], except: peer, isUrgent: !defersNews)
         // A linked peer needs an entry even if the table is full.
         if position(peer) == nil { addPeer(NodeIncarnation(peer, incarnation)) }
         guard let index = position(peer) else { unreachable("a peer that was just added is in the table") }

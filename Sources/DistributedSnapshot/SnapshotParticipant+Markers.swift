@@ -155,7 +155,9 @@ extension SnapshotParticipant {
     // MARK: Incarnations
 
     /// Notes newer incarnations, and tells the other peers before any frame that may depend on them.
-    mutating func learn(_ incarnations: [NodeIncarnation], except source: NodeID) {
+    ///
+    /// - Parameter isUrgent: channels that defer news get it at once too.
+    mutating func learn(_ incarnations: [NodeIncarnation], except source: NodeID, isUrgent: Bool = false) {
         var newer: [NodeIncarnation] = []
         for nodeIncarnation in incarnations where nodeIncarnation.node != node {
             if let index = position(nodeIncarnation.node) {
@@ -174,8 +176,8 @@ extension SnapshotParticipant {
             guard let outgoing = peers[index].outgoing else { continue }
             if outgoing.newsSent == nil {
                 send(.incarnations(newer), to: peers[index].node)
-            } else if !open.isEmpty, let news = takeNews(at: index) {
-                // A part may be waiting for a node that is gone.
+            } else if isUrgent || !open.isEmpty, let news = takeNews(at: index) {
+                // An open snapshot may be waiting for a node that is gone.
                 effects.append(.send(to: peers[index].node, payload: news))
             }
         }

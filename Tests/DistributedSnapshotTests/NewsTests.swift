@@ -39,5 +39,7 @@ import Testing
         expectEqual(
             participant.takeEffects(),
             [news(4), SnapshotMessage.floor(SnapshotID(9)).encoded()].map { .send(to: NodeID(3), payload: $0) })
+        participant.channelOpened(NodeID(5), incarnation: Incarnation(7), now: now)
+        #expect(participant.takeEffects().contains(.send(to: NodeID(4), payload: news(5))))
     }
 }

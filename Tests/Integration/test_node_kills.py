@@ -92,3 +92,16 @@ def test_the_audit_detects_lost_duplicate_and_unexpected_writes():
         assert count(change) == 1, change
     journal.failed(ConnectionResetError(), is_stopped=False)
     assert count({}) == 1
+
+
+def test_an_unsharded_cluster_may_have_ids_that_look_like_other_shards(new_cluster):
+    cluster = new_cluster()
+    first, second, third = cluster.nodes
+    third.id = 10001
+    for node in cluster:
+        node.start()
+    for node in (first, second, third):
+        assert until("it serves", lambda node=node: node.ask("INCR", "count"))
+        node.kill()
+        node.start()
+    assert until("it serves", lambda: third.ask("INCR", "count"))

@@ -49,7 +49,7 @@ final class SnapshotCoordinator: NodeComponent {
         let isEarlier: Bool = transport(to: peer)[peer]?.release?.newest ?? .first < .abridgedManifests
         update {
             $0.channelOpened(
-                peer, incarnation: incarnation, hasEarlierLimits: isEarlier, defersNews: peer.shard != context.id.shard,
+                peer, incarnation: incarnation, hasEarlierLimits: isEarlier, defersNews: transport(to: peer) !== transport,
                 now: context.now.instant)
         }
     }

@@ -138,7 +138,10 @@ final class HealthExchange: NodeComponent {
     }
 
     private func currentReport(of peer: Peer, on link: PeerLink) -> [UInt8]? {
-        peer.report.flatMap { $0.link == link.id && context.now.instant - $0.at <= reportAgeMax ? $0.text : nil }
+        // The link keeps its period when the cluster shrinks.
+        let ageMax: Nanoseconds = max(
+            reportAgeMax, Nanoseconds(link.statusPeriod.time.rawValue + HealthExchange.lateness.rawValue))
+        return peer.report.flatMap { $0.link == link.id && context.now.instant - $0.at <= ageMax ? $0.text : nil }
     }
 
     private func hasReports(_ release: Release?) -> Bool { release.map { $0.newest >= .healthReports } ?? false }

@@ -21,7 +21,9 @@ struct StatusPeriod: Equatable, Sendable {
     }
 
     /// Whether so few entries were applied that the other shards can hear of them at the end of their period.
-    static func mayWait(from known: LogIndex, to applied: LogIndex) -> Bool { applied.rawValue <= known.rawValue + 100 }
+    static func mayWait(from known: LogIndex, to applied: LogIndex) -> Bool {
+        applied <= known || applied.rawValue - known.rawValue <= 100
+    }
 
     var time: Nanoseconds { Nanoseconds(ShardLinks.keepaliveInterval.rawValue << UInt64(exponent)) }
 
