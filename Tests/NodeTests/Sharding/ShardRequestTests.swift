@@ -52,6 +52,9 @@ import Testing
             bench.report { ($0.role.refusedWrites, $0.diskError) = (refused, "FULL") }
             let client: ClientConnection = bench.client("MGET a b")
             bench.answerRead([])
+            // The own shard answers too.
+            bench.cluster.paused = [1]
+            bench.resume()
             expectEqual(bench.replies(client), reply)
         }
         expectEqual(bench.context.statistics.crossShardReadFallbacks, 1)

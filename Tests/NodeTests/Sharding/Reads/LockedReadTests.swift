@@ -36,6 +36,16 @@ import Testing
         begin("MSET b 1 c 1 a 1")
     }
 
+    @Test func aRepeatedReadCountsItsMissOnce() {
+        lock()
+        // The locked key is in the origin's own shard, whose answer comes first.
+        let client: ShardedClient = begin("MGET b g")
+        expectEqual(replies(client, after: 3), [""])
+        cluster.paused = []
+        expectEqual(replies(client, after: 50), ["*2 1 $-1"])
+        #expect(cluster.call("INFO stats", on: 1, to: .cluster).contains("keyspace_misses:1 "))
+    }
+
     private func expectNoLeak(on index: Int) {
         var first: FirstLeak = FirstLeak()
         cluster.skip(milliseconds: 500)
