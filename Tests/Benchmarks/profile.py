@@ -91,6 +91,7 @@ SHARDED_LOADS: list[str] = [
     "-n 12000 -c 50 -t mset",
     "-n 20000 -c 50 MGET" + f" {KEY}" * 10,
 ]
+THREADED_LOAD: str = "-n 60000 -c 200 -d 64 -t set,get"
 # A function is left out if none of its branches ran this often. It is then compiled as without a profile, not as rare code.
 # Package.swift has the same threshold for hot code.
 COUNT_MIN: int = 10_000
@@ -186,7 +187,7 @@ def run_sharded_loads(cluster: Cluster) -> None:
 
 def run_threaded_loads(cluster: Cluster) -> None:
     print("I/O threads", file=sys.stderr)
-    run("redis-benchmark", "-p", cluster.leader().port, "-r", 100_000, "--csv", *"-n 60000 -c 200 -d 64 -t set,get".split())
+    run("redis-benchmark", "-p", cluster.leader().port, "-r", 100_000, "--csv", *THREADED_LOAD.split())
 
 
 def record(kvd: Path, work: Path) -> list[Path]:
