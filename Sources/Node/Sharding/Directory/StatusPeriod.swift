@@ -50,6 +50,10 @@ extension ShardStatus {
     func repeats(_ earlier: ShardStatus) -> Bool {
         var same: ShardStatus = self
         same.resources.disk.free = earlier.resources.disk.free
+        // The reserve follows every byte of the state.
+        if resources.disk.needed >> 20 == earlier.resources.disk.needed >> 20 {
+            same.resources.disk.needed = earlier.resources.disk.needed
+        }
         if abs(resources.replyBytes - earlier.resources.replyBytes) <= earlier.resources.replyBytes / 16 {
             same.resources.replyBytes = earlier.resources.replyBytes
         }
