@@ -98,7 +98,7 @@ COUNT_MIN: int = 10_000
 # One short script says little about the interpreter.
 EXCLUDED_PREFIXES: tuple[str, ...] = ("$s3Lua", "$s9Scripting")
 # About four fifths of the hot code that a fresh profile yields on x86-64.
-HOT_BYTES_MIN: int = 150_000
+HOT_BYTES_MIN: int = 540_000
 
 
 def run(*words: object) -> str:
