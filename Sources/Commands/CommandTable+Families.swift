@@ -35,5 +35,6 @@ extension CommandTable {
         RedisClusterCommands.definitions,
         SentinelCommands.definitions,
         AccessCommands.definitions,
+        ChangeCommands.definitions,
     ]
 }

@@ -56,7 +56,8 @@ package struct FindingKind: Equatable, Sendable {
         .certificateExpired, .backupOverdue, .machineDown, .nodeCrashing, .nodeDown, .diskStalled, .nodeNotServing, .noRedundancy,
         .linkDown, .nodeRefused, .nodeLagging,
         .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
-        .diskLow, .storageProblem, .moveStuck, .importActive, .certificateExpiring, .backupFailed, .archiveStopped,
+        .diskLow, .storageProblem, .moveStuck, .changesLost, .changesDelayed, .importActive, .certificateExpiring, .backupFailed,
+        .archiveStopped,
         .remoteCopyBehind, .remoteNotTrimmed, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters,
         .quorumOnOneMachine, .openAccess,
     ]
@@ -166,6 +167,12 @@ package struct FindingKind: Equatable, Sendable {
     package static let moveStuck: FindingKind = FindingKind(
         "move-stuck", .warning, impact: "Writes to the moving slots may wait, and no other move can start.",
         advice: "Check both shards, or run 'kvctl shard abort'.")
+    package static let changesLost: FindingKind = FindingKind(
+        "changes-lost", .warning, impact: "The consumers of a change stream have missed changes.",
+        advice: "Let them copy the keys again. Free memory, raise MAXLEN, or remove consumer groups that are not in use.")
+    package static let changesDelayed: FindingKind = FindingKind(
+        "changes-delayed", .warning, impact: "A change stream lacks recent changes, and the waiting entries take memory.",
+        advice: "Check that the stream's shard is available and has free memory.")
     package static let importActive: FindingKind = FindingKind(
         "import-active", .warning, impact: "Keys don't expire until the import ends.",
         advice: "Cut over, or cancel the import with 'kvctl kv.import end'.")

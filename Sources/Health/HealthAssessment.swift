@@ -69,6 +69,7 @@ package struct HealthAssessment: Sendable {
         machines = MachineHealth(observations, shards: shards)
         findings += machines.findings(besides: findings)
         assessRefusals(by: trusted)
+        assessChangeStreams()
         assessImport()
         assessHold()
         if let report = shards[0].current, !report.isPartial { assessBackups(report.backup, now: report.time) }
@@ -304,6 +305,19 @@ package struct HealthAssessment: Sendable {
         guard let first = reports.first else { return }
         let refused: [Int] = Set(reports.flatMap(\.refusedNodes)).ordered()
         add(.nodeRefused, nil, refused, "the cluster refuses \(Self.names(refused)): \(first.refusalReason)")
+    }
+
+    private mutating func assessChangeStreams() {
+        for shard in shards {
+            guard let report = shard.current else { continue }
+            if report.hasLostChanges {
+                let minutes: Int = NodeReport.changeLossSeconds / 60
+                add(.changesLost, shard, [], "\(name(shard)) has lost entries of a change stream in the last \(minutes) minutes")
+            }
+            if report.changeLagSeconds >= NodeReport.stallSeconds {
+                add(.changesDelayed, shard, [], "entries have waited in \(name(shard)) for \(report.changeLagSeconds) s")
+            }
+        }
     }
 
     private mutating func assessImport() {

@@ -115,6 +115,12 @@ package struct NodeReport: Equatable, Sendable {
     package var movePermille: Int = 0
     package var moveStalledSeconds: Int = 0
 
+    // Change streams.
+    /// The age of the oldest entry that waits in its shard.
+    package var changeLagSeconds: Int = 0
+    /// Whether its shard has lost entries within `changeLossSeconds`.
+    package var hasLostChanges: Bool = false
+
     // Upgrades. Release 0.5.0 reports none of these.
     package var clusterVersion: Int = 0
     /// The hold that it knows to be in force, and its own `--hold-version`; 0 for none.
@@ -154,6 +160,7 @@ package struct NodeReport: Equatable, Sendable {
     /// A wait or a run of refusals of this length is a finding. Failovers and slow fsyncs are shorter.
     package static let stallSeconds: Int = 5
     package static let crashWindowSeconds: Int = 600
+    package static let changeLossSeconds: Int = 600
 
     package var isDiskStalled: Bool { diskWaitSeconds >= Self.stallSeconds }
     package var isLeader: Bool { role == "leader" }
@@ -169,6 +176,7 @@ package struct NodeReport: Equatable, Sendable {
     private static let flags: [Field<Bool>] = [
         ("oom", \.refusesForMemory), ("diskfull", \.refusesForDisk), ("disk-low", \.isDiskLow), ("conflict", \.hasDigestConflict),
         ("evicts", \.evicts), ("old-locks", \.hasOldLocks), ("import", \.isImporting), ("abandoned", \.isImportAbandoned),
+        ("changes-lost", \.hasLostChanges),
     ]
     private static let numbers: [Field<Int>] = [
         ("time", \.time), ("uptime", \.uptimeSeconds), ("term", \.term), ("leader", \.leader), ("shards", \.shardCount),
@@ -178,7 +186,7 @@ package struct NodeReport: Equatable, Sendable {
         ("refusals", \.refusedRequests), ("refusing-for", \.refusingSeconds), ("disk-wait", \.diskWaitSeconds),
         ("writes-begun", \.writesBegun), ("writes-finished", \.writesFinished), ("client-limit", \.reachedClientLimit),
         ("busy-for", \.busyScriptSeconds), ("pause", \.pauseSeconds), ("cross-shard-wait", \.crossShardWaitSeconds),
-        ("copying-for", \.copySeconds), ("crashes", \.recentCrashes),
+        ("copying-for", \.copySeconds), ("crashes", \.recentCrashes), ("change-lag", \.changeLagSeconds),
         ("keys", \.keys), ("clients", \.clients), ("commands", \.commands), ("errors", \.errors), ("writes", \.writes),
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),

@@ -211,6 +211,12 @@ import Testing
         check("degraded causal-time-ahead/1") { $0.set([10001], \.causalLeadMilliseconds, 1001) }
     }
 
+    @Test func changeStreams() {
+        check("degraded changes-lost/1") { $0.set([10001], \.hasLostChanges, true) }
+        check("healthy") { $0.set([1], \.changeLagSeconds, 4) }
+        check("degraded changes-delayed/0") { $0.set([1], \.changeLagSeconds, 5) }
+    }
+
     @Test func longOperations() {
         check("critical locks-stuck/0") { $0.set([1], \.hasOldLocks, true) }
         check("degraded import-active") { $0.set([1, 10001], \.isImporting, true) }

@@ -74,6 +74,27 @@ import Testing
         expectEqual(cluster.call("mset b 3 c 3 a 3"), ":0|+OK")
     }
 
+    /// The stream is in shard 1. Shard 2 has an entry for it in its backup, and another in flight when a shard is lost.
+    @Test(arguments: [0, 1, 2]) func changeStreamsReportAReplacement(lost: Int) throws {
+        for stream in ["{c}s", "{c}old"] { cluster[0].changeSetting("kv.changes create \(stream) prefix a values 3") }
+        cluster.settle()
+        cluster.run("incr a")
+        let source: StateMachine = try backup(of: lost)
+        cluster[0].changeSetting("kv.changes delete {c}old 3")
+        cluster.settle()
+        cluster.run("incr a")
+        try replace(try plan(lost, from: source))
+        cluster.advance(milliseconds: 50)
+        cluster.settle()
+        cluster.run("set a 9")
+        cluster.settle()
+        let changes: [Change] = cluster[1].machine.changeEntries("{c}s")
+        let values: [String] = changes.compactMap { $0["value"] }
+        expectEqual(values, [["1", "2", "9"], ["9"], ["1", "9"]][lost])
+        expectEqual(changes.count { $0["event"] == "lost" }, 1)
+        expectEqual(cluster.shards.map(\.execution.changeRules.count), [1, 1, 1])
+    }
+
     @Test(arguments: [0, 1]) func replacementTakesTheCurrentSettings(lost: Int) throws {
         let library: String = "#!lua name=old\nredis.register_function('f', function() return 1 end)"
         for change in ["acl setuser gone on", "acl setuser again on", "script load return"] {

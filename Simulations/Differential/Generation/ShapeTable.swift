@@ -48,6 +48,8 @@ package enum ShapeTable {
             ("debug|protocol", "DEBUG is disabled on the peer; Redis's own suite tests it"),
             ("debug|set-active-expire", "affects only when memory is freed, not replies"),
             ("kv.set-parameter", "Redis does not have it; sequences use it to set the encoding limits"),
+            ("kv.changes|create", "Redis does not have it"), ("kv.changes|delete", "Redis does not have it"),
+            ("kv.changes|help", "Redis does not have it"), ("kv.changes|list", "Redis does not have it"),
             ("kv.import|apply", "Redis does not have it"), ("kv.import|begin", "Redis does not have it"),
             ("kv.import|end", "Redis does not have it"), ("kv.import|status", "Redis does not have it"),
             ("kv.import|help", "Redis does not have it"), ("kv.import|shard-apply", "Redis does not have it"),

@@ -36,7 +36,7 @@ extension HashCommands {
             if hash.remove(field, seed: execution.seed) { isChanged = true }
         }
         guard isChanged, case .value(let hash) = found else { return }
-        execution.notify(.hash, "hdel", key)
+        execution.notify("hdel", key, fields: fields.lowerBound, to: fields.upperBound)
         execution.changed(hash, at: key)
     }
 
@@ -60,7 +60,7 @@ extension HashCommands {
             }
         }
         guard let event, case .value(let hash) = found else { return }
-        execution.notify(.hash, event, key)
+        execution.notify(event, key, fields: options.fields.lowerBound, to: options.fields.upperBound)
         execution.fieldExpiriesChanged(hash, at: key)
     }
 
@@ -113,19 +113,21 @@ extension HashCommands {
                 arguments[index], to: arguments[index + 1], seed: seed, limits: limits, keepsExpiry: options.expiry == .keep)
         }
         store(hash, isNew: existing == nil, at: key, execution)
-        execution.notify(.hash, "hset", key)
-        if case .at(let time)? = options.expiry { expire(fieldsAt: names, at: time, execution) }
+        execution.notify("hset", key, fields: options.fields.lowerBound, to: options.fields.upperBound, by: 2)
+        if case .at(let time)? = options.expiry { expire(pairs: options.fields, at: time, execution) }
         execution.reply.integer(1)
     }
 
-    private static func expire(fieldsAt names: StrideTo<Int>, at time: Int64, _ execution: Execution) {
+    private static func expire(pairs: Range<Int>, at time: Int64, _ execution: Execution) {
         let key: ByteView = execution.arguments[1]
         guard case .value(let hash) = execution.write(HashValue.self, at: key) else {
             unreachable("a hash exists after its fields were set")
         }
         var event: StaticString = "hexpire"
-        for index in names { event = expire(execution.arguments[index], in: hash, at: time, execution) }
-        execution.notify(.hash, event, key)
+        for index in stride(from: pairs.lowerBound, to: pairs.upperBound, by: 2) {
+            event = expire(execution.arguments[index], in: hash, at: time, execution)
+        }
+        execution.notify(event, key, fields: pairs.lowerBound, to: pairs.upperBound, by: 2)
         execution.fieldExpiriesChanged(hash, at: key)
     }
 

@@ -101,8 +101,8 @@ extension HashCommands {
             }
             execution.reply.integer(reply)
         }
-        if isDeleted { execution.notify(.hash, "hdel", arguments[1]) }
-        if isSet { execution.notify(.hash, "hexpire", arguments[1]) }
+        if isDeleted { execution.notify("hdel", arguments[1], fields: fields.lowerBound, to: fields.upperBound) }
+        if isSet { execution.notify("hexpire", arguments[1], fields: fields.lowerBound, to: fields.upperBound) }
         if isSet || isDeleted { execution.fieldExpiriesChanged(hash, at: arguments[1]) }
     }
 
@@ -126,7 +126,7 @@ extension HashCommands {
         }
         if !isChanged { return }
         execution.fieldExpiriesChanged(hash, at: arguments[1])
-        execution.notify(.hash, "hpersist", arguments[1])
+        execution.notify("hpersist", arguments[1], fields: fields.lowerBound, to: fields.upperBound)
     }
 
     // MARK: reading

@@ -128,7 +128,7 @@ enum HashCommands {
             index += 2
         }
         store(hash, isNew: isNew, at: key, execution)
-        execution.notify(.hash, "hset", key)
+        execution.notify("hset", key, fields: 2, to: arguments.count, by: 2)
         return created
     }
 
@@ -154,7 +154,7 @@ enum HashCommands {
         }
         _ = hash.set(arguments[2], to: arguments[3], seed: seed, limits: limits)
         store(hash, isNew: isNew, at: arguments[1], execution)
-        execution.notify(.hash, "hset", arguments[1])
+        execution.notify("hset", arguments[1], fields: 2, to: 3)
         execution.reply.integer(1)
     }
 
@@ -164,7 +164,7 @@ enum HashCommands {
             var removed = 0
             for index in 2..<arguments.count where hash.remove(arguments[index], seed: execution.seed) { removed += 1 }
             execution.reply.integer(removed)
-            if removed > 0 { execution.notify(.hash, "hdel", arguments[1]) }
+            if removed > 0 { execution.notify("hdel", arguments[1], fields: 2, to: arguments.count) }
             return removed > 0
         }
         if !exists { execution.reply.integer(0) }

@@ -42,6 +42,7 @@ enum ServerCommands {
         if !flushModeIsValid(execution) { return }
         execution.audit("FLUSHDB of database \(execution.database)")
         execution.flush(execution.keyspace)
+        execution.captureChangeOfAllKeys("flushdb", in: [execution.database])
         execution.removePendingDeliveries(from: execution.database)
         execution.reply.ok()
     }
@@ -50,6 +51,7 @@ enum ServerCommands {
         if !flushModeIsValid(execution) { return }
         execution.audit("FLUSHALL")
         for keyspace in execution.databases { execution.flush(keyspace) }
+        execution.captureChangeOfAllKeys("flushall", in: nil)
         for database in 0..<Execution.databases { execution.removePendingDeliveries(from: database) }
         execution.reply.ok()
     }
@@ -71,6 +73,7 @@ enum ServerCommands {
             return execution.reply.error("ERR DB index is out of range")
         }
         execution.swapDatabases(Int(first), Int(second))
+        if first != second { execution.captureChangeOfAllKeys("swapdb", in: [Int(first), Int(second)]) }
         execution.reply.ok()
     }
 

@@ -14,6 +14,12 @@ package struct DatabaseStatistics: Sendable {
     package var memoryRefusals: UInt64 = 0
     /// Keyspace events that did not fit into the outbox for shard 0.
     package var droppedEvents: UInt64 = 0
+    /// Entries appended to change streams.
+    package var changeEntries: UInt64 = 0
+    /// Changes whose entries could not be stored, or were trimmed before a consumer group had read them.
+    package var lostChanges: UInt64 = 0
+    /// The log time of the last of those, in milliseconds since 1970.
+    package var lastLostChangeTime: Int64 = 0
     /// Retries of blocked commands.
     package var waitersTried: UInt64 = 0
     /// Log items executed.

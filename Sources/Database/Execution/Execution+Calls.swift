@@ -58,9 +58,13 @@ extension Execution {
         if isObserved, let number = keyspaces.firstIndex(where: { $0 === keyspace }) { observeChange(ofAll: number) }
     }
 
-    /// Called after a log item and after expiry: retries blocked commands and stores which watches were invalidated.
+    /// Called after a log item and after expiry: commits the entries of change streams, retries blocked commands, and stores which watches
+    /// were invalidated.
     func settle() {
-        if waiters.hasReady { serveWaiters() }
+        repeat {
+            if changeTracker.observers.contains(.changeEntries) { changeCapture.commit(self) }
+            if waiters.hasReady { serveWaiters() }
+        } while changeTracker.observers.contains(.changeEntries)
         if changeTracker.observers.contains(.watches) { storeBrokenWatches() }
         if changeTracker.observers.contains(.lookups) { countLookups() }
     }

@@ -20,4 +20,6 @@ struct Observers: OptionSet {
     static let groups = Observers(rawValue: 128)
     /// `KeyUsage` has lookups to count when the item ends. Not replicated.
     static let lookups: Observers = Observers(rawValue: 256)
+    /// `ChangeCapture` has entries to commit when the item ends.
+    static let changeEntries: Observers = Observers(rawValue: 512)
 }

@@ -5,7 +5,12 @@ import Structures
     @usableFromInline private(set) var version: ClusterVersion = .newest
     private(set) var table: CommandTable
     @usableFromInline private(set) var collections: CollectionLimits = CollectionLimits()
+    /// The events that commands must report: those that are published, and those that a change stream may want.
     @usableFromInline private(set) var notified: KeyspaceEventKinds = []
+    /// `notify-keyspace-events`.
+    private(set) var published: KeyspaceEventKinds = []
+    /// Whether there is a `ChangeRule`.
+    private(set) var capturesChanges: Bool = false
     private(set) var scripts: ScriptLimits = ScriptLimits()
     private(set) var history: HistoryLimits = HistoryLimits()
     private(set) var memory: MemoryParameters = MemoryParameters()
@@ -33,10 +38,16 @@ import Structures
 
     /// Sets the parameters that need no follow-up work when they change.
     mutating func setLimits(_ values: ClusterParameter.Values) {
-        (collections, notified, scripts, reads) = (values.collections, values.notified, values.scripts, values.reads)
+        (collections, published, scripts, reads) = (values.collections, values.notified, values.scripts, values.reads)
+        setCapturesChanges(capturesChanges)
         crossShard = values.crossShard
         once = values.once
         producers = values.producers
+    }
+
+    mutating func setCapturesChanges(_ isOn: Bool) {
+        capturesChanges = isOn
+        notified = isOn ? published.union(.all) : published
     }
 
     mutating func raiseDefaultScriptLimit() { scripts.raiseDefaultLimit() }
@@ -64,7 +75,6 @@ extension Execution {
     @inlinable @inline(__always) package var limits: CollectionLimits { configuration.collections }
     /// The settings for idempotent ids that a new stream gets.
     package var producerDefaults: StreamProducers.Summary { configuration.producers }
-    /// `notify-keyspace-events`.
     @inlinable @inline(__always) package var notified: KeyspaceEventKinds { configuration.notified }
     @inline(__always) package var scriptLimits: ScriptLimits { configuration.scripts }
     @inline(__always) package var historyLimits: HistoryLimits { configuration.history }

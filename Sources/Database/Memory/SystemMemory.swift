@@ -4,6 +4,8 @@ import Base
 /// (docs/internals/memory.md).
 package enum SystemUse: Int, CaseIterable, Sendable {
     case history, onceReplies, outboxes, subscriptions, positions, blockedCommands, watches, scripts, transactions, move, other
+    /// Only the `MemoryBudget` limits these, like the streams that they wait for.
+    case changes
 
     init(_ kind: SystemKeyKind) {
         switch kind {
@@ -17,6 +19,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
         case .script: self = .scripts
         case .parkedCommand, .share, .transaction, .skippedKey, .messagePart, .outgoingValue: self = .transactions
         case .slotMove, .changedKey, .largeKey, .arrivingKey: self = .move
+        case .changeQueue: self = .changes
         default: self = .other
         }
     }
@@ -34,6 +37,7 @@ package enum SystemUse: Int, CaseIterable, Sendable {
         case .scripts: "scripts and functions"
         case .transactions: "transactions across shards"
         case .move: "records of a slot move"
+        case .changes: "entries that wait for their change streams"
         case .other: "users, pending deliveries and other records"
         }
     }

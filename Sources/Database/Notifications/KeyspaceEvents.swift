@@ -37,13 +37,32 @@ extension Execution {
     /// Queues an event if its kind is enabled.
     @inlinable @inline(__always)
     package func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView) {
-        if notified.rawValue & kind.rawValue == kind.rawValue { events.append(event, key, database) }
+        if notified.rawValue & kind.rawValue == kind.rawValue { report(kind, event, key, fields: nil) }
+    }
+
+    /// As `notify(_:_:_:)`, for the fields of a hash that every `step`th of some arguments names.
+    @inlinable @inline(__always)
+    package func notify(_ event: StaticString, _ key: ByteView, fields first: Int, to end: Int, by step: Int = 1) {
+        if notified.rawValue & KeyspaceEventKinds.hash.rawValue != 0 {
+            report(.hash, event, key, fields: stride(from: first, to: end, by: step))
+        }
+    }
+
+    @usableFromInline @inline(never)
+    func report(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView, fields: StrideTo<Int>?) {
+        if configuration.capturesChanges && KeyspaceEventKinds.all.contains(kind) {
+            changeCapture.note(event, key, in: database, fields: fields, self)
+        }
+        if configuration.published.contains(kind) { events.append(event, key, database) }
     }
 
     /// As `notify(_:_:_:)`, in another database.
     package func notify(_ kind: KeyspaceEventKinds, _ event: StaticString, _ key: ByteView, in keyspace: Keyspace) {
         guard notified.contains(kind), let number = databases.firstIndex(where: { $0 === keyspace }) else { return }
-        if keyspace.moving?.areMuted == true && keyspace.hides(key) { return }
+        if configuration.capturesChanges && KeyspaceEventKinds.all.contains(kind) {
+            changeCapture.note(event, key, in: number, fields: nil, self)
+        }
+        if !configuration.published.contains(kind) || keyspace.moving?.areMuted == true && keyspace.hides(key) { return }
         events.append(event, key, number)
     }
 
@@ -75,6 +94,7 @@ extension Execution {
     /// Publishes the queued events. The node handles those of a read (`keymiss`).
     @inline(never)
     func publishEvents() {
+        if configuration.capturesChanges { changeCapture.endCommand(self) }
         if events.isEmpty || isRead { return }
         let channel = ByteBuffer(capacity: 64)
         for event in events.list {

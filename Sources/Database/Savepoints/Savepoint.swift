@@ -195,6 +195,7 @@ package final class Savepoint {
         nameTarget()
         close()
         Rollback(self, execution).run()
+        execution.changeCapture.rollBack()
         releaseHeld()
         execution.budget.charged = charged
         execution.budget.maxmemoryCeiling = maxmemoryCeiling

@@ -83,12 +83,12 @@ extension Execution {
     }
 
     /// Adds an internal command to a shard's outbox, unless that shard has been removed.
-    func send(_ message: Arguments, to target: ShardID) {
+    func send(_ message: Arguments, to target: ShardID, database: Int = 0) {
         guard let outboxes = shard?.outboxes else { unreachable("only a shard sends messages") }
         if target.rawValue >= outboxes.boxes.count { return }
         let item: ByteBuffer = outboxes.item
         _ = item.reserve(message.byteCount + 32)
-        CommandBatch.appendItem(.internalCommand, database: 0, connection: 0, arguments: message, to: item)
+        CommandBatch.appendItem(.internalCommand, database: database, connection: 0, arguments: message, to: item)
         outboxes.boxes[target.rawValue].last += 1
         outboxes.boxes[target.rawValue].byteCount += item.count + Outboxes.overheadBytes
         outboxes.messageCount += 1

@@ -24,6 +24,7 @@ extension StateMachine {
         let isRelayed: Bool = shard.record.shard != .first
         if isRelayed && current.owner != ShardID.first.sender { return }
         innerArguments.take(arguments.views, from: 1, count: arguments.count - 1)
+        if table.find(innerArguments[0])?.kind == .changes { return changeRuleOfStream(isRelayed: isRelayed, reply) }
         let users: InternalCommand? = innerArguments[0].count == 1 ? InternalCommand(rawValue: innerArguments[0][0]) : nil
         let replacesUsers: Bool = users == .firstUsers || users == .usersLoaded
         let found: Command? =
@@ -45,6 +46,31 @@ extension StateMachine {
         reply.integer(Int64(shard.record.settingsVersion))
         if replacesUsers { return applyUsers(innerArguments, areInitial: users == .firstUsers, isAuthorized: true, reply) }
         execution.select(0)
+        execution.call(command, innerArguments.views, reply: reply)
+    }
+
+    /// KV.CHANGES CREATE and DELETE, which apply to the client's database. The origin adds the number of shards whose versions it has
+    /// checked, because an older shard would not count the change.
+    private func changeRuleOfStream(isRelayed: Bool, _ reply: ReplyWriter) {
+        let (shard, checked): (ShardState, [UInt8]) = (execution.shardState, arguments[arguments.count - 1].array)
+        func refuse(_ error: String) {
+            reply.integer(0)
+            reply.error(text: error)
+        }
+        if arguments.count > 2 { innerArguments.take(arguments.views, from: 1, count: arguments.count - 2) }
+        guard let command = table.command(for: innerArguments.views)?.takeUnretainedValue(), command.placement == .setting else {
+            return refuse("ERR this command is not a setting of the cluster")
+        }
+        if !isRelayed, let error = refusal(ofSetting: command, isInitial: false) {
+            reply.integer(0)
+            return error.withView { reply.preformatted($0) }
+        }
+        if !isRelayed && (shard.isChangingRules || checked != Array("\(shard.record.slots.shardCount)".utf8)) {
+            return refuse("ERR the shards or placement rules are being changed; nothing was executed")
+        }
+        execution.relaySetting(arguments, database: current.database)
+        reply.integer(Int64(shard.record.settingsVersion))
+        execution.select(current.database)
         execution.call(command, innerArguments.views, reply: reply)
     }
 
@@ -113,12 +139,12 @@ extension StateMachine {
 
 extension Execution {
     /// Counts a change of the settings, which shard 0 also sends to the other shards.
-    fileprivate func relaySetting(_ message: Arguments) {
+    fileprivate func relaySetting(_ message: Arguments, database: Int = 0) {
         var record: ShardRecord = shardState.record
         record.settingsVersion += 1
         setShardRecord(record)
         if record.shard != .first { return }
-        for target in record.slots.shards where target != .first { send(message, to: target) }
+        for target in record.slots.shards where target != .first { send(message, to: target, database: database) }
     }
 
     /// The same for a command that is not wrapped in `InternalCommand.changeSetting`.

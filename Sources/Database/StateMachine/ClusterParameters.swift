@@ -131,7 +131,8 @@ package struct ClusterParameter: Sendable {
 extension Execution {
     package var parameters: ClusterParameter.Values {
         ClusterParameter.Values(
-            collections: limits, history: historyLimits, scripts: scriptLimits, notified: notified, access: access.parameters,
+            collections: limits, history: historyLimits, scripts: scriptLimits, notified: configuration.published,
+            access: access.parameters,
             memory: memory, reads: configuration.reads, crossShard: crossShard, once: configuration.once,
             producers: configuration.producers, budget: budget)
     }

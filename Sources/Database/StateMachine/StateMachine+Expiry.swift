@@ -9,10 +9,11 @@ extension StateMachine {
     /// the leader proposes an entry, unless other entries advance the time.
     package var nextExpiryTime: WallTime? {
         var next: Int64? = earliest?.expiryTime
-        if !execution.configuration.removesExpiredKeys || mayHaveLockedExpiredKeys, let passive = nextPassiveExpiryTime {
+        if !removesExpiredKeys || mayHaveLockedExpiredKeys, let passive = nextPassiveExpiryTime {
             next = min(next ?? .max, passive)
         }
         if let timeout = nextShardTimeout { next = min(next ?? .max, timeout) }
+        if let retry = execution.changeQueues.nextTimeout { next = min(next ?? .max, retry) }
         if let trim = execution.nextHistoryTrim { next = min(next ?? .max, trim) }
         if execution.hasExcessOnceRecords { next = 0 }
         guard let next else { return nil }
@@ -87,7 +88,7 @@ extension StateMachine {
 
     private func earliest(below end: Int) -> (expiryTime: Int64, keyspace: Keyspace)? {
         var earliest: (expiryTime: Int64, keyspace: Keyspace)?
-        let hasUserKeys: Bool = execution.configuration.removesExpiredKeys && !execution.configuration.isExpirySuspended
+        let hasUserKeys: Bool = removesExpiredKeys && !execution.configuration.isExpirySuspended
         for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)..<end] where keyspace.mayHaveExpiries {
             guard var expiryTime = keyspace.nextExpiryTime else { continue }
             if expiryTime <= time.milliseconds, hasLocks(in: keyspace) {
@@ -99,6 +100,8 @@ extension StateMachine {
         }
         return earliest
     }
+
+    private var removesExpiredKeys: Bool { execution.configuration.removesExpiredKeys && !execution.awaitsExpiryHandover }
 
     private var mayHaveLockedExpiredKeys: Bool {
         execution.heldLocks != nil && execution.databases.contains { $0.nextExpiryTime ?? .max <= time.milliseconds }

@@ -7,5 +7,7 @@ extension StateMachine {
         checkDataInvariants()
         checkTransactionInvariants()
         checkMoveInvariants()
+        execution.changeCapture.checkInvariants(execution)
+        execution.changeQueues.checkInvariants(execution)
     }
 }

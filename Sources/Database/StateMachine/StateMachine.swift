@@ -346,6 +346,7 @@ import RESP
     @inline(__always)
     func saveShardChanges() {
         guard let shard = execution.shard else { return }
+        if !execution.changeQueues.isEmpty { execution.changeQueues.advance(execution) }
         shard.moves.saveChanges(execution)
         if shard.isChangingRules { RuleChanger(execution).saveFailure() }
         shard.strayKeys.endEntry(shard, execution)

@@ -16,6 +16,8 @@ struct SystemIndexes {
     let replyAllowances: ReplyAllowances = ReplyAllowances()
     let unconfirmedReplies: UnconfirmedReplies = UnconfirmedReplies()
     let bounces: Bounces = Bounces()
+    let changeCapture: ChangeCapture = ChangeCapture()
+    let changeQueues: ChangeQueues = ChangeQueues()
     let encoder: SystemKeyEncoder = SystemKeyEncoder()
     /// The arguments of a stored command: a blocked one that is retried, or one that undoes a pop.
     let storedArguments: Arguments = Arguments()

@@ -86,6 +86,10 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case claimTimer = 46
     /// Why a shard serves no clients (`RepairState`).
     case shardRepair = 48
+    /// A rule of KV.CHANGES. Since cluster version 8, like the next case.
+    case changeRule = 61
+    /// Entries that wait for their change stream (`ChangeQueue`).
+    case changeQueue = 62
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

@@ -93,6 +93,8 @@ enum SystemTables {
         ReplyAllowanceSystemTable.self,
         UnconfirmedReplySystemTable.self,
         RepairSystemTable.self,
+        ChangeRuleSystemTable.self,
+        ChangeQueueSystemTable.self,
     ]
 
     /// The table of a kind.

@@ -183,6 +183,8 @@ extension ClusterVersion {
 
     /// A script without declared keys draws the same random numbers in each shard (`InternalCommand.scriptSeed`).
     @inlinable package static var scriptSeeds: Self { eighth }
+    /// KV.CHANGES, its system keys and its messages between shards (`ChangeCapture`).
+    @inlinable package static var changeStreams: Self { eighth }
     /// A script or transaction that a limit stops is rolled back (`Savepoint`).
     @inlinable package static var savepoints: Self { eighth }
     /// A moving JSON document is not sent again when members change their position, or an array changes its length in several places.

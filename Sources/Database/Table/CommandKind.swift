@@ -27,6 +27,9 @@ package enum CommandKind: UInt8, Sendable {
 
     case command, commandCount, commandDocs, commandGetKeys, commandGetKeysAndFlags, commandInfo, commandList
 
+    /// The container KV.CHANGES.
+    case changes
+
     /// DBSIZE.
     case keyCount
 

@@ -106,6 +106,8 @@ struct NodeStatistics {
         totals.evictedKeys += replaced.evictedKeys
         totals.memoryRefusals += replaced.memoryRefusals
         totals.droppedEvents += replaced.droppedEvents
+        totals.changeEntries += replaced.changeEntries
+        totals.lostChanges += replaced.lostChanges
         totals.transactionsCommitted += replaced.transactionsCommitted
         totals.transactionsAborted += replaced.transactionsAborted
         totals.lockConflicts += replaced.lockConflicts

@@ -155,6 +155,11 @@ package struct MirrorCommand {
     }
 
     private func take(_ target: MirrorSide, of cluster: CoracleEnd, source: MirrorSide) throws(MirrorError) {
+        // The copies would be captured as changes, beside the entries that arrive with the source's streams.
+        if try target.first.info("coracle").number("change_streams") > 0 {
+            throw .fatal(
+                "the target has change streams; remove their rules with KV.CHANGES DELETE, and create them after the cut-over")
+        }
         // This comes first, so that a running import is not mistaken for one that --replace could continue.
         let problems: [String] = try cluster.claim(target, by: claim)
         for problem in problems where options.awaitsAllNodes {

@@ -17,7 +17,7 @@ import Testing
         (.slot, "cluster|countkeysinslot cluster|getkeysinslot"),
         (.keys, "debug|object debug|digest-value"),
         (.setting, "acl|setuser acl|deluser script|load script|flush kv.set-parameter"),
-        (.setting, "function|load function|delete function|flush function|restore"),
+        (.setting, "function|load function|delete function|flush function|restore kv.changes|create kv.changes|delete"),
         (.allShards, "dbsize keys randomkey scan flushall flushdb pubsub|shardchannels pubsub|shardnumsub"),
         (.allShards, "swapdb debug|set-active-expire"),
         (.ownerOfAllKeys, "debug|populate debug|digest"),
@@ -25,7 +25,7 @@ import Testing
         (.namedShard, "kv.import|shard-begin kv.import|shard-apply kv.import|shard-status"),
         (.firstShard, "kv.import|end"),
         // These read settings, which all shards share, or concern the node's own shard.
-        (.anyShard, "acl|dryrun acl|getuser acl|list acl|users function|dump function|list script|exists"),
+        (.anyShard, "acl|dryrun acl|getuser acl|list acl|users function|dump function|list script|exists kv.changes|list"),
         (
             .anyShard,
             "function|kill function|stats script|kill script|show script|debug kv.import|status debug|protocol pfselftest time"

@@ -172,6 +172,19 @@ import Testing
             values: [empty, parts(16)], badValues: [empty.u64(5), empty.u64(5, .max), parts(17)])
     }
 
+    @Test func changeStreams() {
+        func rule(name: Wire = Wire().byte(2, 15).raw("s"), flag: UInt8 = 1, prefixes: String = "a b") -> Wire {
+            name.number(9).byte(flag).words(prefixes).words("set")
+        }
+        vary(
+            Key(kind: .changeRule, name: empty.byte(15).raw("s"), value: rule()), badNames: [empty, empty.byte(0).raw("s")],
+            values: [rule(flag: 0)], badValues: [rule(flag: 2), rule(prefixes: ""), rule().byte(0)] + rule().truncations)
+        expectEqual(loaded([Key(kind: .changeRule, name: empty.byte(16), value: rule(name: empty.byte(1, 16)))]) == nil, true)
+        // Only a shard has queues.
+        let queue = empty.byte(1, 0).number(0, 1, 1, 1, 0).byte(0, 0).number(1).byte(1, 1)
+        expectEqual(loaded([Key(kind: .changeQueue, name: number(0).byte(0), value: queue)]) == nil, true)
+    }
+
     @Test func scripts() {
         vary(
             Key(kind: .script, name: empty.raw("s").filled(20), value: empty.byte(1).u64(changes)), names: [empty.raw("fa")],

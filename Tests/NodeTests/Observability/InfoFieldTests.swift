@@ -309,6 +309,12 @@ import Testing
         connections_without_tls:0
         handshake_failures:0
         certificate_expiry_timestamp_seconds:0
+        change_streams:0
+        change_entries:0
+        changes_lost:0
+        change_backlog_bytes:0
+        change_lag_seconds:0
+        change_entries_unread:0
         import_active:0
         import_connected:0
         import_started_timestamp_seconds:0

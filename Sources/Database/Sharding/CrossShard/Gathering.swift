@@ -193,6 +193,8 @@ final class Gathering {
         // The watch has held at its shard's time, but the commands would find the key expired.
         let hasExpired: (ShippedValues.Record) -> Bool = { $0.value?.expiryTime ?? .max <= time.milliseconds }
         if votes.contains(where: { $0.watches && $0.records.contains(where: hasExpired) }) { return completion(.lostWatch) }
+        // From here on all pending entries belong to these commands.
+        if execution.configuration.capturesChanges { execution.changeCapture.commit(execution) }
         if !saveOwnKeys(at: time) { return completion(.refused(savingRefusal)) }
         install()
         before = (execution.changes, execution.budget.charged)
@@ -290,6 +292,14 @@ final class Gathering {
             changes[vote.shard] = withUnsafeBytes(of: Int64(growth).littleEndian) { [UInt8]($0) } + values
             (room, totalGrowth) = (room - values.count, totalGrowth + growth)
         }
+        let entries: GatheredChanges = GatheredChanges(of: keys, execution)
+        for vote in votes where entries.byteCount(for: vote.shard) > 0 {
+            let bytes: Int = entries.byteCount(for: vote.shard)
+            if bytes > max(limit.bytes, ChangeQueue.batchBytesMax) {
+                return .refused(limit.refusal(ofLarge: "entries for change streams"))
+            }
+            if let error = mail.refusal(ofBytes: bytes, to: vote.shard, execution) { return .refused(error) }
+        }
         // Within a shard RENAME needs no memory, and so is never refused. Here it may bring data from another shard.
         if totalGrowth < 0 && hasNewOwnData {
             if onlyDrains {
@@ -301,12 +311,14 @@ final class Gathering {
             }
             execution.charge(bytes: -totalGrowth)
         }
-        if let name = largeValuesName, !large.isEmpty { return prepare(name, replies: replies, changes: changes) }
-        return .executed(replies: replies, changes: changes)
+        if let name = largeValuesName, !large.isEmpty { return prepare(name, replies: replies, changes: changes, entries) }
+        return .executed(replies: replies, changes: entries.adding(to: changes))
     }
 
     /// Stages the large results and all of the home's own, which then get a commit like those of any shard.
-    private func prepare(_ name: Participant.Name, replies: [UInt8], changes: [ShardID: [UInt8]]) -> Outcome {
+    private func prepare(_ name: Participant.Name, replies: [UInt8], changes: [ShardID: [UInt8]], _ entries: GatheredChanges)
+        -> Outcome
+    {
         var (own, packer): ([KeyName], ValuePacker) = ([], ValuePacker(wholeBytesMax: 0))
         let values: [UInt8] = ByteBuffer.bytes { buffer in
             forEachSlot(of: home) { slot, key, keyspace in
@@ -321,6 +333,7 @@ final class Gathering {
         var all: [ShardID: [UInt8]] = changes
         // The growth is 0, because the values are in this shard's memory already.
         if !values.isEmpty { all[home] = [UInt8](repeating: 0, count: 8) + values }
+        all = entries.adding(to: all)
         return .prepared(PreparedCommit(replies: replies, changes: all, messages: messages), receivers: Set(large.map(\.owner)))
     }
 
@@ -397,6 +410,7 @@ final class Gathering {
 
     private func finish(_ outcome: Outcome, for client: ClientReference) {
         check(execution.shard?.gathering == nil, "the held messages are published only after the commands have ended")
+        execution.changeCapture.removePending(execution)
         for vote in votes {
             forEachSlot(of: vote.shard) { _, key, keyspace in
                 if keyspace.find(key) != nil { execution.replace(key, in: keyspace, with: nil) }

@@ -387,11 +387,11 @@ final class Participant {
     private func storeChanges(_ payload: ByteView, of name: Name, _ execution: Execution) {
         let growth: Int64 = payload.integer(at: 0, as: Int64.self)
         execution.charge(bytes: Int(Int32(clamping: growth)))
-        for record in ShippedValues.records(in: payload.dropFirst(8), seed: execution.seed, version: execution.clusterVersion)
-            ?? []
-        {
+        let (values, unknownRules): (ByteView, UInt32) = GatheredChanges.take(from: payload.dropFirst(8), execution)
+        for record in ShippedValues.records(in: values, seed: execution.seed, version: execution.clusterVersion) ?? [] {
             let keyspace: Keyspace = execution.keyspaces[record.database]
             record.key.withView { key in
+                GatheredChanges.noteStored(key, in: record.database, unknownRules: unknownRules, execution)
                 if record.value == nil { execution.noteChange(key, in: keyspace) }
                 if record.isStaged {
                     _ = transfers.staged.install(record, of: name, execution)

@@ -23,6 +23,10 @@ struct RuleChanger {
         if execution.isSharded && own != .first { return "only a node of shard 0 can change the placement rules" }
         if store.change.phase != .finished { return "another change of the placement rules is under way" }
         if let obstacle = execution.importObstacle { return obstacle }
+        // Only a slot move keeps the order of a key's entries.
+        if execution.isSharded && execution.configuration.capturesChanges {
+            return "the placement rules can't be changed while the cluster has change streams; see KV.CHANGES LIST"
+        }
         let old: [PlacementRule] = execution.rules.all
         if let unknown = removed.first(where: { pattern in !old.contains { $0.pattern == pattern } }) {
             return "there is no rule for \(PlacementRule.shellWord(unknown))"

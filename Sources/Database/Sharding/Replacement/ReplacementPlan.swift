@@ -178,6 +178,9 @@ package struct ReplacementPlan {
         execution.setFault(nil, witness: .first)
         execution.set(.awaited, false, for: old.repair.awaited)
         execution.set(.lagging, false, for: old.repair.lagging)
+        // The rules come back with the settings, and then tell their streams of the loss.
+        for active in execution.changeCapture.rules { execution.changeCapture.remove(active, announcing: nil, execution) }
+        execution.changeQueues.removeAll(execution)
         let reason: String = "shard \(shard) was replaced"
         machine.settleRuleChange(among: [sponsor.rulesGeneration])
         RuleChanger(execution).abandon(reason)

@@ -75,6 +75,7 @@ struct ShardReplacer {
         shard.transactions.coordinator.sever(lost, execution)
         shard.transactions.participant.releaseShares(of: lost, execution)
         MessageParts.drop(from: lost, execution)
+        execution.changeQueues.sever(lost, execution)
         execution.removeOutbox(for: lost)
         stopAwaiting(lost)
     }

@@ -261,6 +261,8 @@ final class MoveSource {
         check(store.move.phase == .sealed && !isVoid, "only a sealed move with valid copies commits")
         let lag: Int64 = (store.move.time - max(0, targetTime)) / 1000
         if lag <= store.move.pauseLimit {
+            let time: Int64 = max(targetTime / 1000, execution.nowMilliseconds)
+            execution.changeQueues.handOver(store.leaving, to: store.move.peer, at: time, execution)
             if execution.clusterVersion >= .expiriesAtMoveSwitch { reportExpiries(by: targetTime / 1000, execution) }
             return giveUpSlots(execution)
         }

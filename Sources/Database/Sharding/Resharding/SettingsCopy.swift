@@ -18,6 +18,8 @@ struct SettingsCopy {
         case sentinelNames = 7
         /// The value is that of the system key. Since cluster version 6.
         case placement = 8
+        /// The value is the `ChangeRule`. Since cluster version 8.
+        case changeRule = 9
     }
 
     private let machine: StateMachine
@@ -59,6 +61,7 @@ struct SettingsCopy {
         for (_, value) in stored(.volatileChannels) { send(.volatileChannels, .empty, value) }
         for (_, value) in stored(.sentinelNames) { send(.sentinelNames, .empty, value) }
         for (_, value) in stored(.placement) { send(.placement, .empty, value) }
+        for rule in execution.changeRules { send(.changeRule, .empty, rule.encoded) }
     }
 
     /// A replica of an earlier release neither sends nor takes a later parameter.
@@ -89,6 +92,7 @@ struct SettingsCopy {
             if key[0] == UInt8(ascii: "f") { names.append(name(.library, value.withView { SHA1.hash($0) } + key.dropFirst())) }
             if key[0] == UInt8(ascii: "s") && value[0] == 1 { names.append(name(.script, key)) }
         }
+        names += execution.changeRules.map { name(.changeRule, $0.encoded) }
         return names + stored(.volatileChannels).map { _ in name(.volatileChannels, []) }
             + stored(.sentinelNames).map { _ in name(.sentinelNames, []) }
     }
@@ -109,6 +113,11 @@ struct SettingsCopy {
             case .library: Array(name[21...]).withView { call(["function", "delete"], $0) }
             case .volatileChannels: call(["kv.set-parameter", Execution.volatileChannelsParameter.description], .empty)
             case .sentinelNames: execution.setSentinelNames(.empty)
+            case .changeRule:
+                guard let active = execution.changeCapture.rules.first(where: { $0.rule.encoded[...] == name[1...] }) else {
+                    continue
+                }
+                execution.changeCapture.remove(active, announcing: nil, execution)
             default: continue
             }
         }
@@ -144,6 +153,7 @@ struct SettingsCopy {
         case .library: call(["function", "load", "replace"], value)
         case .volatileChannels: call(["kv.set-parameter", Execution.volatileChannelsParameter.description], value)
         case .sentinelNames: execution.setSentinelNames(value)
+        case .changeRule: execution.copyChangeRule(value)
         case .placement: execution.indexes.placement.copy(value, execution)
         }
     }
@@ -160,6 +170,9 @@ struct SettingsCopy {
 extension StateMachine {
     /// The newest setting in use that a new shard of an earlier cluster version would ignore; nil if any shard can be added.
     package var newShardRequirement: (feature: String, version: ClusterVersion)? {
+        if execution.configuration.capturesChanges || !execution.changeQueues.isEmpty {
+            return ("change streams", .changeStreams)
+        }
         var newest: (feature: String, version: ClusterVersion)? =
             execution.ruleChange.id != 0
             ? ("placement rules", execution.rulesGeneration != 0 ? .movingRuleChanges : .placementRules) : nil

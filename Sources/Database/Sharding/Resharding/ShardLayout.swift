@@ -91,7 +91,7 @@ struct ShardLayout {
     /// Call after an entry's last item. A leaving shard is removed once no other shard or client depends on it.
     func advance() {
         guard let shard = machine.shard, shard.record.status == .leaving, shard.outboxes.messageCount == 0,
-            shard.transactions.isIdle(execution), execution.indexes.pendingDeliveries.isEmpty
+            shard.transactions.isIdle(execution), execution.indexes.pendingDeliveries.isEmpty, execution.changeQueues.isEmpty
         else { return }
         var record: ShardRecord = shard.record
         record.status = .left

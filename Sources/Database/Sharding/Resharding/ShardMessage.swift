@@ -78,6 +78,18 @@ struct ShardMessage {
         /// From any shard, since cluster version 7. The payload is its report (`StrayKeys`). The number 1 asks for the receiver's.
         case strayKeys = 42
 
+        // Between `ChangeQueues`, since cluster version 8. Except for the last, the payload begins with the `ChangeStream`.
+
+        /// `ChangeEntry`s follow. The receiver answers with one of the next two.
+        case changes = 50
+        case changesAppended = 51
+        case changesRefused = 52
+        /// The sender has delivered the entries that it had when it gave slots to the receiver.
+        case changesReleased = 53
+        /// Just before `take`. The source has reported the expiry of the keys up to the number, a time in ms. The payload has the
+        /// streams for which it still has entries.
+        case changesHandedOver = 54
+
         /// From shard 0, since cluster version 6: the live import whose generation is the number has ended. A payload of 1 ends any.
         case importEnded = 27
 

@@ -161,6 +161,8 @@ extension StateMachine {
         case .begin, .keys, .edits, .seal, .take, .abort: shard.moves.target.receive(message, from: sender, execution)
         case .ready, .failed: shard.moves.source.receive(message, from: sender, execution)
         case .strayKeys: shard.strayKeys.receive(message, from: sender, execution)
+        case .changes, .changesAppended, .changesRefused, .changesReleased, .changesHandedOver:
+            execution.changeQueues.receive(message, from: sender, execution)
         case .importEnded: execution.receiveEndOfImport(message, from: sender)
         case .requeue: message.payload.withView { execution.requeue($0, for: shard.transactions.deferred.requeuer) }
         case .slots, .left, .added, .removed, .setting, .joined: ShardLayout(self).receive(message, from: sender)

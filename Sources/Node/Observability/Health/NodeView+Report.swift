@@ -33,6 +33,10 @@ extension NodeView {
 
     var backupRecord: BackupRecord? { replica.machine.backupRecord(ofCluster: options.clusterID.low) }
 
+    var changeLagSeconds: Int {
+        replica.machine.execution.oldestQueuedChangeTime.map { Int(max(0, now.wall.milliseconds - $0) / 1000) } ?? 0
+    }
+
     /// Its work depends on the number of shards and of open transactions, but not on the data.
     var report: NodeReport {
         var report: NodeReport = NodeReport()
@@ -47,6 +51,9 @@ extension NodeView {
         report.clusterVersion = Int(replica.clusterVersion.rawValue)
         report.heldVersion = Int(upgrader.heldVersion?.rawValue ?? 0)
         report.ownHeldVersion = Int(options.release.heldVersion?.rawValue ?? 0)
+        report.changeLagSeconds = changeLagSeconds
+        let lossTime: Int64 = replica.machine.execution.statistics.lastLostChangeTime
+        report.hasLostChanges = lossTime > 0 && now.wall.milliseconds - lossTime < 1000 * Int64(NodeReport.changeLossSeconds)
         report.isImporting = replica.machine.execution.isImporting
         report.isImportAbandoned =
             report.isImporting && !replica.machine.execution.importState.hasImporter(at: now.wall.milliseconds)

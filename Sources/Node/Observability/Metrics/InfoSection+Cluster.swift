@@ -241,6 +241,22 @@ extension InfoSection {
             .gauge("certificate_expiry_timestamp_seconds", "Unix time when the node's certificate expires; 0 without one.") {
                 Int(($0.driver.certificateExpiry?.milliseconds ?? 0) / 1000)
             },
+            .gauge("change_streams", "The rules of KV.CHANGES.") { $0.machine.execution.changeRules.count },
+            .counter("change_entries", "Entries appended to the change streams in this shard.") {
+                $0.dataStatistics.changeEntries
+            },
+            .counter(
+                "changes_lost", "Entries that could not be stored, or that MAXLEN trimmed before a consumer group had read them."
+            ) {
+                $0.dataStatistics.lostChanges
+            },
+            .gauge("change_backlog_bytes", "The entries that wait in this shard for their change streams.") {
+                $0.machine.execution.storedBytes(of: .changes)
+            },
+            .gauge("change_lag_seconds", "The age of the oldest of those entries.") { $0.node.changeLagSeconds },
+            .gauge("change_entries_unread", "The largest lag of a consumer group of a change stream in this shard.") {
+                $0.machine.execution.unreadChangeCount
+            },
             .gauge("import_active", "1 during a live import from Redis, while keys don't expire.") {
                 $0.machine.execution.isImporting ? 1 : 0
             },

@@ -51,7 +51,9 @@ final class ClusterWideCommands: NodeComponent {
         }
         responder.beginWait(for: request, of: connection)
         if isSetting {
-            change(request.command, request.arguments.copies, for: connection)
+            // Shard 0 refuses the change if it has shards that this node has not checked.
+            let checked: [[UInt8]] = request.command.containerKind == .changes ? [Array("\(links.slots.shardCount)".utf8)] : []
+            change(request.command, request.arguments.copies + checked, for: connection)
         } else {
             askAll(request, for: connection)
         }
@@ -110,6 +112,7 @@ final class ClusterWideCommands: NodeComponent {
             return "ERR a command for all shards has at most \(CommandBatch.argumentsMax - 1) arguments; it was not executed"
         }
         if command.access == .setParameter, let error = refusal(ofParameters: arguments) { return error }
+        if command.containerKind == .changes, let error = refusalOfChangeRule(arguments) { return error }
         return shards.refusal(
             by: all, bytes: arguments.byteCount, isWrite: command.scope == .write, mayGrow: space.mayGrow(command, arguments))
     }
@@ -126,6 +129,15 @@ final class ClusterWideCommands: NodeComponent {
                 + "reported; nothing was changed"
         }
         return nil
+    }
+
+    private func refusalOfChangeRule(_ arguments: Arguments) -> String? {
+        // `take` adds a second argument.
+        if arguments.count + 1 >= CommandBatch.argumentsMax { return "ERR syntax error" }
+        guard let older = shards.sessions.first(where: { $0.clusterVersion < .changeStreams }) else { return nil }
+        return older.unknownVersionError
+            ?? "ERR KV.CHANGES needs cluster version \(ClusterVersion.changeStreams), which shard \(older.shard) has not reported; "
+            + "nothing was changed"
     }
 
     // MARK: reads

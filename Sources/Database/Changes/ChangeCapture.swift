@@ -1,0 +1,281 @@
+import Base
+import RESP
+import Structures
+
+/// Turns keyspace events into the entries of change streams (docs/internals/change-streams.md).
+///
+/// An event is *noted* while its command runs. When the command ends, it becomes a *pending* entry of each rule that wants it. When the
+/// log item ends and nothing can be rolled back, the pending entries are *committed* as one transaction. Only the rules outlast an entry.
+final class ChangeCapture {
+    final class ActiveRule {
+        let rule: ChangeRule
+        /// `ChangeEntry`s.
+        let pending: ByteBuffer = ByteBuffer()
+        /// The size of `pending` when the savepoint was opened, and after its latest `ChangeEntry.loss`.
+        fileprivate var savedBytes: Int = 0
+        fileprivate var lossEnd: Int?
+
+        fileprivate init(_ rule: ChangeRule) { self.rule = rule }
+    }
+
+    private struct Note {
+        enum Content {
+            /// The details describe the key at the end of the command.
+            case head, value
+            /// The note's bytes name fields of a hash.
+            case fields
+            /// The note's bytes are the details, because what they describe is about to be removed.
+            case details
+        }
+
+        let event: StaticString
+        let database: Int
+        /// A bit for each of `rules`.
+        let rules: UInt32
+        /// In `noteBytes`.
+        let key: Range<Int>
+        var bytes: Range<Int> = 0..<0
+        var content: Content?
+    }
+
+    /// An entry must fit into a message between shards.
+    private static let keyBytesMax: Int = 1 << 20
+
+    /// In the order of their streams' names.
+    private(set) var rules: [ActiveRule] = []
+    private var notes: [Note] = []
+    private let noteBytes: ByteBuffer = ByteBuffer()
+    /// The names of the hash fields that the next `hexpired` is about.
+    private let expiredFields: ByteBuffer = ByteBuffer()
+    private let scratch: ByteBuffer = ByteBuffer()
+    private let fields: Arguments = Arguments()
+    private var pendingBytes: Int = 0
+    /// Whether the open savepoint has seen pending entries.
+    private var isSaved: Bool = false
+
+    // MARK: rules
+
+    func find(_ stream: ChangeStream) -> ActiveRule? { rules.first { $0.rule.stream.name == stream.name } }
+
+    func index(_ rule: ChangeRule, _ execution: Execution) {
+        check(notes.isEmpty && find(rule.stream) == nil && rules.count < ChangeRule.countMax, "a new rule has a free place")
+        let position: Int = rules.count { $0.rule.stream.name.lexicographicallyPrecedes(rule.stream.name) }
+        rules.insert(ActiveRule(rule), at: position)
+        execution.configuration.setCapturesChanges(true)
+    }
+
+    /// - Parameter event: its first entry, if any.
+    func add(_ rule: ChangeRule, announcing event: StaticString?, _ execution: Execution) {
+        execution.endCommand()
+        rule.stream.name.withView { name in rule.encoded.withView { execution.setSystemKey(.changeRule, name, $0) } }
+        index(rule, execution)
+        if let event, let active = find(rule.stream) { append(ChangeEntry(event: ByteView(event)), to: active, execution) }
+    }
+
+    /// - Parameter event: its last entry, if any.
+    func remove(_ active: ActiveRule, announcing event: StaticString?, _ execution: Execution) {
+        execution.endCommand()
+        if let event { append(ChangeEntry(event: ByteView(event)), to: active, execution) }
+        commit(execution)
+        active.rule.stream.name.withView { _ = execution.removeSystemKey(.changeRule, $0) }
+        rules.removeAll { $0 === active }
+        execution.configuration.setCapturesChanges(!rules.isEmpty)
+    }
+
+    /// The bits of the rules that cover a key and want the event, if that is given.
+    func rules(for key: ByteView, in database: Int, event: ByteView?) -> UInt32 {
+        var bits: UInt32 = 0
+        for (position, active) in rules.enumerated() {
+            if active.rule.stream.database == database && active.rule.stream.withKey(key.equals) { return 0 }
+            if active.rule.covers(key, in: database) && event.map(active.rule.wants) != false { bits |= 1 << position }
+        }
+        return bits
+    }
+
+    // MARK: noting
+
+    /// - Parameter named: the arguments that name the fields of a hash.
+    func note(_ event: StaticString, _ key: ByteView, in database: Int, fields named: StrideTo<Int>?, _ execution: Execution) {
+        let (name, keyspace): (ByteView, Keyspace) = (ByteView(event), execution.keyspaces[database])
+        let isFieldExpiry: Bool = name.equals(ByteView("hexpired"))
+        defer { if isFieldExpiry { expiredFields.removeAll() } }
+        let bits: UInt32 = rules(for: key, in: database, event: name)
+        // A move's hidden copy expires like the original, whose shard reports that.
+        if bits == 0 || keyspace.hides(key) && execution.shard?.gathering == nil { return }
+        var note: Note = Note(event: event, database: database, rules: bits, key: noteBytes.count..<noteBytes.count + key.count)
+        noteBytes.append(key)
+        if rules.indices.contains(where: { bits & 1 << $0 != 0 && rules[$0].rule.hasValues }) {
+            let details: ChangeDetails = details(in: noteBytes, execution)
+            if let named {
+                note.content = .fields
+                for index in named { StoredArguments.append(execution.arguments[index], to: noteBytes) }
+            } else if isFieldExpiry {
+                note.content = .details
+                let entry: StoredKey? = keyspace.find(key)
+                if expiredFields.isEmpty, let entry {
+                    willExpireFields(of: unsafeDowncast(keyspace.open(entry), to: HashValue.self), limit: .max, execution)
+                }
+                details.appendHead(of: entry)
+                details.appendFields(expiredFields.view, of: nil)
+            } else if name.equals(ByteView("del")) || name.equals(ByteView("expired")) || name.equals(ByteView("evicted")) {
+                note.content = .details
+                let entry: StoredKey? = keyspace.find(key)
+                details.appendHead(of: entry)
+                if let entry { details.appendValue(of: entry, in: keyspace) }
+            } else {
+                note.content = name.equals(ByteView("expire")) || name.equals(ByteView("persist")) ? .head : .value
+            }
+            note.bytes = note.key.upperBound..<noteBytes.count
+        }
+        notes.append(note)
+    }
+
+    /// Call before expired fields are removed, and then raise `hexpired`.
+    func willExpireFields(of hash: HashValue, limit: Int, _ execution: Execution) {
+        expiredFields.removeAll()
+        guard let order = hash.expiryTimes?.order else { return }
+        var nameBytes: Int = 0
+        for rank in 0..<min(limit, order.count) {
+            let (name, time) = order.entry(at: rank)
+            if Int64(time) > execution.expiryCutoff || nameBytes > ChangeDetails.valueBytesMax { return }
+            nameBytes += name.byteCount
+            name.withBytes { StoredArguments.append($0, to: expiredFields) }
+        }
+    }
+
+    /// Values may take half of the memory that is left, so that the events still fit.
+    private func details(in output: ByteBuffer, _ execution: Execution) -> ChangeDetails {
+        let room: Int = execution.budget.drainRemaining / 2 - pendingBytes - noteBytes.count
+        return ChangeDetails(output: output, room: max(0, room), execution: execution)
+    }
+
+    // MARK: pending entries
+
+    /// Call when a command ends, while its values are still open.
+    func endCommand(_ execution: Execution) {
+        if notes.isEmpty { return }
+        for note in notes {
+            let key: ByteView = noteBytes.view.slice(note.key.lowerBound, note.key.count)
+            let details: ByteView = describe(note, key, execution)
+            for (position, active) in rules.enumerated() where note.rules & 1 << position != 0 {
+                let entry: ChangeEntry = ChangeEntry(
+                    key: key, event: ByteView(note.event), details: active.rule.hasValues ? details : .empty)
+                add(entry, to: active, execution)
+            }
+        }
+        notes.removeAll(keepingCapacity: notes.count <= 1024)
+        noteBytes.removeAll()
+    }
+
+    /// Valid until the next call.
+    private func describe(_ note: Note, _ key: ByteView, _ execution: Execution) -> ByteView {
+        let bytes: ByteView = noteBytes.view.slice(note.bytes.lowerBound, note.bytes.count)
+        guard let content = note.content, content != .details else { return bytes }
+        let keyspace: Keyspace = execution.keyspaces[note.database]
+        let (entry, details): (StoredKey?, ChangeDetails) = (keyspace.find(key), details(in: scratch, execution))
+        scratch.removeAll()
+        details.appendHead(of: entry)
+        if content == .fields {
+            details.appendFields(bytes, of: entry.flatMap { $0.holds(.hash) ? keyspace.open($0) as? HashValue : nil })
+        } else if content == .value, let entry {
+            details.appendValue(of: entry, in: keyspace)
+        }
+        return scratch.view
+    }
+
+    /// Deletes and expiry can't be refused for lack of memory, so their entries may be lost.
+    func add(_ entry: ChangeEntry, to active: ActiveRule, _ execution: Execution) {
+        if entry.key.count <= ChangeCapture.keyBytesMax && pendingBytes + entry.chargedBytes <= execution.budget.drainRemaining {
+            return append(entry, to: active, execution)
+        }
+        addLoss(to: active, execution)
+    }
+
+    func addLoss(to active: ActiveRule, _ execution: Execution) {
+        execution.noteLostChanges(1)
+        if active.lossEnd == active.pending.count { return }
+        append(.loss, to: active, execution)
+        active.lossEnd = active.pending.count
+    }
+
+    private func append(_ entry: ChangeEntry, to active: ActiveRule, _ execution: Execution) {
+        if execution.savepoint.isOpen {
+            if !isSaved { save(in: execution.savepoint) }
+            execution.savepoint.sizes.recordBytes += entry.chargedBytes
+        }
+        entry.append(to: active.pending)
+        pendingBytes += entry.chargedBytes
+        execution.changeTracker.set(.changeEntries, isActive: true)
+    }
+
+    private func save(in savepoint: Savepoint) {
+        isSaved = true
+        for active in rules { active.savedBytes = active.pending.count }
+        savepoint.atCommit { [unowned self] in isSaved = false }
+    }
+
+    /// Drops the entries since the savepoint was opened.
+    func rollBack() {
+        if !exchange(&isSaved, with: false) { return }
+        pendingBytes = 0
+        for active in rules {
+            active.pending.truncate(to: active.savedBytes)
+            active.lossEnd = nil
+            ChangeEntry.forEach(in: active.pending.view) { pendingBytes += $0.chargedBytes }
+        }
+    }
+
+    func removePending(_ execution: Execution) {
+        for active in rules {
+            active.pending.removeAll()
+            active.lossEnd = nil
+        }
+        pendingBytes = 0
+        execution.changeTracker.set(.changeEntries, isActive: false)
+    }
+
+    // MARK: committing
+
+    /// Appends the pending entries to their streams, or else to the queues for those.
+    @inline(never)
+    func commit(_ execution: Execution) {
+        endCommand(execution)
+        for active in rules where !active.pending.isEmpty {
+            let stream: ChangeStream = active.rule.stream
+            if execution.changeQueues.has(stream) || !stream.isWritable(execution) {
+                execution.changeQueues.add(active.pending.view, for: stream, execution)
+            } else {
+                stream.append(active.pending.view, closing: true, execution)
+            }
+        }
+        removePending(execution)
+        execution.endCommand()
+    }
+
+    /// Calls `body` with the names and values of a stream entry.
+    func withFields(of entry: ChangeEntry, after previous: StreamID, _ body: (Arguments.Views) -> Void) {
+        scratch.removeAll()
+        func append(_ name: StaticString, _ value: ByteView) {
+            StoredArguments.append(ByteView(name), to: scratch)
+            StoredArguments.append(value, to: scratch)
+        }
+        append("key", entry.key)
+        append("event", entry.event)
+        previous.withText { append("previous", $0) }
+        append("last", entry.isLast ? ByteView("1") : ByteView("0"))
+        scratch.append(entry.details)
+        fields.removeAll(over: scratch.view)
+        var reader: ByteReader = ByteReader(scratch.view)
+        while let word = reader.word() { fields.append(offset: reader.offset - word.count, count: word.count) }
+        body(fields.views)
+    }
+
+    func checkInvariants(_ execution: Execution) {
+        check(notes.isEmpty && !isSaved && rules.allSatisfy(\.pending.isEmpty), "changes are committed in their log entry")
+        check(execution.configuration.capturesChanges == !rules.isEmpty, "events are collected exactly while there are rules")
+        for active in rules {
+            let stored: [UInt8]? = active.rule.stream.name.withView { execution.systemValue(.changeRule, $0)?.array }
+            check(stored == active.rule.encoded, "a rule is stored")
+        }
+    }
+}

@@ -1,0 +1,110 @@
+import Base
+import RESP
+import Structures
+
+/// The stream that a `ChangeRule` writes to. It is an ordinary key, and only `append` knows that it is special.
+///
+///     varint length, `name` | varint `maxLength`
+package struct ChangeStream: Equatable {
+    /// The database (UInt8), then the key.
+    let name: [UInt8]
+    /// 0 if it is not trimmed.
+    package var maxLength: Int = 0
+
+    package init(_ key: ByteView, in database: Int) { name = [UInt8(database)] + key.array }
+
+    init?(_ reader: inout ByteReader) {
+        guard let name = reader.word(), (1...ChangeRule.nameBytesMax + 1).contains(name.count), name[0] < Execution.databases,
+            let maxLength = reader.variable().flatMap({ Int(exactly: $0) })
+        else { return nil }
+        self.name = name.array
+        self.maxLength = maxLength
+    }
+
+    func append(to buffer: ByteBuffer) {
+        name.withView { StoredArguments.append($0, to: buffer) }
+        buffer.append(variable: UInt64(maxLength))
+    }
+
+    package var database: Int { Int(name[0]) }
+
+    package func withKey<Result>(_ body: (ByteView) -> Result) -> Result { name.withView { body($0.dropFirst(1)) } }
+
+    /// False if the key is in another shard, is about to move, or is locked by a transaction across shards.
+    func isWritable(_ execution: Execution) -> Bool {
+        !execution.isSharded || withKey { execution.serves($0) && !execution.isLocked($0) }
+    }
+
+    /// The most entries that one of the stream's consumer groups has yet to read.
+    func unreadCount(_ execution: Execution) -> Int {
+        withKey { key in
+            let keyspace: Keyspace = execution.keyspaces[database]
+            guard let entry = keyspace.find(key), entry.holds(.stream), !keyspace.hides(key) else { return 0 }
+            return ChangeStream.unreadCount(of: unsafeDowncast(entry.collection, to: StreamValue.self))
+        }
+    }
+
+    private static func unreadCount(of stream: StreamValue) -> Int {
+        var most: Int64 = 0
+        stream.forEachGroup { most = max(most, stream.lag(of: $0) ?? 0) }
+        return min(Int(most), stream.count)
+    }
+
+    // MARK: appending
+
+    /// Creates the key if it is absent. The caller ends the command.
+    ///
+    /// - Parameter closing: as in `ChangeEntry.forEach`.
+    func append(_ entries: ByteView, closing: Bool, _ execution: Execution) {
+        check(!execution.savepoint.isOpen && execution.shard?.gathering == nil, "entries are appended only once they are final")
+        if entries.isEmpty { return }
+        let outer: Int = execution.database
+        execution.select(database)
+        defer { execution.select(outer) }
+        withKey { key in execution.deliveries.withoutClient { append(entries, closing: closing, at: key, execution) } }
+    }
+
+    private func append(_ entries: ByteView, closing: Bool, at key: ByteView, _ execution: Execution) {
+        let entry: StoredKey? = execution.lookupWrite(key)
+        if entry?.holds(.stream) == false {
+            return ChangeEntry.forEach(in: entries) { _ in execution.noteLostChanges(1) }
+        }
+        let stream: StreamValue
+        if case .value(let found) = execution.write(StreamValue.self, at: key) {
+            stream = found
+        } else {
+            stream = StreamValue()
+            if execution.producerDefaults != StreamProducers.Summary() { stream.setProducerSummary(execution.producerDefaults) }
+        }
+        ChangeEntry.forEach(in: entries, closing: closing) { append($0, to: stream, execution) }
+        if maxLength > 0 && stream.count > maxLength {
+            execution.noteLostChanges(ChangeStream.unreadCount(of: stream) - maxLength)
+            _ = stream.trim(.count(maxLength), isApproximate: false, limit: 0)
+        }
+        if entry == nil { execution.setCollection(key, stream) } else { execution.changed(stream, at: key) }
+    }
+
+    private func append(_ entry: ChangeEntry, to stream: StreamValue, _ execution: Execution) {
+        let previous: StreamID = stream.position.lastID
+        guard var id = previous.next else { return execution.noteLostChanges(1) }
+        let now: UInt64 = UInt64(max(execution.nowMilliseconds, 0))
+        // The change count keeps a new stream from repeating the IDs of one that was deleted in the same millisecond.
+        execution.changeTracker.countChange()
+        if now > previous.milliseconds { id = StreamID(milliseconds: now, sequence: previous == .zero ? execution.changes : 0) }
+        // These entries are written while memory is exhausted, so a run of them must not grow the stream.
+        if entry.isLoss && ChangeStream.isLoss(stream.entries.find(previous)) { _ = stream.remove(previous) }
+        execution.changeCapture.withFields(of: entry, after: previous) {
+            stream.append(id, $0, from: 0, limits: execution.limits)
+        }
+        execution.charge(bytes: entry.chargedBytes)
+        execution.statistics.changeEntries += 1
+    }
+
+    private static func isLoss(_ entry: StreamEntry?) -> Bool {
+        var isFound: Bool = false
+        entry?.forEachField { name, value in
+            if name.equals(PackedElement(ByteView("event"))) { isFound = value.equals(PackedElement(ChangeEntry.loss.event)) }
+        }
+        return isFound
+    }
+}
