@@ -60,6 +60,7 @@ extension RunOptions {
         if random.chance(3, in: 4) { options.node.limits.ungroupedWritesMax = random.choice(of: [0, 0, 1, 2]) }
         options.delaysRaces = random.chance(3, in: 4)
         if random.chance(2, in: 5) { options.favourMoves(&random) }
+        options.chooseChangeStreams()
         if options.endsWithInterleavings { options.endsWithProcedure = true }
         options.duration = duration ?? options.duration
         options.drawRareBranches()
@@ -81,9 +82,15 @@ extension RunOptions {
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
             CacheApplication.name, ModelApplication.name, EventApplication.name, RuleChangeApplication.name, JobApplication.name,
-            GroupApplication.name, OnceApplication.name,
+            GroupApplication.name, OnceApplication.name, ChangeApplication.name,
         ]
         return options
+    }
+
+    /// One seed in five has change streams. The placement rules can't be changed beside them.
+    private mutating func chooseChangeStreams() {
+        if omittedFeatures.contains(ChangeApplication.name) { return }
+        omittedFeatures.append([6, 7].contains(seed % 10) ? RuleApplication.name : ChangeApplication.name)
     }
 
     private mutating func drawMoves(_ random: inout RandomGenerator) {
@@ -153,6 +160,7 @@ extension RunOptions {
         thinkTime = random.choice(of: [.milliseconds(35), .milliseconds(100), max(thinkTime, .milliseconds(40))])
         let kept: [String] = [
             ProbeApplication.name, ReshardingApplication.name, MovingKeyApplication.name, RuleChangeApplication.name,
+            ChangeApplication.name,
         ]
         for type in ShardedWorkload.applicationTypes where !kept.contains(type.name) && random.chance(1, in: 3) {
             omittedFeatures.append(type.name)

@@ -82,7 +82,7 @@ final class ShardedWorkload: Component {
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
             ModelApplication.self, EventApplication.self, RuleApplication.self, RuleChangeApplication.self, JobApplication.self,
             MovingKeyApplication.self, GroupApplication.self, WatchApplication.self, StreamReaderApplication.self,
-            LargeMessageApplication.self, OnceApplication.self,
+            LargeMessageApplication.self, OnceApplication.self, ChangeApplication.self,
         ]
     }
 
