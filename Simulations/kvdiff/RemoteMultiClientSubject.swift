@@ -126,8 +126,11 @@ func compareMultiClient(_ request: Request) -> Int32 {
         if request.isSelfTest { run.injectedBug = InjectedBug.swappedClients }
         var failures = 0
         for number in request.first..<(request.first + request.sequences) {
-            let sequence = MultiClientSequence(
-                seed: request.options.seed, number: number, length: request.options.length, isSharded: shards > 1)
+            let (seed, length): (UInt64, Int) = (request.options.seed, request.options.length)
+            let sequence: MultiClientSequence =
+                request.comparesSubkeyEvents
+                ? MultiClientSequence(subkeyEventsOf: seed, number: number, length: length)
+                : MultiClientSequence(seed: seed, number: number, length: length, isSharded: shards > 1)
             guard let mismatch = try run.run(sequence) else { continue }
             failures += 1
             let (short, found) = try run.shrink(sequence, mismatch)

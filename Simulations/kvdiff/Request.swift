@@ -40,6 +40,7 @@ struct Request: Sendable {
     var isJSON = false
     /// Whether several connections send commands.
     var isMultiClient = false
+    var comparesSubkeyEvents: Bool = false
 
     /// The command line that runs one sequence again.
     func reproduction(_ number: Int) -> String {
@@ -48,7 +49,7 @@ struct Request: Sendable {
         if let family = options.family { text += " --family \(family)" }
         if options.includesFieldDeadlines { text += " --field-ttls" }
         if let peer = options.newerPeer { text += " --newer-commands \(peer.rawValue)" }
-        if isMultiClient { text += " --multi-client" }
+        if isMultiClient { text += comparesSubkeyEvents ? " --subkey-events" : " --multi-client" }
         if isSelfTest { text += " --self-test" }
         return text
     }

@@ -167,6 +167,8 @@ func main() -> Int32 {
         help:
             "Test transactions, blocking commands and pub/sub on several connections. Runs in mode node, cluster or sharded."
     )
+    let subkeyEvents: Flag = Flag(
+        "subkey-events", help: "Compare the events of hash commands with those of Redis 8.8. Runs in mode node or cluster.")
     let json = Flag("json", help: "Print the result as one JSON object; differences go to standard error.")
     let pages = Flag("print-commands", help: "Print the command reference (docs/reference/commands) and exit.")
     let listing = Flag("print-sequences", help: "Print the sequences of mode sharded in RESP, and exit.")
@@ -176,7 +178,7 @@ func main() -> Int32 {
         version: Version.line(program: "kvdiff"),
         declares: [
             sequences, length, seed, first, jobs, family, mode, peer, fieldTTLs, newerPeer, selfTest, multiClient, json, pages,
-            listing,
+            listing, subkeyEvents,
         ],
         action: 0)
     switch tool.parse(CommandLine.arguments.dropFirst().map { currentFlagName($0) }) {
@@ -205,7 +207,9 @@ func main() -> Int32 {
         request.options.newerPeer = values[ifGiven: newerPeer].flatMap { NewerPeer(rawValue: $0) }
         request.isSelfTest = values[selfTest]
         request.isJSON = values[json]
-        request.isMultiClient = values[multiClient]
+        request.comparesSubkeyEvents = values[subkeyEvents]
+        request.isMultiClient = values[multiClient] || request.comparesSubkeyEvents
+        if request.comparesSubkeyEvents { request.options.newerPeer = .redis }
         if values[listing] { return printSequences(request) }
         if request.isMultiClient { return compareMultiClient(request) }
         if let assignment = Assignment.fromEnvironment() { return Worker.main(request, assignment) }

@@ -172,7 +172,7 @@ package struct FindingKind: Equatable, Sendable {
         advice: "Let them copy the keys again. Free memory, raise MAXLEN, or remove consumer groups that are not in use.")
     package static let changesDelayed: FindingKind = FindingKind(
         "changes-delayed", .warning, impact: "A change stream lacks recent changes, and the waiting entries take memory.",
-        advice: "Check that the stream's shard is available and has free memory.")
+        advice: "Check that the stream's shard is available and has free memory, and that its key has no other type.")
     package static let importActive: FindingKind = FindingKind(
         "import-active", .warning, impact: "Keys don't expire until the import ends.",
         advice: "Cut over, or cancel the import with 'kvctl kv.import end'.")

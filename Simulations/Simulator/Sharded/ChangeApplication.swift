@@ -13,12 +13,6 @@ final class ChangeApplication: Application {
         "ERR KV.CHANGES needs cluster version", "ERR the shards or", "ERR the change is committed",
     ]
 
-    private struct Key {
-        var expires: String?
-        /// A string's value has the empty name.
-        var content: [String: String] = [:]
-    }
-
     private var isCreated: Bool = false
     private var stream: String { "changes" + tags[Int(options.seed / 10) % tags.count] }
 
@@ -72,44 +66,39 @@ final class ChangeApplication: Application {
     }
 
     override func checkFinalState() throws(Violation) {
-        guard isCreated, let replayed = try replay() else { return }
+        guard isCreated else { return }
+        let replayed: ReplayedKeys = try replay()
         for name in keys("n") + keys("s") + keys("h") {
+            guard let copy = replayed[name]?.content else { continue }
             let reader: StateReader = world.reader(of: name, in: world.finalStates)
             let words: [String] =
                 name.hasPrefix("c:h")
                 ? reader.ask("HGETALL \(name)", in: Self.database).texts ?? []
                 : reader.ask("GET \(name)", in: Self.database).text.map { ["", $0] } ?? []
-            let (real, copy): ([String: String], [String: String]) = (Self.pairs(words), replayed[name]?.content ?? [:])
+            let real: [String: String] = Self.pairs(words)
             if real != copy {
                 throw Violation(.exactlyOnce, "\(name) has \(Self.text(real)), but its changes give \(Self.text(copy))")
             }
         }
     }
 
-    /// Nil if entries were lost for lack of memory.
-    private func replay() throws(Violation) -> [String: Key]? {
-        var (keys, position): ([String: Key], String) = ([:], "0-0")
+    private func replay() throws(Violation) -> ReplayedKeys {
+        var (replay, position): (ReplayedKeys, String) = (ReplayedKeys(), "0-0")
+        let evictsStream: Bool = options.evictionPolicies.contains { $0.candidates == .allKeys }
+        if world.tolerates(.evictedChanges, if: evictsStream) { replay.forgetAll() }
         let reader: StateReader = world.reader(of: stream, in: world.finalStates)
         for entry in reader.ask("XRANGE \(stream) - +", in: Self.database).elements ?? [] {
             let fields: [String: String] = Self.pairs(entry.elements?.last?.texts ?? [])
-            let (name, event): (String, String) = (fields["key"] ?? "", fields["event"] ?? "")
-            if options.memoryLimit != nil && (event == "lost" || fields["omitted"] == "memory") { return nil }
-            let old: Key? = keys[name]
-            let isNext: Bool = !name.hasPrefix("c:n") || Int(fields["value"] ?? "") == (Int(old?.content[""] ?? "") ?? 0) + 1
-            let isExpected: Bool = event != "expired" || old?.expires == fields["expires"]
-            guard fields["previous"] == position, event != "lost", isNext, isExpected else {
+            let isLoss: Bool = fields["event"] == "lost" || fields["omitted"] == "memory"
+            let old: ReplayedKeys.Key? = replay[fields["key"] ?? ""]
+            let isExpected: Bool =
+                isLoss ? world.tolerates(.lostChanges, if: options.memoryLimit != nil) : fields["previous"] == position
+            guard isExpected, replay.apply(fields) else {
                 throw Violation(.exactlyOnce, "the change \(entry) follows \(position) and \(Self.text(old?.content ?? [:]))")
             }
             position = entry.elements?.first?.text ?? ""
-            var key: Key = Key(expires: fields["expires"], content: old?.content ?? [:])
-            for (field, value) in fields {
-                if field == "value" { key.content[""] = value }
-                if field.hasPrefix("field:") { key.content[String(field.dropFirst(6))] = value }
-                if field.hasPrefix("removed:") { key.content[String(field.dropFirst(8))] = nil }
-            }
-            keys[name] = fields["type"] == "none" || ["del", "expired", "evicted"].contains(event) ? nil : key
         }
-        return keys
+        return replay
     }
 
     private static func pairs(_ words: [String]) -> [String: String] {

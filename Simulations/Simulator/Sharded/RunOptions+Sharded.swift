@@ -87,10 +87,9 @@ extension RunOptions {
         return options
     }
 
-    /// One seed in five has change streams. The placement rules can't be changed beside them.
+    /// One seed in five has change streams. A rule makes all writes collect their events, so the others have none.
     private mutating func chooseChangeStreams() {
-        if omittedFeatures.contains(ChangeApplication.name) { return }
-        omittedFeatures.append([6, 7].contains(seed % 10) ? RuleApplication.name : ChangeApplication.name)
+        if ![6, 7].contains(seed % 10) { omittedFeatures.append(ChangeApplication.name) }
     }
 
     private mutating func drawMoves(_ random: inout RandomGenerator) {
@@ -134,7 +133,7 @@ extension RunOptions {
         guard evictionPolicies.contains(where: { $0.candidates == .allKeys }) else { return }
         let remaining: [String] = [
             LeaseApplication.name, CacheApplication.name, EventApplication.name, LimitsApplication.name,
-            ReshardingApplication.name, MovingKeyApplication.name,
+            ReshardingApplication.name, MovingKeyApplication.name, ChangeApplication.name,
         ]
         let hasRules: Bool = !omittedFeatures.contains(RuleApplication.name)
         clientCount = 0

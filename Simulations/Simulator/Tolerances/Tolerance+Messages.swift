@@ -2,7 +2,7 @@ extension Tolerance {
     /// Pub/sub, keyspace events and invalidations.
     static let messages: [Tolerance] = [
         gapAfterStateFile, gapInReplay, gapForLateReplay, gapAfterMove, repeatedMessage, missedWithoutHistory,
-        lostVolatileMessage, repeatedExpiryEvent, droppedEvent, cacheFlush, evictedTrackedKey,
+        lostVolatileMessage, repeatedExpiryEvent, droppedEvent, cacheFlush, evictedTrackedKey, lostChanges, evictedChanges,
     ]
 
     static let gapAfterStateFile: Tolerance = Tolerance(
@@ -39,6 +39,12 @@ extension Tolerance {
     static let droppedEvent: Tolerance = Tolerance(
         "droppedEvent", when: "A keyspace event is missing in a run in which the nodes have a small, fixed memory limit.",
         page: "reference/limits.md", says: "keyspace events are dropped above half of the limit")
+    static let lostChanges: Tolerance = Tolerance(
+        "lostChanges", when: "A change stream has `lost` or omits a value, and the nodes have a small, fixed memory limit.",
+        page: "guides/change-streams.md", says: "those omit their values, and then one `lost` entry stands for them")
+    static let evictedChanges: Tolerance = Tolerance(
+        "evictedChanges", when: "A change stream may lack its beginning, because the run evicts keys without a TTL.",
+        page: "guides/change-streams.md", says: "The stream can be evicted like any key")
     static let cacheFlush: Tolerance = Tolerance(
         "cacheFlush", when: "A whole cache is invalidated: the node has installed a state file, or had no leader for 1 s.",
         page: "internals/notifications.md", says: "The node invalidates a client's whole cache in these cases")

@@ -64,7 +64,7 @@ extension BitmapCommands {
         execution.reply.array(operations.count)
         var isChanged = false
         for operation in operations where execute(operation, bytes, execution.reply, grows: grows) { isChanged = true }
-        if isChanged { execution.notify(.string, "setbit", key) }
+        if isChanged { execution.notify(.string, "setbit", key) } else if grows { execution.captureChange("setbit", key) }
     }
 
     private static func bitfieldRo(_ execution: Execution) {

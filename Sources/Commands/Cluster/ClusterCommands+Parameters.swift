@@ -26,8 +26,8 @@ extension ClusterCommands {
             if execution.isFirstReleaseEntry && !FirstReleaseRules.hasParameter(name) {
                 return execution.reply.error(text: "ERR '\(name.text)' is not a parameter of the cluster")
             } else if name.equalsIgnoringCase(ClusterParameter.notification.name) {
-                guard let kinds = KeyspaceEventKinds(text) else {
-                    return execution.reply.error(text: "ERR \(KeyspaceEventKinds.rejectionReason)")
+                guard let kinds = KeyspaceEventKinds(text), kinds.version <= execution.clusterVersion else {
+                    return execution.reply.error(text: "ERR \(KeyspaceEventKinds.rejectionReason(in: execution.clusterVersion))")
                 }
                 values.notified = kinds
             } else if name.equalsIgnoringCase(Execution.volatileChannelsParameter) {

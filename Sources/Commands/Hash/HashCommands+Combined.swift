@@ -33,10 +33,12 @@ extension HashCommands {
         guard let fields = fields(execution, at: 2, fieldCountError) else { return }
         var isChanged: Bool = false
         replyValues(of: fields, in: found, removes: true, execution) { hash, field in
-            if hash.remove(field, seed: execution.seed) { isChanged = true }
+            if !hash.remove(field, seed: execution.seed) { return }
+            isChanged = true
+            execution.noteField(field)
         }
         guard isChanged, case .value(let hash) = found else { return }
-        execution.notify("hdel", key, fields: fields.lowerBound, to: fields.upperBound)
+        execution.notify(.hash, "hdel", key)
         execution.changed(hash, at: key)
     }
 
@@ -50,7 +52,10 @@ extension HashCommands {
         replyValues(of: options.fields, in: found, removes: removes, execution) { hash, field in
             switch options.expiry ?? .keep {
             case .keep: break
-            case .remove: if hash.removeExpiry(ofField: field) { event = "hpersist" }
+            case .remove:
+                if !hash.removeExpiry(ofField: field) { return }
+                event = "hpersist"
+                execution.noteField(field)
             case .at(let time):
                 // As in Redis, the command is never refused for lack of memory.
                 if time > execution.expiryCutoff && hash.expiryTime(ofField: field) == nil {
@@ -60,7 +65,7 @@ extension HashCommands {
             }
         }
         guard let event, case .value(let hash) = found else { return }
-        execution.notify(event, key, fields: options.fields.lowerBound, to: options.fields.upperBound)
+        execution.notify(.hash, event, key)
         execution.fieldExpiriesChanged(hash, at: key)
     }
 
@@ -113,26 +118,26 @@ extension HashCommands {
                 arguments[index], to: arguments[index + 1], seed: seed, limits: limits, keepsExpiry: options.expiry == .keep)
         }
         store(hash, isNew: existing == nil, at: key, execution)
-        execution.notify("hset", key, fields: options.fields.lowerBound, to: options.fields.upperBound, by: 2)
-        if case .at(let time)? = options.expiry { expire(pairs: options.fields, at: time, execution) }
+        for index in names { execution.noteField(arguments[index]) }
+        execution.notify(.hash, "hset", key)
+        if case .at(let time)? = options.expiry { expire(fieldsAt: names, at: time, execution) }
         execution.reply.integer(1)
     }
 
-    private static func expire(pairs: Range<Int>, at time: Int64, _ execution: Execution) {
+    private static func expire(fieldsAt names: StrideTo<Int>, at time: Int64, _ execution: Execution) {
         let key: ByteView = execution.arguments[1]
         guard case .value(let hash) = execution.write(HashValue.self, at: key) else {
             unreachable("a hash exists after its fields were set")
         }
         var event: StaticString = "hexpire"
-        for index in stride(from: pairs.lowerBound, to: pairs.upperBound, by: 2) {
-            event = expire(execution.arguments[index], in: hash, at: time, execution)
-        }
-        execution.notify(event, key, fields: pairs.lowerBound, to: pairs.upperBound, by: 2)
+        for index in names { event = expire(execution.arguments[index], in: hash, at: time, execution) }
+        execution.notify(.hash, event, key)
         execution.fieldExpiriesChanged(hash, at: key)
     }
 
     /// Sets a field's expiry time, or deletes the field if that time has passed. Returns the name of the keyspace event.
     private static func expire(_ field: ByteView, in hash: HashValue, at time: Int64, _ execution: Execution) -> StaticString {
+        execution.noteField(field)
         if time <= execution.expiryCutoff {
             _ = hash.remove(field, seed: execution.seed)
             return "hdel"

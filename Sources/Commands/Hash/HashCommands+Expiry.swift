@@ -99,10 +99,11 @@ extension HashCommands {
                 hash.setExpiry(expiryTime, ofField: field, seed: seed, now: now)
                 isSet = true
             }
+            if reply == FieldReply.done || reply == FieldReply.deleted { execution.noteField(field) }
             execution.reply.integer(reply)
         }
-        if isDeleted { execution.notify("hdel", arguments[1], fields: fields.lowerBound, to: fields.upperBound) }
-        if isSet { execution.notify("hexpire", arguments[1], fields: fields.lowerBound, to: fields.upperBound) }
+        if isDeleted { execution.notify(.hash, "hdel", arguments[1]) }
+        if isSet { execution.notify(.hash, "hexpire", arguments[1]) }
         if isSet || isDeleted { execution.fieldExpiriesChanged(hash, at: arguments[1]) }
     }
 
@@ -119,14 +120,15 @@ extension HashCommands {
                 execution.reply.integer(FieldReply.noField)
             } else if hash.removeExpiry(ofField: arguments[index]) {
                 isChanged = true
+                execution.noteField(arguments[index])
                 execution.reply.integer(FieldReply.done)
             } else {
                 execution.reply.integer(FieldReply.noExpiry)
             }
         }
         if !isChanged { return }
+        execution.notify(.hash, "hpersist", arguments[1])
         execution.fieldExpiriesChanged(hash, at: arguments[1])
-        execution.notify("hpersist", arguments[1], fields: fields.lowerBound, to: fields.upperBound)
     }
 
     // MARK: reading

@@ -61,7 +61,8 @@ extension HashCommands {
         if overflow { return execution.reply.error("ERR increment or decrement would overflow") }
         withDecimal(sum) { _ = hash.set(arguments[2], to: $0, seed: seed, limits: execution.limits, keepsExpiry: true) }
         store(hash, isNew: isNew, at: arguments[1], execution)
-        execution.notify("hincrby", arguments[1], fields: 2, to: 3)
+        execution.noteField(arguments[2])
+        execution.notify(.hash, "hincrby", arguments[1])
         execution.reply.integer(sum)
     }
 
@@ -93,7 +94,8 @@ extension HashCommands {
         sum.appendText(to: text)
         _ = hash.set(arguments[2], to: text.view, seed: seed, limits: execution.limits, keepsExpiry: true)
         store(hash, isNew: isNew, at: arguments[1], execution)
-        execution.notify("hincrbyfloat", arguments[1], fields: 2, to: 3)
+        execution.noteField(arguments[2])
+        execution.notify(.hash, "hincrbyfloat", arguments[1])
         execution.reply.bulk(text.view)
     }
 

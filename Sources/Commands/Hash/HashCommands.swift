@@ -128,7 +128,8 @@ enum HashCommands {
             index += 2
         }
         store(hash, isNew: isNew, at: key, execution)
-        execution.notify("hset", key, fields: 2, to: arguments.count, by: 2)
+        for index in stride(from: 2, to: arguments.count, by: 2) { execution.noteField(arguments[index]) }
+        execution.notify(.hash, "hset", key)
         return created
     }
 
@@ -154,7 +155,8 @@ enum HashCommands {
         }
         _ = hash.set(arguments[2], to: arguments[3], seed: seed, limits: limits)
         store(hash, isNew: isNew, at: arguments[1], execution)
-        execution.notify("hset", arguments[1], fields: 2, to: 3)
+        execution.noteField(arguments[2])
+        execution.notify(.hash, "hset", arguments[1])
         execution.reply.integer(1)
     }
 
@@ -162,9 +164,12 @@ enum HashCommands {
         let arguments = execution.arguments
         let exists = execution.change(HashValue.self, at: arguments[1]) { hash in
             var removed = 0
-            for index in 2..<arguments.count where hash.remove(arguments[index], seed: execution.seed) { removed += 1 }
+            for index in 2..<arguments.count where hash.remove(arguments[index], seed: execution.seed) {
+                removed += 1
+                execution.noteField(arguments[index])
+            }
             execution.reply.integer(removed)
-            if removed > 0 { execution.notify("hdel", arguments[1], fields: 2, to: arguments.count) }
+            if removed > 0 { execution.notify(.hash, "hdel", arguments[1]) }
             return removed > 0
         }
         if !exists { execution.reply.integer(0) }

@@ -45,8 +45,6 @@ final class ChangeCapture {
     private(set) var rules: [ActiveRule] = []
     private var notes: [Note] = []
     private let noteBytes: ByteBuffer = ByteBuffer()
-    /// The names of the hash fields that the next `hexpired` is about.
-    private let expiredFields: ByteBuffer = ByteBuffer()
     private let scratch: ByteBuffer = ByteBuffer()
     private let fields: Arguments = Arguments()
     private var pendingBytes: Int = 0
@@ -75,7 +73,10 @@ final class ChangeCapture {
     /// - Parameter event: its last entry, if any.
     func remove(_ active: ActiveRule, announcing event: StaticString?, _ execution: Execution) {
         execution.endCommand()
-        if let event { append(ChangeEntry(event: ByteView(event)), to: active, execution) }
+        let stream: ChangeStream = active.rule.stream
+        if let event, !stream.isServed(execution) || stream.takesEntries(execution, hasRule: false) {
+            append(ChangeEntry(event: ByteView(event)), to: active, execution)
+        }
         commit(execution)
         active.rule.stream.name.withView { _ = execution.removeSystemKey(.changeRule, $0) }
         rules.removeAll { $0 === active }
@@ -92,13 +93,15 @@ final class ChangeCapture {
         return bits
     }
 
+    func wantsValue(of key: ByteView, in database: Int) -> Bool {
+        rules.contains { $0.rule.hasValues && $0.rule.covers(key, in: database) }
+    }
+
     // MARK: noting
 
-    /// - Parameter named: the arguments that name the fields of a hash.
-    func note(_ event: StaticString, _ key: ByteView, in database: Int, fields named: StrideTo<Int>?, _ execution: Execution) {
+    /// - Parameter named: the fields of a hash event, each after its length (varint).
+    func note(_ event: StaticString, _ key: ByteView, in database: Int, fields named: ByteView, _ execution: Execution) {
         let (name, keyspace): (ByteView, Keyspace) = (ByteView(event), execution.keyspaces[database])
-        let isFieldExpiry: Bool = name.equals(ByteView("hexpired"))
-        defer { if isFieldExpiry { expiredFields.removeAll() } }
         let bits: UInt32 = rules(for: key, in: database, event: name)
         // A move's hidden copy expires like the original, whose shard reports that.
         if bits == 0 || keyspace.hides(key) && execution.shard?.gathering == nil { return }
@@ -106,17 +109,13 @@ final class ChangeCapture {
         noteBytes.append(key)
         if rules.indices.contains(where: { bits & 1 << $0 != 0 && rules[$0].rule.hasValues }) {
             let details: ChangeDetails = details(in: noteBytes, execution)
-            if let named {
-                note.content = .fields
-                for index in named { StoredArguments.append(execution.arguments[index], to: noteBytes) }
-            } else if isFieldExpiry {
+            if name.equals(ByteView("hexpired")) {
                 note.content = .details
-                let entry: StoredKey? = keyspace.find(key)
-                if expiredFields.isEmpty, let entry {
-                    willExpireFields(of: unsafeDowncast(keyspace.open(entry), to: HashValue.self), limit: .max, execution)
-                }
-                details.appendHead(of: entry)
-                details.appendFields(expiredFields.view, of: nil)
+                details.appendHead(of: keyspace.find(key))
+                details.appendExpiredFields(named, values: execution.events.expiredValues.view)
+            } else if !named.isEmpty {
+                note.content = .fields
+                noteBytes.append(named)
             } else if name.equals(ByteView("del")) || name.equals(ByteView("expired")) || name.equals(ByteView("evicted")) {
                 note.content = .details
                 let entry: StoredKey? = keyspace.find(key)
@@ -128,19 +127,6 @@ final class ChangeCapture {
             note.bytes = note.key.upperBound..<noteBytes.count
         }
         notes.append(note)
-    }
-
-    /// Call before expired fields are removed, and then raise `hexpired`.
-    func willExpireFields(of hash: HashValue, limit: Int, _ execution: Execution) {
-        expiredFields.removeAll()
-        guard let order = hash.expiryTimes?.order else { return }
-        var nameBytes: Int = 0
-        for rank in 0..<min(limit, order.count) {
-            let (name, time) = order.entry(at: rank)
-            if Int64(time) > execution.expiryCutoff || nameBytes > ChangeDetails.valueBytesMax { return }
-            nameBytes += name.byteCount
-            name.withBytes { StoredArguments.append($0, to: expiredFields) }
-        }
     }
 
     /// Values may take half of the memory that is left, so that the events still fit.
@@ -242,7 +228,8 @@ final class ChangeCapture {
         endCommand(execution)
         for active in rules where !active.pending.isEmpty {
             let stream: ChangeStream = active.rule.stream
-            if execution.changeQueues.has(stream) || !stream.isWritable(execution) {
+            if execution.changeQueues.has(stream) || !stream.isServed(execution) || !stream.takesEntries(execution, hasRule: true)
+            {
                 execution.changeQueues.add(active.pending.view, for: stream, execution)
             } else {
                 stream.append(active.pending.view, closing: true, execution)
@@ -272,6 +259,7 @@ final class ChangeCapture {
 
     func checkInvariants(_ execution: Execution) {
         check(notes.isEmpty && !isSaved && rules.allSatisfy(\.pending.isEmpty), "changes are committed in their log entry")
+        check(execution.events.fields.isEmpty && execution.events.expiredValues.isEmpty, "noted fields end with their event")
         check(execution.configuration.capturesChanges == !rules.isEmpty, "events are collected exactly while there are rules")
         for active in rules {
             let stored: [UInt8]? = active.rule.stream.name.withView { execution.systemValue(.changeRule, $0)?.array }

@@ -32,7 +32,7 @@ struct ChangeDetails {
     }
 
     /// - Parameter names: each after its length (varint).
-    /// - Parameter hash: nil if all these fields are gone.
+    /// - Parameter hash: nil if it is gone.
     func appendFields(_ names: ByteView, of hash: HashValue?) {
         hash?.setReaderTime(at: execution.expiryCutoff)
         let start: Int = output.count
@@ -40,20 +40,35 @@ struct ChangeDetails {
         while bytes <= limit, let name = reader.word() {
             let value: PackedElement? = hash?.value(of: name, seed: execution.seed)
             bytes += name.count + (value?.byteCount ?? 0)
-            if bytes <= limit { appendField(name, value) }
+            if bytes <= limit { appendField(value == nil ? "removed:" : "field:", name, value) }
+        }
+        if bytes > limit { omit(bytes: bytes, after: start) }
+    }
+
+    /// - Parameter values: as `KeyspaceEvents.expiredValues`.
+    func appendExpiredFields(_ names: ByteView, values: ByteView) {
+        let start: Int = output.count
+        var (names, values, bytes): (ByteReader, ByteReader, Int) = (ByteReader(names), ByteReader(values), 0)
+        while bytes <= limit, let name = names.word() {
+            let value: ByteView? = values.word()
+            bytes += name.count + (value?.count ?? ChangeDetails.valueBytesMax + 1)
+            if bytes <= limit, let value { appendField("removed:", name, PackedElement(raw: value)) }
         }
         if bytes > limit { omit(bytes: bytes, after: start) }
     }
 
     private func appendAll(of hash: HashValue) {
-        hash.setReaderTime(at: execution.expiryCutoff)
-        // The count bounds the walk.
-        if hash.storedCount > limit { return omit(bytes: hash.storedCount) }
         let start: Int = output.count
-        var bytes: Int = 0
-        hash.forEach { name, value in
-            bytes += name.byteCount + value.byteCount
-            if bytes <= limit { name.withBytes { appendField($0, value) } }
+        var (bytes, expired): (Int, Int) = (0, 0)
+        hash.forEachStored(from: 0) { name, value in
+            if name.withBytes(hash.expiryTime) ?? .max <= execution.expiryCutoff {
+                expired += 1
+                if expired > ChangeDetails.valueBytesMax { bytes = expired }
+            } else {
+                bytes += name.byteCount + value.byteCount
+                if bytes <= limit { name.withBytes { appendField("field:", $0, value) } }
+            }
+            return bytes <= ChangeDetails.valueBytesMax
         }
         if bytes > limit { omit(bytes: bytes, after: start) }
     }
@@ -66,8 +81,8 @@ struct ChangeDetails {
         withExtendedLifetime(text) { append("value", text.view) }
     }
 
-    private func appendField(_ name: ByteView, _ value: PackedElement?) {
-        let prefix: ByteView = value == nil ? ByteView("removed:") : ByteView("field:")
+    private func appendField(_ kind: StaticString, _ name: ByteView, _ value: PackedElement?) {
+        let prefix: ByteView = ByteView(kind)
         output.append(variable: UInt64(prefix.count + name.count))
         output.append(prefix)
         output.append(name)

@@ -142,7 +142,7 @@ struct ChangeQueueSystemTable: SystemTable {
     private var found: [[UInt8]: (first: UInt64, last: UInt64, count: UInt64)] = [:]
 
     mutating func accepts(_ key: ByteView, _ value: ByteView, _ state: SystemTables.LoadedState) -> Bool {
-        guard let shard = state.shard, key.count > 8 else { return false }
+        guard key.count > 8 else { return false }
         let (number, name): (UInt64, [UInt8]) = (key.integer(at: 0, as: UInt64.self).bigEndian, key.dropFirst(8).array)
         if number > 0 {
             let old: (first: UInt64, last: UInt64, count: UInt64) = found[name] ?? (.max, 0, 0)
@@ -152,7 +152,7 @@ struct ChangeQueueSystemTable: SystemTable {
         }
         guard let queue = ChangeQueue(value), queue.stream.name == name, !queue.isEmpty else { return false }
         expected[name] = queue.first..<queue.end
-        return queue.markers.allSatisfy { shard.isOther($0.shard) }
+        return queue.markers.allSatisfy { state.shard?.isOther($0.shard) == true }
     }
 
     var fits: Bool {

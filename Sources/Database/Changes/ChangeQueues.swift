@@ -6,8 +6,9 @@ import RESP
 /// A queue has one message in flight, and keeps its entries until the receiver has appended them. The receiver never forwards or
 /// stores a message: it refuses what it can't append at once.
 final class ChangeQueues {
-    /// How long a queue waits after a refusal.
-    private static let retryMilliseconds: Int64 = 50
+    /// How long a queue waits after a refusal because of a lock or a move, and after any other. Each attempt takes log space.
+    private static let shortWaitMilliseconds: Int64 = 20
+    private static let longWaitMilliseconds: Int64 = 500
 
     /// In the order of their streams' names.
     private var queues: [ChangeQueue] = []
@@ -32,7 +33,7 @@ final class ChangeQueues {
     /// Takes the entries of one transaction.
     func add(_ entries: ByteView, for stream: ChangeStream, _ execution: Execution) {
         // A shard that has left has no keys, and would get no answer.
-        if execution.shardState.record.status == .left { return }
+        if execution.shard?.record.status == .left { return }
         let queue: ChangeQueue = queue(for: stream)
         queue.stream = stream
         ChangeEntry.forEach(in: entries, closing: true) { queue.add($0, execution) }
@@ -48,7 +49,7 @@ final class ChangeQueues {
 
     // MARK: sending
 
-    /// Call at the end of every log entry.
+    /// Call at the end of every log entry, and when a lock has ended.
     @inline(never)
     func advance(_ execution: Execution) {
         for queue in queues { advance(queue, execution) }
@@ -73,7 +74,13 @@ final class ChangeQueues {
                 queue.markers.removeFirst()
             }
             if queue.first == queue.openEnd { return }
-            if !queue.stream.isWritable(execution) { return sendBatches(of: queue, execution) }
+            if !queue.stream.isServed(execution) { return sendBatches(of: queue, execution) }
+            let hasRule: Bool = execution.changeCapture.find(queue.stream) != nil
+            if !queue.stream.takesEntries(execution, hasRule: hasRule) {
+                if hasRule { return }
+                queue.removeBatches(before: queue.openEnd, execution)
+                continue
+            }
             if appended >= ChangeQueue.batchBytesMax {
                 queue.retryTime = execution.nowMilliseconds
                 return
@@ -92,6 +99,7 @@ final class ChangeQueues {
         if owner == record.shard || queue.retryTime != 0 { return }
         let payload: [UInt8] = ByteBuffer.bytes { payload in
             queue.stream.append(to: payload)
+            payload.append(byte: execution.changeCapture.find(queue.stream) == nil ? 0 : 1)
             repeat {
                 payload.append(queue.batch(queue.sentEnd, execution).entries)
                 queue.sentEnd += 1
@@ -118,7 +126,13 @@ final class ChangeQueues {
             var reader: ByteReader = ByteReader(payload)
             if message.kind == .changesHandedOver { return takeOver(&reader, time: message.number, from: sender, execution) }
             guard let stream = ChangeStream(&reader) else { return }
-            if message.kind == .changes { return append(payload.dropFirst(reader.offset), to: stream, from: sender, execution) }
+            if message.kind == .changes, let hasRule = reader.integer(UInt8.self) {
+                let (kind, wait): (ShardMessage.Kind, Int64) = append(
+                    payload.dropFirst(reader.offset), to: stream, hasRule: hasRule == 1, execution)
+                let answer: ShardMessage = ShardMessage(
+                    kind: kind, number: UInt64(wait), payload: ByteBuffer.bytes(stream.append))
+                return execution.send(answer, to: sender)
+            }
             guard let queue = find(stream) else { return }
             if message.kind == .changesReleased {
                 guard let position = queue.markers.firstIndex(where: { $0.isHold && $0.shard == sender }) else { return }
@@ -129,17 +143,28 @@ final class ChangeQueues {
                 queue.removeBatches(before: queue.sentEnd, execution)
             } else {
                 queue.sentEnd = queue.first
-                queue.retryTime = execution.nowMilliseconds + ChangeQueues.retryMilliseconds
+                queue.retryTime =
+                    execution.nowMilliseconds + Int64(min(message.number, UInt64(ChangeQueues.longWaitMilliseconds)))
             }
             // A leaving shard looks for empty queues before the entry ends.
             if queue.isEmpty { save(queue, execution) }
         }
     }
 
-    private func append(_ entries: ByteView, to stream: ChangeStream, from sender: ShardID, _ execution: Execution) {
-        let isTaken: Bool = stream.isWritable(execution) && !execution.budget.isExhausted && ChangeEntry.areWellFormed(entries)
-        if isTaken { stream.append(entries, closing: false, execution) }
-        send(isTaken ? .changesAppended : .changesRefused, ByteBuffer.bytes(stream.append), to: sender, execution)
+    /// Returns the answer, and how long the sender should wait.
+    ///
+    /// - Parameter hasRule: whether the sender still has the stream's rule. This shard may not have it yet.
+    private func append(_ entries: ByteView, to stream: ChangeStream, hasRule: Bool, _ execution: Execution) -> (
+        ShardMessage.Kind, Int64
+    ) {
+        if !stream.isServed(execution) { return (.changesRefused, ChangeQueues.shortWaitMilliseconds) }
+        let takesEntries: Bool = stream.takesEntries(execution, hasRule: hasRule)
+        if !takesEntries && !hasRule { return (.changesAppended, 0) }
+        guard takesEntries, stream.hasMemory(for: entries.count, execution),
+            ChangeEntry.areWellFormed(entries)
+        else { return (.changesRefused, ChangeQueues.longWaitMilliseconds) }
+        stream.append(entries, closing: false, execution)
+        return (.changesAppended, 0)
     }
 
     // MARK: moves
@@ -165,6 +190,18 @@ final class ChangeQueues {
             ChangeQueues.expire(store.arriving, by: Int64(time), execution)
         }
         while let stream = ChangeStream(&reader) { queue(for: stream).addMarker(for: source, isHold: true, execution) }
+    }
+
+    /// Call in a change of the placement rules, just before the switch. It does the work of both `handOver` and `takeOver`. All
+    /// shards have the same streams then, and each puts its releases before its holds.
+    func exchange(with shards: (sources: [ShardID], targets: [ShardID]), at time: Int64, _ execution: Execution) {
+        let store: MoveStore = execution.shardState.moves.store
+        for keys in [store.leaving, store.arriving] { ChangeQueues.expire(keys, by: time, execution) }
+        execution.changeCapture.commit(execution)
+        for rule in execution.changeRules {
+            for target in shards.targets { queue(for: rule.stream).addMarker(for: target, isHold: false, execution) }
+            for source in shards.sources { queue(for: rule.stream).addMarker(for: source, isHold: true, execution) }
+        }
     }
 
     private static func expire(_ selection: KeySelection, by time: Int64, _ execution: Execution) {

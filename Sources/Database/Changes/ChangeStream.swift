@@ -11,6 +11,8 @@ package struct ChangeStream: Equatable {
     /// 0 if it is not trimmed.
     package var maxLength: Int = 0
 
+    private static let fewEntries: Int = 8
+
     package init(_ key: ByteView, in database: Int) { name = [UInt8(database)] + key.array }
 
     init?(_ reader: inout ByteReader) {
@@ -31,8 +33,26 @@ package struct ChangeStream: Equatable {
     package func withKey<Result>(_ body: (ByteView) -> Result) -> Result { name.withView { body($0.dropFirst(1)) } }
 
     /// False if the key is in another shard, is about to move, or is locked by a transaction across shards.
-    func isWritable(_ execution: Execution) -> Bool {
+    func isServed(_ execution: Execution) -> Bool {
         !execution.isSharded || withKey { execution.serves($0) && !execution.isLocked($0) }
+    }
+
+    private func entry(_ execution: Execution) -> StoredKey? {
+        withKey(execution.keyspaces[database].find).flatMap { execution.isAlive($0) ? $0 : nil }
+    }
+
+    /// False if the key has another type, or has no IDs left. Only a rule creates the key, so that a deleted stream stays deleted.
+    func takesEntries(_ execution: Execution, hasRule: Bool) -> Bool {
+        guard let entry = entry(execution) else { return hasRule }
+        return entry.holds(.stream) && unsafeDowncast(entry.collection, to: StreamValue.self).position.lastID.milliseconds < .max
+    }
+
+    /// Whether another shard's entries may be appended. Two shards that are full of entries for each other must not wait forever.
+    /// So a stream that its consumers have emptied takes them anyway, and so does one that MAXLEN keeps from growing.
+    func hasMemory(for bytes: Int, _ execution: Execution) -> Bool {
+        if !execution.budget.isExhausted { return true }
+        let count: Int = entry(execution).map { unsafeDowncast($0.collection, to: StreamValue.self).count } ?? 0
+        return count <= ChangeStream.fewEntries || count == maxLength && bytes <= execution.budget.drainRemaining
     }
 
     /// The most entries that one of the stream's consumer groups has yet to read.
@@ -66,9 +86,7 @@ package struct ChangeStream: Equatable {
 
     private func append(_ entries: ByteView, closing: Bool, at key: ByteView, _ execution: Execution) {
         let entry: StoredKey? = execution.lookupWrite(key)
-        if entry?.holds(.stream) == false {
-            return ChangeEntry.forEach(in: entries) { _ in execution.noteLostChanges(1) }
-        }
+        check(entry?.holds(.stream) != false, "entries wait while their key has another type")
         let stream: StreamValue
         if case .value(let found) = execution.write(StreamValue.self, at: key) {
             stream = found
@@ -86,7 +104,7 @@ package struct ChangeStream: Equatable {
 
     private func append(_ entry: ChangeEntry, to stream: StreamValue, _ execution: Execution) {
         let previous: StreamID = stream.position.lastID
-        guard var id = previous.next else { return execution.noteLostChanges(1) }
+        guard var id = previous.next else { unreachable("entries wait while their stream has no IDs left") }
         let now: UInt64 = UInt64(max(execution.nowMilliseconds, 0))
         // The change count keeps a new stream from repeating the IDs of one that was deleted in the same millisecond.
         execution.changeTracker.countChange()

@@ -42,6 +42,13 @@ extension Execution {
         changeCapture.add(rule, announcing: hasMissed ? "lost" : nil, self)
     }
 
+    /// For a change that raises no keyspace event in Redis.
+    package func captureChange(_ event: StaticString, _ key: ByteView) {
+        if configuration.capturesChanges && !notified.isEmpty {
+            changeCapture.note(event, key, in: database, fields: .empty, self)
+        }
+    }
+
     /// Reports a flush or swap, which raises no keyspace events.
     ///
     /// - Parameter databases: nil for all.
@@ -57,9 +64,15 @@ extension Execution {
         statistics.lastLostChangeTime = nowMilliseconds
     }
 
-    /// Whether this shard is the target of a move, and doesn't know yet up to when the source reports the expiry of its keys.
+    /// Whether keys are about to switch shards, and it is not known yet up to when their source reports their expiry.
     @inline(__always) var awaitsExpiryHandover: Bool {
         configuration.capturesChanges && shard?.moves.store.move.isPromised == true
+    }
+
+    /// Whether a move must wait before it freezes. Its commit removes all moving keys that are due, in one log entry.
+    var hasTooManyDueKeysToHandOver: Bool {
+        configuration.capturesChanges && configuration.removesExpiredKeys
+            && databases.contains { $0.heap.hasDue(moreThan: 10_000, by: nowMilliseconds) }
     }
 
     // MARK: for INFO

@@ -23,7 +23,7 @@ extension Execution {
         let hash = unsafeDowncast(entry.collection, to: HashValue.self)
         keyspace.prepareForInPlaceChange(entry, hash)
         hash.setReaderTime(at: expiryCutoff)
-        if configuration.capturesChanges { changeCapture.willExpireFields(of: hash, limit: limit, self) }
+        noteExpiredFields(of: hash, limit: limit)
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
         check(removed > 0, "at least one field has reached its expiry time")
         statistics.expiredFields += UInt64(removed)

@@ -11,6 +11,8 @@ import Structures
     private(set) var published: KeyspaceEventKinds = []
     /// Whether there is a `ChangeRule`.
     private(set) var capturesChanges: Bool = false
+    /// Whether hash events need the names of their fields.
+    var namesFields: Bool { capturesChanges || !published.isDisjoint(with: .subkeys) }
     private(set) var scripts: ScriptLimits = ScriptLimits()
     private(set) var history: HistoryLimits = HistoryLimits()
     private(set) var memory: MemoryParameters = MemoryParameters()

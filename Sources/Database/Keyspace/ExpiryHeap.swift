@@ -132,6 +132,17 @@ final class ExpiryHeap {
         return due
     }
 
+    /// Visits at most that many keys and their children.
+    func hasDue(moreThan limit: Int, by time: Int64) -> Bool {
+        var (due, open): (Int, [Int]) = (0, count > limit ? [0] : [])
+        while due <= limit, let index = open.popLast() {
+            if self[index].expiryTime > time { continue }
+            due += 1
+            open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
+        }
+        return due > limit
+    }
+
     private func position(of entry: StoredKey) -> Int {
         let index = entry.heapIndex
         check(index >= 0 && index < count, "a key with an expiry time is in the expiry heap")

@@ -29,6 +29,13 @@ import Base
     /// Newly created keys.
     @inlinable package static var new: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 13) }
 
+    /// The channels of `SubkeyEvent`, in the order of the letters S, T, I and V.
+    static let subkeysByKey: KeyspaceEventKinds = KeyspaceEventKinds(rawValue: 1 << 14)
+    static let subkeysByEvent: KeyspaceEventKinds = KeyspaceEventKinds(rawValue: 1 << 15)
+    static let subkeysByItem: KeyspaceEventKinds = KeyspaceEventKinds(rawValue: 1 << 16)
+    static let subkeysByEventAndKey: KeyspaceEventKinds = KeyspaceEventKinds(rawValue: 1 << 17)
+    static let subkeys: KeyspaceEventKinds = [.subkeysByKey, .subkeysByEvent, .subkeysByItem, .subkeysByEventAndKey]
+
     /// The event classes that the letter `A` stands for.
     static let all: KeyspaceEventKinds = [
         .generic, .string, .list, .set, .hash, .sortedSet, .expired, .evicted, .stream, .module,
@@ -40,13 +47,20 @@ import Base
         (UInt8(ascii: "h"), .hash), (UInt8(ascii: "z"), .sortedSet), (UInt8(ascii: "x"), .expired),
         (UInt8(ascii: "e"), .evicted), (UInt8(ascii: "t"), .stream), (UInt8(ascii: "d"), .module), (UInt8(ascii: "n"), .new),
         (UInt8(ascii: "K"), .byKey), (UInt8(ascii: "E"), .byEvent), (UInt8(ascii: "m"), .missed),
+        (UInt8(ascii: "S"), .subkeysByKey), (UInt8(ascii: "T"), .subkeysByEvent), (UInt8(ascii: "I"), .subkeysByItem),
+        (UInt8(ascii: "V"), .subkeysByEventAndKey),
     ]
 
     /// All valid flags.
     static let known = letters.reduce(into: KeyspaceEventKinds()) { $0.insert($1.kind) }
 
     /// The error for an invalid letter.
-    package static let rejectionReason = "Invalid event class character. Use 'Ag$lshzxeKEtmdn'."
+    package static func rejectionReason(in version: ClusterVersion) -> String {
+        "Invalid event class character. Use 'Ag$lshzxeKEtmdn\(version >= .subkeyEvents ? "STIV" : "")'."
+    }
+
+    /// The first cluster version that has all these flags.
+    package var version: ClusterVersion { isDisjoint(with: .subkeys) ? .first : .subkeyEvents }
 
     /// Parses letters in any order; nil if one is invalid.
     package init?(_ text: ByteView) {

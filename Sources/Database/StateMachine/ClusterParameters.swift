@@ -100,6 +100,12 @@ package struct ClusterParameter: Sendable {
         return Int(values.notified.rawValue)
     }
 
+    /// The first cluster version that takes this value.
+    package func version(of text: ByteView) -> ClusterVersion {
+        ByteView(name).equals(ByteView(ClusterParameter.notification.name))
+            ? KeyspaceEventKinds(text)?.version ?? version : version
+    }
+
     /// A collection size limit. Values that Redis treats alike (list sizes below -5) are treated alike here.
     private static func collection(
         _ name: StaticString, _ path: @escaping @Sendable (inout CollectionLimits, Int?) -> Int
@@ -222,7 +228,7 @@ extension StateMachine {
             }
             _ = parameter.path(&values, Int(value))
         }
-        if !KeyspaceEventKinds.known.isSuperset(of: values.notified) {
+        if values.notified.version > clusterVersion {
             throw .bad("a parameter is unknown, or its value is out of range")
         }
         execution.configuration.setLimits(values)

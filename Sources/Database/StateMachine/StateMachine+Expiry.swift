@@ -9,7 +9,7 @@ extension StateMachine {
     /// the leader proposes an entry, unless other entries advance the time.
     package var nextExpiryTime: WallTime? {
         var next: Int64? = earliest?.expiryTime
-        if !removesExpiredKeys || mayHaveLockedExpiredKeys, let passive = nextPassiveExpiryTime {
+        if !execution.configuration.removesExpiredKeys || mayHaveLockedExpiredKeys, let passive = nextPassiveExpiryTime {
             next = min(next ?? .max, passive)
         }
         if let timeout = nextShardTimeout { next = min(next ?? .max, timeout) }
@@ -88,7 +88,7 @@ extension StateMachine {
 
     private func earliest(below end: Int) -> (expiryTime: Int64, keyspace: Keyspace)? {
         var earliest: (expiryTime: Int64, keyspace: Keyspace)?
-        let hasUserKeys: Bool = removesExpiredKeys && !execution.configuration.isExpirySuspended
+        let hasUserKeys: Bool = execution.configuration.removesExpiredKeys && !execution.configuration.isExpirySuspended
         for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)..<end] where keyspace.mayHaveExpiries {
             guard var expiryTime = keyspace.nextExpiryTime else { continue }
             if expiryTime <= time.milliseconds, hasLocks(in: keyspace) {
@@ -101,13 +101,14 @@ extension StateMachine {
         return earliest
     }
 
-    private var removesExpiredKeys: Bool { execution.configuration.removesExpiredKeys && !execution.awaitsExpiryHandover }
+    /// Keys whose expiry another shard may report count as locked.
+    private var mayHaveLocks: Bool { execution.heldLocks != nil || execution.awaitsExpiryHandover }
 
     private var mayHaveLockedExpiredKeys: Bool {
-        execution.heldLocks != nil && execution.databases.contains { $0.nextExpiryTime ?? .max <= time.milliseconds }
+        mayHaveLocks && execution.databases.contains { $0.nextExpiryTime ?? .max <= time.milliseconds }
     }
 
-    private func hasLocks(in keyspace: Keyspace) -> Bool { execution.heldLocks != nil && keyspace !== execution.system }
+    private func hasLocks(in keyspace: Keyspace) -> Bool { mayHaveLocks && keyspace !== execution.system }
 
     // MARK: removing
 

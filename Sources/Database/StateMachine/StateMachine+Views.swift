@@ -34,6 +34,7 @@ extension StateMachine {
         execution.origin.beginEntry(appliedIndex, format: CommandBatch.version, time: time)
         for session in sessions.sessions { incarnationsEnded(of: session.node, before: Incarnation(UInt64.max)) }
         // Some keys have just got elements back, and no entry ends.
+        if execution.configuration.capturesChanges { execution.changeCapture.commit(execution) }
         saveShardChanges()
         sessions.removeAll { !isSenderOfMessages($0) }
         fragments = FragmentTable()

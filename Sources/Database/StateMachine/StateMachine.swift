@@ -345,8 +345,8 @@ import RESP
     /// A shard notes changed keys only in memory. Call this after the last change that a state file could have.
     @inline(__always)
     func saveShardChanges() {
-        guard let shard = execution.shard else { return }
         if !execution.changeQueues.isEmpty { execution.changeQueues.advance(execution) }
+        guard let shard = execution.shard else { return }
         shard.moves.saveChanges(execution)
         if shard.isChangingRules { RuleChanger(execution).saveFailure() }
         shard.strayKeys.endEntry(shard, execution)

@@ -185,6 +185,8 @@ extension ClusterVersion {
     @inlinable package static var scriptSeeds: Self { eighth }
     /// KV.CHANGES, its system keys and its messages between shards (`ChangeCapture`).
     @inlinable package static var changeStreams: Self { eighth }
+    /// The flags S, T, I and V of `notify-keyspace-events` (`SubkeyEvent`).
+    @inlinable package static var subkeyEvents: Self { eighth }
     /// A script or transaction that a limit stops is rolled back (`Savepoint`).
     @inlinable package static var savepoints: Self { eighth }
     /// A moving JSON document is not sent again when members change their position, or an array changes its length in several places.

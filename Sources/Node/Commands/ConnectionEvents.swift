@@ -142,8 +142,10 @@ final class ConnectionEvents: NodeComponent {
 
     /// Call when the driver has sent the awaited output: the reply of a pending delivery, or the whole buffer.
     func outputSent(_ id: ConnectionID) {
-        guard let connection = clients.open(id.rawValue) else { return }
-        blocked.confirmSent(connection)
+        guard let connection = clients[id] else { return }
+        // Also after QUIT, whose client may reset the connection before the later replies are sent.
+        if !connection.isClosing || !connection.flow.isAbandoned { blocked.confirmSent(connection) }
+        if connection.isClosing { return }
         // `SubscriberCountSender` asks again when it releases the output. An abandoned connection's output is discarded, not held.
         if connection.heldForVersion != nil && !connection.flow.isAbandoned { return }
         // More output is unsent, or `ReplyGate` holds replies that the driver has not seen.

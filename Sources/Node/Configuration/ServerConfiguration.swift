@@ -168,7 +168,8 @@ struct ServerConfiguration {
                 ? "this value is the placeholder that CONFIG GET shows instead of the password" : nil
         case .events:
             // Stored as given, because the displayed form omits a letter (`KeyspaceEventKinds.text`).
-            return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil } ? KeyspaceEventKinds.rejectionReason : nil
+            return Array(value.utf8).withView { KeyspaceEventKinds($0) == nil }
+                ? KeyspaceEventKinds.rejectionReason(in: .newest) : nil
         case .integer(let range):
             guard let number = Int64(value), !value.hasPrefix("+") else { return "argument couldn't be parsed into an integer" }
             // The state machine takes no leading zeros.

@@ -48,9 +48,10 @@ struct MemoryGovernor {
         wanted.charged = current.charged
         if let free = MemoryGovernor.bytesBelowMaxmemory(machine, data: data) { wanted.maxmemoryCeiling = current.charged + free }
         if let (node, report) = limitingNode {
-            // System keys live in the reserve, so that they take nothing from the keys. Staged values are about to become keys.
+            // System keys live in the reserve, so that they take nothing from the keys. Staged values and waiting changes are
+            // about to become keys.
             let spare: Int = max(0, report.reserveBytes - MemoryGovernor.keptReserveBytes)
-            let systemBytes: Int = machine.systemBytes - machine.stagedBytes
+            let systemBytes: Int = max(0, machine.systemBytes - machine.stagedBytes - machine.execution.storedBytes(of: .changes))
             let reserved: Int = min(systemBytes, report.limitBytes / MemoryGovernor.systemDivisor, spare)
             let available: Int = report.growthBytes(data: data, reserved: reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.

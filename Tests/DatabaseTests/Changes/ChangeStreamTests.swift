@@ -124,16 +124,37 @@ import Testing
         create()
         expect("hset k a 1 b 2 c 3", "hset k type=hash field:a=1 field:b=2 field:c=3.")
         expect("hincrby k a 5", "hincrby k type=hash field:a=6.")
-        expect("hdel k b", "hdel k type=hash removed:b=.")
+        expect("hdel k b absent", "hdel k type=hash removed:b=.")
         expect("copy k k2", "copy_to k2 type=hash field:a=6 field:c=3.")
         expect("del k2", "del k2 type=hash field:a=6 field:c=3.")
         expect("hsetex k px 10 fields 1 d 4", "hset k type=hash field:d=4 | hexpire k type=hash field:d=4.")
         expect("hpexpire k 20 fields 2 a c", "hexpire k type=hash field:a=6 field:c=3.")
         driver.advance(milliseconds: 10)
-        expectEqual(news(), "hexpired k type=hash removed:d=.")
+        expectEqual(news(), "hexpired k type=hash removed:d=4.")
         driver.advance(milliseconds: 10)
-        expectEqual(news(), "hexpired k type=hash removed:a= removed:c= | del k type=hash.")
+        expectEqual(news(), "hexpired k type=hash removed:a=6 removed:c=3 | del k type=hash.")
         expect("hset k f \(String(repeating: "x", count: 256 << 10))", "hset k type=hash omitted=size.")
+    }
+
+    @Test func fieldsThatExpireWithTheirKeyAreNotReportedForAnother() {
+        create("events hexpired values")
+        for command in ["hsetex k1 px 10 fields 1 f 1", "pexpire k1 11", "hsetex k2 px 50 fields 1 g 2"] { driver.run(command) }
+        driver.advance(milliseconds: 20)
+        driver.pass(milliseconds: 40)
+        expect("hset k2 x 1", "hexpired k2 type=hash removed:g=2.")
+    }
+
+    @Test func aStringThatOnlyGrowsHasAnEntry() {
+        create("")
+        expect("bitfield k overflow fail incrby u2 0 5", "setbit k.")
+    }
+
+    @Test func anElementThatARestorePutsBackHasAnEntry() {
+        create("")
+        driver.run("blpop k 0", client: 2)
+        expect("rpush k x", "rpush k. | lpop k | del k.")
+        driver.machine.resetSessions()
+        expectEqual(news(), "lpush k.")
     }
 
     @Test func expiredAndEvictedKeysGiveTheirLastValue() throws {
@@ -218,9 +239,24 @@ import Testing
         expectEqual(driver.execution.unreadChangeCount, 2)
         for command in ["del s", "set k 1"] { driver.run(command) }
         #expect(hasGap())
-        for command in ["set s text", "set k 2", "del s", "set k 3"] { #expect(!driver.run(command).hasPrefix("-")) }
-        #expect(hasGap())
-        expectEqual(driver.execution.statistics.lostChanges, 5)
+    }
+
+    @Test(arguments: [["set s text"], ["xadd s 18446744073709551615-0 f v"]])
+    func entriesWaitWhileTheKeyTakesNone(obstacle: [String]) throws {
+        create("")
+        for command in ["rename s t"] + obstacle + ["incr k1", "incr k2"] { #expect(!driver.run(command).hasPrefix("-")) }
+        try driver.reload()
+        #expect(driver.execution.oldestQueuedChangeTime != nil)
+        expect("rename t s", "incrby k1. | incrby k2.")
+        for command in obstacle + ["incr k1", "kv.changes delete s", "del s"] { driver.run(command) }
+        expectEqual(driver.run("exists s"), ":0")
+        expectEqual(driver.execution.storedBytes(of: .changes), 0)
+    }
+
+    @Test func aDeletedStreamIsNotCreatedToSayThatItHasEnded() {
+        create()
+        for command in ["del s", "kv.changes delete s"] { driver.run(command) }
+        expectEqual(driver.run("exists s"), ":0")
     }
 
     @Test func aFullClusterRefusesWritesAndStillDeletes() {

@@ -20,7 +20,9 @@ import Testing
 
     private func owner(of tag: String) -> Int? { (0..<3).first { cluster[$0].state.owns(Self.slots[tag]!) } }
 
-    private var changes: [Change] { cluster[owner(of: "c")!].machine.changeEntries("{c}s") }
+    private func owner(ofKey key: String) -> Int? { (0..<3).first { Array(key.utf8).withView(cluster[$0].execution.owns) } }
+
+    private var changes: [Change] { cluster[owner(ofKey: "{c}s")!].machine.changeEntries("{c}s") }
 
     /// Without the entries `start`, and without types.
     private var summaries: [String] { changes.dropFirst(3).map { $0.summary.replacing(" type=string", with: "") } }
@@ -85,11 +87,9 @@ import Testing
         expectEqual(cluster[1].machine.changeEntries("{c}s", in: 3).count, 3)
     }
 
-    @Test func rulesExcludeUncheckedShardsAndPlacementChanges() throws {
+    @Test func rulesExcludeUncheckedAndOlderShards() throws {
         #expect(cluster[0].changeSetting("kv.changes create {c}s prefix k 2").hasPrefix(":0|-ERR the shards or placement rules"))
         create()
-        let rules = PlacementRules([PlacementRule(pattern: Array("k*".utf8), tag: Array("t".utf8))])
-        #expect(ask(.place(rules, removing: [], movingAmong: 3), in: 0).hasPrefix("-ERR the placement rules can't be changed"))
         let members = try #require(ShardDriver.members(3, 30_001).bytes.withView(ShardMembers.init))
         #expect(ask(.add(members, version: .seventh), in: 0).hasPrefix("-ERR the cluster has change streams"))
         expectEqual(ask(.add(members, version: .eighth), in: 0), "+OK")
@@ -174,16 +174,51 @@ import Testing
 
     @Test func entriesWaitForAFullShard() {
         create()
+        for _ in 0..<6 { run("incr {c}k", in: 1) }
         cluster[1].execution.budget.nodeCeiling = cluster[1].execution.budget.charged
         let time = cluster[2].now.milliseconds
         run("set {a}k 1", in: 2)
         cluster.settle()
-        expectEqual(summaries, [])
+        expectEqual(summaries.count, 6)
         expectEqual(cluster[2].execution.oldestQueuedChangeTime, time)
-        expectEqual(cluster[2].machine.nextExpiryTime?.milliseconds, time + 50)
-        cluster[1].execution.budget.nodeCeiling = MemoryBudget.unlimited
+        expectEqual(cluster[2].machine.nextExpiryTime?.milliseconds, time + 500)
+        // The shard may be full of its own waiting entries, so an emptied stream takes more.
+        run("xtrim {c}s maxlen 0", in: 1)
+        cluster[1].execution.budget.nodeCeiling = 0
         settle()
-        expectEqual(summaries, ["set {a}k value=1."])
+        expectEqual(changes.map(\.summary), ["set {a}k type=string value=1."])
+    }
+
+    @Test func aDeletedRuleDoesNotCreateItsStreamAgain() {
+        create()
+        run("set {a}k 1", in: 2)
+        cluster[0].changeSetting("kv.changes delete {c}s 3")
+        exchange(0, 2)
+        exchange(0, 1)
+        cluster.deliver(from: 2, to: 1)
+        run("del {c}s", in: 1)
+        settle()
+        expectEqual(run("exists {c}s", in: 1), ":0")
+    }
+
+    @Test func aKeyThatAGatheredCommandRemovesGivesItsLastValue() {
+        create()
+        run("set {a}d precious", in: 2)
+        cluster.start("sort {b}missing store {a}d")
+        settle()
+        expectEqual(summaries.last, "del {a}d value=precious.")
+    }
+
+    @Test func aTargetExpiresItsOwnKeysWhileItWaitsForTheSource() {
+        create()
+        run("set {a}k v px 5", in: 2)
+        run("set {b}k v px 10", in: 0)
+        move("a", to: 0)
+        step(2)
+        while cluster.deliver(from: 2, to: 0) {}
+        cluster.advance(milliseconds: 20, in: [0])
+        expectEqual(cluster[0].state.moves.move.phase, .ready)
+        expectEqual(cluster[0].execution.statistics.expiredKeys, 1)
     }
 
     @Test func aBacklogIsBoundedByTheBudget() {
@@ -223,15 +258,17 @@ import Testing
     }
 
     /// Writes, expiry, transactions and moves of keys and of the stream, with skewed clocks and messages that wait.
-    @Test(arguments: 1...6 as ClosedRange<UInt64>) func replayingTheStreamGivesTheKeys(seed: UInt64) throws {
+    /// In the even seeds, placement rules move the keys.
+    @Test(arguments: 1...8 as ClosedRange<UInt64>) func replayingTheStreamGivesTheKeys(seed: UInt64) throws {
         cluster = .withFragments()
         create()
         var random = RandomGenerator(seed: seed)
         func tag() -> String { ["a", "b", "c"][random.index(below: 3)] }
         func write(_ command: (String) -> String) {
-            let tag = tag()
-            if let shard = owner(of: tag) { run(command("{\(tag)}\(random.index(below: 3))"), in: shard) }
+            let key = "{\(tag())}\(random.index(below: 3))"
+            if let shard = owner(ofKey: key) { run(command(key), in: shard) }
         }
+        var generations: Set<UInt64> = []
         for number in 0..<2_500 {
             let (shard, ttl) = (random.index(below: 3), 1 + random.index(below: 30))
             cluster.slots = cluster.shards.reduce(cluster.slots) { $0.merging($1.state.record.slots) }
@@ -240,8 +277,14 @@ import Testing
             case 2, 3: write { "set k\($0) \(number) px \(ttl)" }
             case 4: write { "hsetex h\($0) px \(ttl) fields 1 f\(ttl % 4) \(number)" }
             case 5: write { ttl < 15 ? "persist k\($0)" : "hset h\($0) f\(ttl % 4) \(number)" }
-            case 6: if ttl < 10 { cluster.start("rename k{\(tag())}0 k{\(tag())}1") }
-            case 7: if ttl < 10 { cluster.startMulti("incr n{\(tag())}0", "incr n{\(tag())}0", "copy k{a}0 k{b}2 replace") }
+            case 6: if ttl < 10 && seed % 2 == 1 { cluster.start("rename k{\(tag())}0 k{\(tag())}1") }
+            case 7:
+                if ttl >= 10 || seed % 2 == 0 { break }
+                cluster.startMulti("incr n{\(tag())}0", "incr n{\(tag())}0", "copy k{a}0 k{b}2 replace")
+            case 8 where seed % 2 == 0:
+                let rule = PlacementRule(pattern: Array(tag().utf8), tag: Array(["a", "b", "c"][shard].utf8))
+                ask(.place(PlacementRules([rule]), removing: [], movingAmong: 3), in: 0)
+                generations.insert(cluster[0].execution.rulesGeneration)
             case 8: if ttl < 15 { move(tag(), to: shard) }
             case 9, 10: step(shard, visits: UInt64(ttl))
             case 11, 12: cluster.advance(milliseconds: Int64(ttl % 8), in: [shard])
@@ -252,7 +295,7 @@ import Testing
         settle()
         cluster.advance(milliseconds: 1_000)
         settle()
-        #expect(cluster[0].state.record.slots.epoch > 2 && changes.count > 300)
+        #expect((cluster[0].state.record.slots.epoch > 2 || generations.count > 4) && changes.count > 300)
         ChangeReplay(changes).expectEqualKeys(cluster.shards.map(\.machine), besides: "{c}s")
     }
 }

@@ -121,10 +121,10 @@ import Testing
 
     @Test(arguments: [false, true]) func anAbandonedReadLeavesNoReports(isAbandoned: Bool) {
         runner.isAbandoned = isAbandoned
-        execution.events.append("keymiss", ByteView("k"), 0)
+        execution.events.append("keymiss", ByteView("k"), 0, fields: .empty)
         execution.deliveries.changedAll()
         expectEqual(Set([machine.takeAbandonedScript(), execution.events.isEmpty, execution.deliveries.isEmpty]), [isAbandoned])
-        execution.events.append("keymiss", ByteView("k"), 0)
+        execution.events.append("keymiss", ByteView("k"), 0, fields: .empty)
         expectEqual(execution.events.list.last?.key, isAbandoned ? 0..<1 : 1..<2)
     }
 

@@ -96,6 +96,6 @@ import Testing
         }
         // The bits of `notify-keyspace-events` in a state file.
         expectEqual(
-            "KEg$lshzxetmdn".map { viewing(String($0)) { KeyspaceEventKinds($0)?.rawValue ?? 0 } }, (0..<14).map { 1 << $0 })
+            "KEg$lshzxetmdnSTIV".map { viewing(String($0)) { KeyspaceEventKinds($0)?.rawValue ?? 0 } }, (0..<18).map { 1 << $0 })
     }
 }

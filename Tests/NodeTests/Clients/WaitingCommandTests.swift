@@ -65,6 +65,23 @@ import Testing
         expectEqual(connection.deliveries.isEmpty, true)
     }
 
+    @Test func aDeliveryThatIsSentAfterQuitIsConfirmed() throws {
+        let guest: GuestBench = try GuestBench(shards: 2)
+        let (connection, node): (ClientConnection, ClientComponents) = (guest.client(), guest.clients)
+        connection.addRequests(.logged, in: ShardID(1))
+        connection.output.append(text: "x")
+        expectEqual(node.blocked.mayDeliver(11, connection, from: connection.output.count - 1), true)
+        node.responder.completeFirst(of: connection)
+        connection.output.append(text: "+OK\r\n")
+        node.table.closeAfterReply(connection)
+        connection.output.consume(1)
+        guest.components.commands.connections.outputSent(connection.id)
+        guest.components.commands.connections.closed(connection.id)
+        for session in node.endpoints.sessions { session.confirmSentDeliveries() }
+        node.endpoints.flush()
+        expectEqual(node.endpoints.sessions[0].queue.integers(of: .deliveriesConfirmed), [[11]])
+    }
+
     @Test func blockingClosesAHalfClosedClientAndResumesReadingFromOthers() {
         let (halfClosed, other) = (client(), client())
         for connection in [halfClosed, other] { send("BLPOP l 0", connection) }

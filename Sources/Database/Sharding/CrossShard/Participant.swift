@@ -299,7 +299,8 @@ final class Participant {
                         guard let entry = execution.removingExpiredData(of: key, in: keyspace) else { return true }
                         // The home's commands use only a copy, and may leave it unchanged.
                         if share.tracksAccess { execution.trackAccess(entry) }
-                        if need.kind == .standIn {
+                        // A change stream reports the last value of a key that is removed.
+                        if need.kind == .standIn && !execution.changeCapture.wantsValue(of: key, in: database) {
                             ShippedValues.appendStandIn(key, for: entry, database: database, to: buffer)
                             return buffer.count <= limit
                         }

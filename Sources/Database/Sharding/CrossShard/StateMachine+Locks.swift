@@ -11,7 +11,10 @@ extension StateMachine {
         guard let shard = execution.shard else { unreachable("a shard has its state") }
         let transactions: CrossShardTransactions = shard.transactions
         // A hot key goes from one transaction to the next within an entry, and so is always locked at its end.
-        if transactions.locks.takeUnlock() { removeExpiredAndSettle() }
+        if transactions.locks.takeUnlock() {
+            removeExpiredAndSettle()
+            if !execution.changeQueues.isEmpty { execution.changeQueues.advance(execution) }
+        }
         while true {
             resumed = nil
             if transactions.hasWork, let item = transactions.nextResumedItem(execution) {
@@ -142,6 +145,10 @@ extension Execution {
     /// The next expiry of a key or hash field in a database. It leaves out locked keys that are due at `time`, and is nil if
     /// there are too many of those.
     func nextUnlockedExpiry(in keyspace: Keyspace, time: Int64) -> (time: Int64, key: [UInt8], isField: Bool)? {
+        let moving: MovingKeys? = awaitsExpiryHandover ? keyspace.moving : nil
+        func isLocked(_ key: ByteView) -> Bool {
+            self.isLocked(key) || moving?.contains(key) == true || moving?.leaving?.contains(key) == true
+        }
         let key: ExpiryHeap.Element? = keyspace.heap.first(skippingAtMost: Execution.skippedKeysMax) {
             $0.expiryTime <= time && isLocked($0.entry.key)
         }

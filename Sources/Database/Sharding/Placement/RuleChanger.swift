@@ -23,10 +23,6 @@ struct RuleChanger {
         if execution.isSharded && own != .first { return "only a node of shard 0 can change the placement rules" }
         if store.change.phase != .finished { return "another change of the placement rules is under way" }
         if let obstacle = execution.importObstacle { return obstacle }
-        // Only a slot move keeps the order of a key's entries.
-        if execution.isSharded && execution.configuration.capturesChanges {
-            return "the placement rules can't be changed while the cluster has change streams; see KV.CHANGES LIST"
-        }
         let old: [PlacementRule] = execution.rules.all
         if let unknown = removed.first(where: { pattern in !old.contains { $0.pattern == pattern } }) {
             return "there is no rule for \(PlacementRule.shellWord(unknown))"
@@ -119,7 +115,7 @@ struct RuleChanger {
         case (.rulesReady, _) where own == .first:
             store.change.readyTime = max(store.change.readyTime, time ?? 0)
             countVote(failure: [])
-        case (.rulesCommitted, .holding) where sender == .first:
+        case (.rulesCommitted, .holding) where sender == .first || execution.configuration.capturesChanges:
             RuleMove(execution).commit(readyTime: time ?? 0)
             invalidateCaches()
             finish()

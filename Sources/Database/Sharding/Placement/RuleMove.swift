@@ -175,6 +175,7 @@ struct RuleMove {
     func commit(readyTime: Int64) {
         if moves.isMovingForRules {
             let (leaving, epoch): (KeySelection, UInt64) = (moves.store.leaving, placement.change.id | RuleMove.flag)
+            if execution.configuration.capturesChanges { handOverChanges(readyTime: readyTime) }
             moves.source.reportExpiries(by: readyTime / 1000, execution)
             // The targets have the departures since the seal.
             _ = MovedSubscribers(keepingDepartures: false, execution, leaving.contains)
@@ -182,6 +183,17 @@ struct RuleMove {
             if receivers.contains(record.shard) { SlotArrivals.add(leaving.slots, epoch: epoch, to: execution) }
         }
         switchRules()
+    }
+
+    /// Keeps the order of the moved keys in change streams.
+    private func handOverChanges(readyTime: Int64) {
+        // A target must have switched, and so have its hold, when the release arrives.
+        let payload: [UInt8] = ByteBuffer.bytes { $0.append(integer: readyTime) }
+        for target in targets where record.shard != .first {
+            execution.send(ShardMessage(kind: .rulesCommitted, number: placement.change.id, payload: payload), to: target)
+        }
+        let sources: [ShardID] = receivers.contains(record.shard) ? record.slots.owners.filter { $0 != record.shard } : []
+        execution.changeQueues.exchange(with: (sources, targets), at: readyTime / 1000, execution)
     }
 
     /// Shows the copies, and hides the keys that have left.

@@ -68,7 +68,11 @@ final class MoveSource {
                 store.move.lastChangedKey = []
             }
             if store.move.phase == .catchingUp && hasCaughtUp(execution) {
-                if store.move.isForRules { keepUp(execution) } else { freeze(execution) }
+                if store.move.isForRules {
+                    keepUp(execution)
+                } else if !execution.hasTooManyDueKeysToHandOver {
+                    freeze(execution)
+                }
             }
         }
         store.save(execution)

@@ -146,7 +146,7 @@ struct SettingsCopy {
             else { return }
             var values: ClusterParameter.Values = execution.parameters
             _ = parameter.path(&values, Int(value.integer(at: 0, as: Int64.self)))
-            execution.setParameters(values)
+            if values.notified.version <= execution.clusterVersion { execution.setParameters(values) }
         case .user: if let user = UserSystemTable.user(name, value, execution.table) { execution.keep(user) }
         case .members: execution.storeShardMembers(value)
         case .script: _ = execution.storeScript(SHA1.hash(value), value, isLoaded: true)
@@ -173,6 +173,7 @@ extension StateMachine {
         if execution.configuration.capturesChanges || !execution.changeQueues.isEmpty {
             return ("change streams", .changeStreams)
         }
+        if execution.configuration.published.version == .subkeyEvents { return ("subkey events", .subkeyEvents) }
         var newest: (feature: String, version: ClusterVersion)? =
             execution.ruleChange.id != 0
             ? ("placement rules", execution.rulesGeneration != 0 ? .movingRuleChanges : .placementRules) : nil

@@ -80,9 +80,10 @@ struct ShardMessage {
 
         // Between `ChangeQueues`, since cluster version 8. Except for the last, the payload begins with the `ChangeStream`.
 
-        /// `ChangeEntry`s follow. The receiver answers with one of the next two.
+        /// UInt8 1 if the sender has the rule, and `ChangeEntry`s, follow. The receiver answers with one of the next two.
         case changes = 50
         case changesAppended = 51
+        /// The number is how long to wait, in ms.
         case changesRefused = 52
         /// The sender has delivered the entries that it had when it gave slots to the receiver.
         case changesReleased = 53

@@ -207,7 +207,7 @@ extension InfoSection {
             .counter("oom_refusals", "Commands that this shard's memory budget refused. `errorstat_OOM` counts OOM replies.") {
                 $0.dataStatistics.memoryRefusals
             },
-            .counter("dropped_keyspace_events", "Keyspace events that were dropped because too many waited for shard 0.") {
+            .counter("dropped_keyspace_events", "Keyspace events that were dropped because they exceeded a limit.") {
                 $0.dataStatistics.droppedEvents
             },
             .constant("evicted_clients", "0"), .constant("total_eviction_exceeded_time", "0"),

@@ -119,13 +119,12 @@ final class ClusterWideCommands: NodeComponent {
 
     /// A shard that doesn't know one parameter would ignore the whole change.
     private func refusal(ofParameters arguments: Arguments) -> String? {
-        let parameters: [ClusterParameter] = stride(from: 1, to: arguments.count, by: 2).compactMap {
-            ClusterParameter.named(arguments[$0])
-        }
-        for parameter in parameters {
-            guard let older = shards.sessions.first(where: { $0.clusterVersion < parameter.version }) else { continue }
+        for index in stride(from: 1, to: arguments.count - 1, by: 2) {
+            guard let parameter = ClusterParameter.named(arguments[index]) else { continue }
+            let version: ClusterVersion = parameter.version(of: arguments[index + 1])
+            guard let older = shards.sessions.first(where: { $0.clusterVersion < version }) else { continue }
             if let error = older.unknownVersionError { return error }
-            return "ERR '\(parameter.name)' needs cluster version \(parameter.version), which shard \(older.shard) has not "
+            return "ERR '\(parameter.name)' needs cluster version \(version), which shard \(older.shard) has not "
                 + "reported; nothing was changed"
         }
         return nil
