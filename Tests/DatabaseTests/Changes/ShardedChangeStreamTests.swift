@@ -42,7 +42,7 @@ import Testing
     }
 
     private func step(_ shard: Int, visits: UInt64 = 1_000) {
-        cluster[shard].tell(.moveStep, cluster[shard].state.moves.move.id, visits, 1 << 20)
+        cluster[shard].tell(.moveStep, cluster[shard].state.moves.transfer.id, visits, 1 << 20)
     }
 
     /// Delivers only between these shards.
@@ -218,7 +218,8 @@ import Testing
         while cluster.deliver(from: 2, to: 0) {}
         cluster.advance(milliseconds: 20, in: [0])
         expectEqual(cluster[0].state.moves.move.phase, .ready)
-        expectEqual(cluster[0].execution.statistics.expiredKeys, 1)
+        expectEqual(
+            ["{a}k", "{b}k"].map { Array($0.utf8).withView(cluster[0].execution.keyspaces[0].find) != nil }, [true, false])
     }
 
     @Test func aBacklogIsBoundedByTheBudget() {
