@@ -81,6 +81,11 @@ def test_kustomize_and_helm_deploy_the_same_objects(tools, shards):
     [
         ("image=", "image"),
         ("shards=0", "shards"),
+        ("initialShards=2", "more than shards=1"),
+        ("nodes.replicas=4", "replicas"),
+        ("backup.every=", "every"),
+        ("backup.every=null", "every"),
+        ("podAnnotations.port=7401", "podAnnotations"),
         ("nodes.storge=1Gi", "storge"),
         ("certManager.enabled=true", "clusterId"),
         ("holdVersion=1", "holdVersion"),
@@ -92,6 +97,68 @@ def test_kustomize_and_helm_deploy_the_same_objects(tools, shards):
 )
 def test_chart_refuses_wrong_values(tools, values, named):
     assert named in render(tools, f"--set {values}", code=1)
+
+
+def templates(rendered):
+    """The pod templates, by kind and name."""
+    kinds = ("StatefulSet", "Deployment", "CronJob")
+    return {key: one["spec"].get("jobTemplate", one)["spec"]["template"] for key, one in rendered.items() if key[0] in kinds}
+
+
+def test_empty_keep_leaves_the_default_to_kvctl(tools):
+    backup = templates(objects(render(tools, "--set backup.keep=null")))["Deployment", "coracle-backup"]
+    assert backup["spec"]["containers"][0]["args"] == ["snapshot", "schedule", "--every", "1h", "/backups/coracle"]
+
+
+def test_annotations_reach_every_pod(tools):
+    found = templates(objects(render(tools, "--set shards=2,podAnnotations.team=billing")))
+    assert len(found) == 5
+    for (kind, _), template in found.items():
+        own = {"kubectl.kubernetes.io/default-container": "kvd"} if kind == "StatefulSet" else {}
+        assert template["metadata"]["annotations"] == own | {"team": "billing"}
+
+
+def test_chart_works_as_a_dependency(tools, tmp_path):
+    tools(f"mkdir -p parent/charts; cp -r {CHART} parent/charts")
+    dependency = {"name": "coracle", "version": "*", "condition": "coracle.enabled"}
+    parent = {"apiVersion": "v2", "name": "parent", "version": "1.0.0", "dependencies": [dependency]}
+    append("parent/Chart.yaml", yaml.safe_dump(parent), tmp_path)
+    append("parent/values.yaml", "coracle: {enabled: true, image: coracle}", tmp_path)
+    command = "helm template shop parent --namespace coracle"
+    assert objects(tools(command)) == objects(render(tools, ""))
+    assert not objects(tools(f"{command} --set coracle.enabled=false"))
+
+
+def test_values_of_the_released_chart_are_enough(tools):
+    """`helm upgrade --reuse-values` renders the new templates without the new defaults."""
+    tools(f"cp -r {CHART} chart; git -C {ROOT} show 541c7637:packaging/helm/coracle/values.yaml >chart/values.yaml")
+    values = f"--set shards=2,certManager.enabled=true,certManager.clusterId={'a' * 32}"
+    assert tools(f"helm template coracle chart --namespace coracle --set image=coracle {values}") == render(tools, values)
+
+
+def test_certificates_have_every_name_of_the_service(tools):
+    values = f"--set certManager.enabled=true,certManager.clusterId={'a' * 32}"
+    usual = objects(render(tools, values))["Certificate", "coracle-0"]["spec"]["dnsNames"]
+    assert {"coracle", "coracle.coracle", "coracle.coracle.svc", "coracle.coracle.svc.cluster.local"} < set(usual)
+    by_hand = tools('node_certificate() { echo "$2"; }; kubectl() { :; }\n' + guide("Issue the certificates"))
+    assert set(by_hand.split()[0].split(",")) == {f"DNS:{name}" for name in usual}
+
+    values += ",certManager.clusterDomain=lan,certManager.dnsNames={*.example.com},certManager.ipAddresses={10.1.2.3}"
+    spec = objects(render(tools, f"{values},nodes.replicas=5"))["Certificate", "coracle-4"]["spec"]
+    assert {"coracle.coracle.svc.lan", f"{host('coracle-4')}.lan", "*.example.com"} < set(spec["dnsNames"])
+    assert spec["ipAddresses"] == ["10.1.2.3"]
+
+
+def test_only_shards_beyond_the_initial_ones_wait_to_be_added(tools):
+    found = templates(objects(render(tools, "--set shards=3,initialShards=2")))
+
+    def options(name):
+        env = {one["name"]: one.get("value") for one in found["StatefulSet", name]["spec"]["containers"][0]["env"]}
+        shards = {int(peer.split("=")[0]) // 10000 for peer in env["KVD_PEERS"].split(",")}
+        return env.get("KVD_SHARDS"), env.get("KVD_NEW_SHARD"), shards
+
+    assert options("coracle") == options("coracle-shard-1") == ("2", None, {0, 1})
+    assert options("coracle-shard-2") == (None, "yes", {0, 2})
 
 
 def test_hold_reaches_the_nodes_of_every_shard(tools, tmp_path):
@@ -142,12 +209,10 @@ def admitted(policy, namespace, labels):
 def test_network_policy_admits_each_pod_only_to_its_ports(tools):
     rendered = objects(render(tools, "--set shards=2,networkPolicy.enabled=true"))
     policy = rendered["NetworkPolicy", "coracle"]
-    for (kind, _), one in rendered.items():
-        if kind in ("StatefulSet", "Deployment", "CronJob"):
-            labels = one["spec"].get("jobTemplate", one)["spec"]["template"]["metadata"]["labels"]
-            is_node = kind == "StatefulSet"
-            assert (policy["spec"]["podSelector"]["matchLabels"].items() <= labels.items()) == is_node
-            assert admitted(policy, None, labels) == ({"client", "peer"} if is_node else {"client"})
+    for (kind, _), template in templates(rendered).items():
+        labels, is_node = template["metadata"]["labels"], kind == "StatefulSet"
+        assert (policy["spec"]["podSelector"]["matchLabels"].items() <= labels.items()) == is_node
+        assert admitted(policy, None, labels) == ({"client", "peer"} if is_node else {"client"})
     assert admitted(policy, {"coracle-client": "true"}, {}) == {"client", "cluster"}
     assert admitted(policy, {"kubernetes.io/metadata.name": "monitoring"}, {}) == {"https"}
     assert admitted(policy, {}, {"app.kubernetes.io/component": "node"}) == set()
@@ -474,6 +539,51 @@ def test_jobs_replace_a_shard_and_restore_the_cluster(kubernetes):
     wait_for_new_shard(kubernetes)
     assert stored() == keys | {"later": None}
     kubernetes.wait_for_backup(nodes=3)
+    kubernetes.assert_clean_exits()
+
+
+def test_initial_shards_serve_without_a_manual_step(kubernetes):
+    append("values.yaml", "shards: 2\ninitialShards: 2\n")
+    install = guide("Start the cluster").replace(" install ", " install --wait ")
+    kubernetes.shell(SECRETS + CERTIFICATES.replace("SHARDS=1", "SHARDS=2") + install)
+    kubernetes.wait_until_healthy(NODES + SHARD_1)
+    with kubernetes.client(port="cluster", kind=redis.RedisCluster) as cluster:
+        assert len(cluster.get_primaries()) == 2
+    for name in NODES + SHARD_1:
+        machine, info = kubernetes.kubelet.pods[name].spec["nodeName"], kubernetes.client(name).info("coracle")
+        assert (info["machine"], info["zone"]) == (machine, MACHINES[machine])
+    output = kubernetes.shell(HELM_UPGRADE.rstrip() + " --set shards=3,initialShards=3", code=1)
+    assert "this one has initialShards=2" in output
+
+    # A backup with fewer shards would leave an initial shard without data.
+    kubernetes.shell(f"""kvctl --data small cluster up --nodes 1 --detach; trap 'kvctl --data small cluster down' EXIT
+        kvctl --data small snapshot take {kubernetes.kubelet.claim("coracle-backups")}/small""")
+    assert "lower initialShards" in kubernetes.shell("./restore cluster /backups/small", code=1)
+    assert all(kubernetes.kubelet.pods[name].is_ready for name in NODES + SHARD_1)
+
+
+def test_five_nodes_are_restored_from_the_off_site_copy(kubernetes):
+    five = [f"coracle-{ordinal}" for ordinal in range(5)]
+    append("values.yaml", "nodes: {replicas: 5}\nbackup: {remote: 's3:bucket/coracle'}\n")
+    # The volume of the backups is the only one that both the backup pod and the Job can use.
+    append("rclone.conf", "[s3]\ntype = alias\nremote = /backups/remote\n")
+    certificates = CERTIFICATES.replace("REPLICAS=3", "REPLICAS=5")
+    kubernetes.shell(SECRETS + RESTRICT + certificates + guide("Keep backups off-site") + guide("Start the cluster"))
+    kubernetes.wait_until_healthy(five)
+    kubernetes.client().set("greeting", "hello")
+    snapshot, volume = Path(kubernetes.wait_for_backup(nodes=5)).name, kubernetes.kubelet.claim("coracle-backups")
+    until("the snapshot is off-site", lambda: list(volume.glob(f"remote/bucket/coracle/*/{snapshot}/manifest")), every=0.5)
+    forgetful = "helm -n coracle upgrade coracle ./chart --set image=$IMAGE"
+    assert "nodes.replicas=3 would stop nodes" in kubernetes.shell(forgetful, code=1)
+
+    kubernetes.shell("""kubectl -n coracle scale deployment coracle-backup --replicas 0
+        kubectl -n coracle delete pods --selector app.kubernetes.io/component=backup""")
+    shutil.rmtree(volume / "coracle")
+    kubernetes.client().set("greeting", "too late")
+    kubernetes.shell(guide("Keep backups off-site", 1))
+    kubernetes.wait_until_healthy(five)
+    assert kubernetes.client(five[4]).get("greeting") == "hello"
+    assert kubernetes.kvctl("member list").count("voting") == 5
     kubernetes.assert_clean_exits()
 
 

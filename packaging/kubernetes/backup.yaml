@@ -49,6 +49,8 @@ spec:
               # Without the user's secret, as in a cluster from release 0.5.0, kvctl logs in as 'default'.
               if [ -n "${KVCTL_USER:-}" ]; then login=user; else login=client; fi
               ln -sf /run/coracle/$login/password /run/coracle/own/password
+              # The secret coracle-rclone is optional.
+              if [ -e /run/coracle/rclone/rclone.conf ]; then export RCLONE_CONFIG="${RCLONE_CONFIG:-/run/coracle/rclone/rclone.conf}"; fi
               exec kvctl --server "coracle-0.$DOMAIN:7001,coracle-1.$DOMAIN:7001,coracle-2.$DOMAIN:7001" "$@"
             - sh
           args: [snapshot, schedule, --every, "1h", --keep, "24", /backups/coracle]
@@ -69,12 +71,14 @@ spec:
             - { name: client, mountPath: /run/coracle/client, readOnly: true }
             - { name: user, mountPath: /run/coracle/user, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
+            - { name: rclone, mountPath: /run/coracle/rclone, readOnly: true }
       volumes:
         - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
         - { name: own, emptyDir: { medium: Memory } }
         # 288 is the mode 0440.
         - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
         - { name: user, secret: { secretName: coracle-backup, defaultMode: 288, optional: true } }
+        - { name: rclone, secret: { secretName: coracle-rclone, defaultMode: 288, optional: true } }
 ---
 # This never runs by itself. The script 'restore' creates a Job from it, with the variable ARGUMENTS.
 apiVersion: batch/v1
@@ -112,6 +116,8 @@ spec:
                 - sh
                 - -c
                 - |
+                  # The secret coracle-rclone is optional.
+                  if [ -e /run/coracle/rclone/rclone.conf ]; then export RCLONE_CONFIG="${RCLONE_CONFIG:-/run/coracle/rclone/rclone.conf}"; fi
                   set -euf
                   rm -rf /backups/.job
                   mkdir -m 700 /backups/.job
@@ -127,6 +133,7 @@ spec:
                   memory: 256Mi
               volumeMounts:
                 - { name: backups, mountPath: /backups }
+                - { name: rclone, mountPath: /run/coracle/rclone, readOnly: true }
           containers:
             # No pod can mount the volumes of several zones, so this waits while the script copies the data directories to the nodes.
             - name: files
@@ -150,6 +157,7 @@ spec:
                 - { name: backups, mountPath: /backups }
           volumes:
             - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
+            - { name: rclone, secret: { secretName: coracle-rclone, defaultMode: 288, optional: true } }
 ---
 # This never runs by itself. The script 'restore' creates a Job from it, with the variables SERVERS and ARGUMENTS.
 apiVersion: batch/v1

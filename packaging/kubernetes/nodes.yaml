@@ -25,7 +25,8 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
-      annotations: { kubectl.kubernetes.io/default-container: kvd }
+      annotations:
+        kubectl.kubernetes.io/default-container: kvd
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -72,6 +73,7 @@ spec:
               # These files give a new cluster its users. They don't change those of an existing one.
               if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"; fi
               if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
+              export KVD_MACHINE="${KVD_MACHINE:-${MACHINE:-}}" KVD_ZONE="${KVD_ZONE:-${ZONE:-}}"
               # kvd takes this shell's process id, and reloads its certificates on SIGHUP.
               checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }
               # It refuses a certificate that is not valid yet, so repeat the signal at growing intervals, for 85 minutes after a change.
@@ -87,6 +89,9 @@ spec:
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: MACHINE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
+            # This is empty unless Kubernetes copies the label from the machine to the pod (PodTopologyLabelsAdmission).
+            - { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
             - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
             - { name: KVD_CLUSTER_ID, valueFrom: { secretKeyRef: { name: coracle-nodes, key: cluster-id } } }
             - { name: KVD_ID_FROM_HOSTNAME, value: "yes" }

@@ -175,12 +175,19 @@ class Pod(threading.Thread):
                 for name in set(os.listdir(directory)) - set(files):
                     (directory / name).unlink()
 
+    def field(self, path):
+        """The downward API gives an empty value for a label that the pod lacks."""
+        if label := re.fullmatch(r"metadata\.labels\['(.+)']", path):
+            return self.object["metadata"]["labels"].get(label[1], "")
+        part, name = path.split(".")
+        return self.object[part][name]
+
     def environment(self, spec):
         values = {}
         for variable in spec.get("env", []):
             source = variable.get("valueFrom", {})
             if field := source.get("fieldRef"):
-                values[variable["name"]] = self.object["metadata"][field["fieldPath"].removeprefix("metadata.")]
+                values[variable["name"]] = self.field(field["fieldPath"])
             elif reference := source.get("secretKeyRef") or source.get("configMapKeyRef"):
                 is_secret = "secretKeyRef" in source
                 data = (

@@ -128,7 +128,7 @@ class Kubernetes:
             "kube-apiserver",
             f"""--etcd-servers http://127.0.0.1:2379 --bind-address {GATEWAY} --advertise-address {GATEWAY} --cert-dir control
             --endpoint-reconciler-type none --token-auth-file control/tokens --service-cluster-ip-range 10.96.0.0/16
-            --watch-cache=false
+            --watch-cache=false --feature-gates PodTopologyLabelsAdmission=true
             --service-account-issuer test --service-account-key-file control/accounts.key --enable-priority-and-fairness=false
             --service-account-signing-key-file control/accounts.key --disable-admission-plugins TaintNodesByCondition""",
         )

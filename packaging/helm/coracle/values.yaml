@@ -5,8 +5,10 @@
 image: ""
 imagePullSecrets: []
 
-# Each shard is a StatefulSet of three nodes. Run 'kvctl shard add' after you raise this, and 'kvctl shard remove' BEFORE you lower it.
+# Each shard is a StatefulSet. Run 'kvctl shard add' after you raise this, and 'kvctl shard remove' BEFORE you lower it.
 shards: 1
+# How many of them a new cluster starts with. These need no 'kvctl shard add'. Never raise this after the installation.
+initialShards: 1
 
 # During an upgrade: keep the cluster at this cluster version until 'kvctl upgrade finalize' (docs/guides/upgrading.md).
 # It is 6 or more, or 0 for no hold.
@@ -16,8 +18,11 @@ holdVersion: 0
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+podAnnotations: {}
 
 nodes:
+  # The nodes of each shard: 3 or 5. Changing this later does not change the members (docs/guides/membership.md).
+  replicas: 3
   # kvd reads the memory limit from its cgroup. There is no CPU limit, because throttling delays Raft heartbeats.
   resources:
     requests: { cpu: "1", memory: 2Gi }
@@ -27,14 +32,16 @@ nodes:
   storageClass: ""
   # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }. Quote numbers.
   env: []
-  # Set this to false on a test cluster with fewer than three machines.
+  # Set this to false on a test cluster with fewer machines than replicas.
   separateMachines: true
-  # With DoNotSchedule, a pod stays pending rather than share a zone with another node of its shard.
+  # With DoNotSchedule, a pod stays pending rather than spread its shard unevenly, or over fewer than three zones.
   zoneSpread: ScheduleAnyway
 
 backup:
   every: 1h
   keep: 24
+  # An rclone remote for an off-site copy, such as s3:bucket/coracle. Put rclone.conf into the secret coracle-rclone.
+  remote: ""
   # More options of 'kvctl snapshot schedule', such as [--keep-daily, "14"]. Quote numbers.
   options: []
   storage: 80Gi
@@ -51,6 +58,11 @@ certManager:
   # The cluster id that the certificates name. Don't change it after a restore.
   clusterId: ""
   issuerRef: { kind: Issuer, name: coracle }
+  # The certificates name the pod and the service, also with this domain.
+  clusterDomain: cluster.local
+  # More names for all certificates, such as those of a load balancer.
+  dnsNames: []
+  ipAddresses: []
 
 # For the Prometheus Operator.
 podMonitor:

@@ -5,6 +5,7 @@ until [ -z "${PAUSED:-}" ] && [ -e "$KVD_TLS_KEY_FILE" ]; do sleep 1; done
 # These files give a new cluster its users. They don't change those of an existing one.
 if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"; fi
 if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
+export KVD_MACHINE="${KVD_MACHINE:-${MACHINE:-}}" KVD_ZONE="${KVD_ZONE:-${ZONE:-}}"
 # kvd takes this shell's process id, and reloads its certificates on SIGHUP.
 checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }
 # It refuses a certificate that is not valid yet, so repeat the signal at growing intervals, for 85 minutes after a change.

@@ -3,9 +3,19 @@
 {{ if eq (int .) 0 }}coracle{{ else }}coracle-shard-{{ . }}{{ end }}
 {{- end }}
 
-{{/* The pods of a shard, separated by spaces. A node's id is its pod's ordinal plus one. */}}
+{{/* 'helm upgrade --reuse-values' leaves out the values that an earlier chart lacked, so these have their defaults here too. */}}
+{{- define "coracle.replicas" -}}
+{{ .Values.nodes.replicas | default 3 }}
+{{- end }}
+
+{{- define "coracle.initialShards" -}}
+{{ .Values.initialShards | default 1 }}
+{{- end }}
+
+{{/* The pods of a shard, separated by spaces. It takes the root context and the shard. A node's id is its pod's ordinal plus one. */}}
 {{- define "coracle.pods" -}}
-{{ range $n := until 3 }}{{ if $n }} {{ end }}{{ include "coracle.set" $ }}-{{ add (mul $ 10000) $n }}{{ end }}
+{{- $shard := last . -}}
+{{ range $n := include "coracle.replicas" (first .) | atoi | until }}{{ if $n }} {{ end }}{{ include "coracle.set" $shard }}-{{ add (mul $shard 10000) $n }}{{ end }}
 {{- end }}
 
 {{/* The node id of a pod. */}}
@@ -13,9 +23,15 @@
 {{ splitList "-" . | last | atoi | add1 }}
 {{- end }}
 
-{{/* The entries of KVD_PEERS for a shard. */}}
+{{/* The value of KVD_PEERS. It takes the root context and a list of shards. */}}
 {{- define "coracle.peers" -}}
-{{ range $n, $pod := include "coracle.pods" . | splitList " " }}{{ if $n }},{{ end }}{{ include "coracle.id" $pod }}={{ $pod }}.$(DOMAIN):7101{{ end }}
+{{- $peers := list }}
+{{- range $shard := last . }}
+{{- range $pod := include "coracle.pods" (list (first $) $shard) | splitList " " }}
+{{- $peers = printf "%s=%s.$(DOMAIN):7101" (include "coracle.id" $pod) $pod | append $peers }}
+{{- end }}
+{{- end }}
+{{- join "," $peers }}
 {{- end }}
 
 {{/*
@@ -78,6 +94,15 @@ securityContext:
 # 288 is the mode 0440.
 - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
 - { name: user, secret: { secretName: {{ . }}, defaultMode: 288, optional: true } }
+{{- end }}
+
+{{/* The mount and the volume of rclone's configuration (scripts/rclone.sh). */}}
+{{- define "coracle.rclone.mount" -}}
+- { name: rclone, mountPath: /run/coracle/rclone, readOnly: true }
+{{- end }}
+
+{{- define "coracle.rclone.volume" -}}
+- { name: rclone, secret: { secretName: coracle-rclone, defaultMode: 288, optional: true } }
 {{- end }}
 
 {{/* The resources of a container that runs only a shell. */}}

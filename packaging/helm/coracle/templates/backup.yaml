@@ -12,13 +12,16 @@ spec:
   template:
     metadata:
       labels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: backup }
+      {{- with $.Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       {{- include "coracle.pod" . | nindent 6 }}
       containers:
         - name: kvctl
           {{- include "coracle.container" . | nindent 10 }}
-          {{- include "coracle.command" (list . "login" "backup") | nindent 10 }}
-          args: [snapshot, schedule, --every, {{ quote .Values.backup.every }}, --keep, "{{ int .Values.backup.keep }}", {{ range .Values.backup.options }}{{ quote . }}, {{ end }}/backups/coracle]
+          {{- include "coracle.command" (list . "login" "rclone" "backup") | nindent 10 }}
+          args: [snapshot, schedule, --every, {{ quote .Values.backup.every }}, {{ with .Values.backup.keep }}--keep, "{{ int . }}", {{ end }}{{ with .Values.backup.remote }}--remote, {{ quote . }}, {{ end }}{{ range .Values.backup.options }}{{ quote . }}, {{ end }}/backups/coracle]
           env:
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
@@ -31,9 +34,11 @@ spec:
           volumeMounts:
             - { name: backups, mountPath: /backups }
             {{- include "coracle.login.mounts" . | nindent 12 }}
+            {{- include "coracle.rclone.mount" . | nindent 12 }}
       volumes:
         - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
         {{- include "coracle.login.volumes" "coracle-backup" | nindent 8 }}
+        {{- include "coracle.rclone.volume" . | nindent 8 }}
 ---
 apiVersion: v1
 kind: PersistentVolumeClaim

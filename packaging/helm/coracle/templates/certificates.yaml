@@ -1,7 +1,9 @@
 {{- if .Values.certManager.enabled }}
 {{- $cluster := required "certManager.clusterId must be the content of the file cluster-id" .Values.certManager.clusterId }}
+{{- $namespace := .Release.Namespace }}
+{{- $domain := .Values.certManager.clusterDomain | default "cluster.local" }}
 {{- range $shard := until (int .Values.shards) }}
-{{- range $pod := include "coracle.pods" $shard | splitList " " }}
+{{- range $pod := include "coracle.pods" (list $ $shard) | splitList " " }}
 ---
 apiVersion: cert-manager.io/v1
 kind: Certificate
@@ -12,7 +14,20 @@ spec:
   issuerRef: {{ toJson $.Values.certManager.issuerRef }}
   commonName: {{ $pod }}
   uris: ["coracle://{{ $cluster }}/{{ include "coracle.id" $pod }}"]
-  dnsNames: [{{ $pod }}.coracle-nodes.{{ $.Release.Namespace }}.svc, coracle.{{ $.Release.Namespace }}.svc, localhost]
+  dnsNames:
+    - {{ $pod }}.coracle-nodes.{{ $namespace }}.svc
+    - {{ $pod }}.coracle-nodes.{{ $namespace }}.svc.{{ $domain }}
+    - coracle
+    - coracle.{{ $namespace }}
+    - coracle.{{ $namespace }}.svc
+    - coracle.{{ $namespace }}.svc.{{ $domain }}
+    - localhost
+    {{- range $.Values.certManager.dnsNames }}
+    - {{ quote . }}
+    {{- end }}
+  {{- with $.Values.certManager.ipAddresses }}
+  ipAddresses: {{ toJson . }}
+  {{- end }}
   usages: [digital signature, server auth, client auth]
   privateKey: { algorithm: ECDSA, size: 256, rotationPolicy: Always }
 {{- end }}

@@ -15,6 +15,9 @@ spec:
       template:
         metadata:
           labels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: restore }
+          {{- with $.Values.podAnnotations }}
+          annotations: {{ toJson . }}
+          {{- end }}
         spec:
           {{- include "coracle.pod" $ | nindent 10 }}
           restartPolicy: Never
@@ -25,8 +28,8 @@ spec:
               {{- include "coracle.command" (list $ "login" "job") | nindent 14 }}
               args: [--server, "$(SERVERS)", shard, replace, --into, /backups/.job/new]
               {{- else }}
-              {{- include "coracle.command" (list $ "job") | nindent 14 }}
-              args: [--data, /backups/.job/new, snapshot, restore, --nodes, "3"]
+              {{- include "coracle.command" (list $ "rclone" "job") | nindent 14 }}
+              args: [--data, /backups/.job/new, snapshot, restore, --nodes, "{{ include "coracle.replicas" $ }}"]
               {{- end }}
               {{- if or $logsIn $.Values.backup.env }}
               env:
@@ -43,6 +46,8 @@ spec:
                 - { name: backups, mountPath: /backups }
                 {{- if $logsIn }}
                 {{- include "coracle.login.mounts" . | nindent 16 }}
+                {{- else }}
+                {{- include "coracle.rclone.mount" . | nindent 16 }}
                 {{- end }}
           containers:
             # No pod can mount the volumes of several zones, so this waits while the script copies the data directories to the nodes.
@@ -56,5 +61,7 @@ spec:
             - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
             {{- if $logsIn }}
             {{- include "coracle.login.volumes" "coracle-admin" | nindent 12 }}
+            {{- else }}
+            {{- include "coracle.rclone.volume" . | nindent 12 }}
             {{- end }}
 {{- end }}

@@ -1,3 +1,7 @@
+{{- $initial := include "coracle.initialShards" . | atoi }}
+{{- if gt $initial (int .Values.shards) }}
+{{- fail (printf "initialShards=%d is more than shards=%d. Set both for a new cluster, and lower both after 'kvctl shard remove'." $initial (int .Values.shards)) }}
+{{- end }}
 {{- range $shard := until (int .Values.shards) }}
 {{- $name := include "coracle.set" $shard }}
 {{- $labels := printf "{ app.kubernetes.io/name: %s, app.kubernetes.io/component: node }" $name }}
@@ -9,7 +13,7 @@ metadata:
 spec:
   serviceName: coracle-nodes
   # This must match KVD_PEERS. Scaling alone does not change the cluster's members.
-  replicas: 3
+  replicas: {{ include "coracle.replicas" $ }}
   {{- if $shard }}
   ordinals: { start: {{ mul $shard 10000 }} }
   {{- end }}
@@ -22,7 +26,8 @@ spec:
   template:
     metadata:
       labels: {{ $labels }}
-      annotations: { kubectl.kubernetes.io/default-container: kvd }
+      annotations:
+        {{- merge (dict) ($.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "kvd") | toYaml | nindent 8 }}
     spec:
       {{- include "coracle.pod" $ | nindent 6 }}
       terminationGracePeriodSeconds: 30
@@ -52,12 +57,17 @@ spec:
           env:
             - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+            - { name: MACHINE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
+            # This is empty unless Kubernetes copies the label from the machine to the pod (PodTopologyLabelsAdmission).
+            - { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
             - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
             - { name: KVD_CLUSTER_ID, valueFrom: { secretKeyRef: { name: coracle-nodes, key: cluster-id } } }
             - { name: KVD_ID_FROM_HOSTNAME, value: "yes" }
-            - { name: KVD_PEERS, value: "{{ include "coracle.peers" 0 }}{{ if $shard }},{{ include "coracle.peers" $shard }}{{ end }}" }
-            {{- if $shard }}
+            - { name: KVD_PEERS, value: "{{ include "coracle.peers" (list $ (ternary (until $initial) (list 0 $shard) (lt $shard $initial))) }}" }
+            {{- if ge $shard $initial }}
             - { name: KVD_NEW_SHARD, value: "yes" }
+            {{- else if gt $initial 1 }}
+            - { name: KVD_SHARDS, value: "{{ $initial }}" }
             {{- end }}
             {{- with $.Values.holdVersion }}
             - { name: KVD_HOLD_VERSION, value: "{{ . }}" }
@@ -133,7 +143,7 @@ spec:
           projected:
             defaultMode: 288
             sources:
-              {{- range include "coracle.pods" $shard | splitList " " }}
+              {{- range include "coracle.pods" (list $ $shard) | splitList " " }}
               - secret:
                   name: {{ . }}-tls
                   optional: true

@@ -1,0 +1,29 @@
+{{- /*
+Refuses values that would damage a running cluster. A removed shard's or member's pods are no longer ready.
+Without a cluster, as in 'helm template', lookup finds nothing.
+*/}}
+{{- $replicas := include "coracle.replicas" . | atoi }}
+{{- $initial := include "coracle.initialShards" . | atoi }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- if regexMatch "^coracle(-shard-[0-9]+)?$" .metadata.name }}
+{{- $ready := dig "status" "readyReplicas" 0 . | int }}
+{{- if gt $ready $replicas }}
+{{- fail (printf "nodes.replicas=%d would stop nodes of the StatefulSet %s, which has %d ready pods. Pass all your values to 'helm upgrade'. To shrink a shard, first run 'kvctl member remove' for its last nodes." $replicas .metadata.name $ready) }}
+{{- end }}
+{{- end }}
+{{- if eq .metadata.name "coracle" }}
+{{- $created := 1 }}
+{{- range (first .spec.template.spec.containers).env }}
+{{- if eq .name "KVD_SHARDS" }}{{ $created = atoi .value }}{{ end }}
+{{- end }}
+{{- if gt $initial $created }}
+{{- fail (printf "initialShards=%d applies only to a new cluster, and this one has initialShards=%d. To grow it, raise only shards, and run 'kvctl shard add'." $initial $created) }}
+{{- end }}
+{{- end }}
+{{- if regexMatch "^coracle-shard-[0-9]+$" .metadata.name }}
+{{- $shard := trimPrefix "coracle-shard-" .metadata.name | atoi }}
+{{- if and (ge $shard (int $.Values.shards)) (dig "status" "readyReplicas" 0 .) }}
+{{- fail (printf "shards=%d would delete the StatefulSet %s, which has ready pods. Pass all your values to 'helm upgrade'. To shrink the cluster, first run 'kvctl shard remove %d' and wait until those pods are not ready." (int $.Values.shards) .metadata.name $shard) }}
+{{- end }}
+{{- end }}
+{{- end }}
