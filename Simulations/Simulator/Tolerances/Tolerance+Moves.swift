@@ -4,7 +4,7 @@ extension Tolerance {
 
     static let olderTargetFailsMove: Tolerance = Tolerance(
         "olderTargetFailsMove", when: "a target below cluster version 7 can't read what the source sends",
-        page: "guides/retries.md", says: "A shard that holds more, or any id without its reply, can't move slots to it.")
+        page: "guides/upgrading.md", says: "A shard that holds more, or any id without its reply, can't move slots to it.")
     static let fullTargetFailsMove: Tolerance = Tolerance(
         "fullTargetFailsMove", when: "a target reports a lack of memory in a run with a memory limit or with `moveTargetIsFull`",
         page: "guides/scaling.md", says: "It stops at once if the target runs out of memory or disk space")

@@ -79,7 +79,7 @@ extension Tolerance {
     static let crossShardBytes: Tolerance = Tolerance(
         "crossShardBytes",
         when: "A lowered `cross-shard-max-bytes` is exceeded by scripts, or by anything else while `earlierVersion` holds for 7.",
-        page: "reference/across-shards.md",
+        page: "guides/upgrading.md",
         says: "A command that would copy more than `cross-shard-max-bytes` in one direction gets `CROSSSLOT`.")
     static let earlierVersion: Tolerance = Tolerance(
         "earlierVersion",

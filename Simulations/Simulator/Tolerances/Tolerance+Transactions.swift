@@ -30,7 +30,7 @@ extension Tolerance {
     static let undeclaredKeysNeedUpgrade: Tolerance = Tolerance(
         "undeclaredKeysNeedUpgrade",
         when: "a script across shards is refused its undeclared keys, in a run that began below cluster version 7",
-        page: "reference/across-shards.md", says: "A script across shards can't use undeclared keys of another shard.")
+        page: "guides/upgrading.md", says: "A script across shards can't use undeclared keys of another shard.")
 
     static let modelledIDExpired: Tolerance = Tolerance(
         "modelledIDExpired",
