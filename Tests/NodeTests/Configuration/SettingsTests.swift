@@ -33,7 +33,8 @@ import Testing
     }
 
     @Test func theLimitsAreThoseOfTheReference() throws {
-        let (limits, files, text) = (options.limits, options.stateFiles, try page("reference/limits"))
+        let (limits, files) = (options.limits, options.stateFiles)
+        let text: String = try page("reference/limits") + page("internals/limits")
         let rows: [(String, String)] = [
             ("time without a leader", time(options.noLeaderGrace)), ("clients per node", count(limits.clientsMax)),
             ("clients per node", count(DriverSettings().clientsMax)), ("one command", size(limits.commandBytesMax)),
