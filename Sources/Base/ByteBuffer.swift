@@ -29,6 +29,8 @@ package final class ByteBuffer {
         /// Holds the capacity beyond `unchargedBytes`; nil without an account. The buffer keeps it alive.
         var charge: Unmanaged<MemoryCharge>?
         var unchargedBytes: Int = 0
+        /// How much less than double a large buffer grows, in 1,024ths of its capacity.
+        var stagger: Int = 0
 
         init(storage: UnsafeMutableRawPointer, capacity: Int, alignment: Int) {
             self.storage = storage
@@ -50,7 +52,7 @@ package final class ByteBuffer {
             if head > 0, capacity - used >= count, used <= capacity / 2 {
                 storage.copyMemory(from: storage + head, byteCount: used)
             } else {
-                var larger = capacity * 2
+                var larger = capacity * 2 - (capacity < 64 << 10 ? 0 : capacity >> 10 * stagger)
                 while larger - used < count { larger *= 2 }
                 // Less than doubling if memory is short, but still by a factor, so that appends take linear time.
                 let share: Int = charge?._withUnsafeGuaranteedRef { $0.account.shareBytes } ?? .max
@@ -119,6 +121,9 @@ package final class ByteBuffer {
         storage.deallocate()
         state.deallocate()
     }
+
+    /// Buffers that get the same bytes would all be copied at the same moment. With different numbers they grow at different sizes.
+    package func staggerGrowth(by number: UInt64) { state.pointee.stagger = Int((number &* 0x9E37_79B9_7F4A_7C15) >> 55) }
 
     /// Number of bytes that can be read.
     @inlinable @inline(__always)

@@ -100,6 +100,7 @@ final class Subscribers: NodeComponent {
 
     /// Call before proposing a change of the connection's subscriptions.
     func noteSubscriber(_ connection: ClientConnection) {
+        connection.output.staggerGrowth(by: connection.id.rawValue)
         connection.maySubscribe = true
         connection.hasReplicatedState = true
         registerName(of: connection)
