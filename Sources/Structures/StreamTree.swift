@@ -73,6 +73,18 @@ import RESP
     /// The node that contains `id` or would contain it.
     package func node(near id: StreamID) -> StreamNode { seek(id).node }
 
+    /// The number of entries after `id`.
+    package func count(after id: StreamID) -> Int {
+        if count == 0 { return 0 }
+        var (node, before): (StreamNode, Int) = seek(id)
+        var offset: Int = node.firstAlive
+        while offset < node.tail, case let entry = node.entry(at: offset), entry.id <= id {
+            if !entry.isDeleted { before += 1 }
+            offset = entry.end
+        }
+        return count - before
+    }
+
     /// The first node whose base is `id` or greater.
     package func firstNode(from id: StreamID) -> StreamNode? {
         if count == 0 { return nil }

@@ -87,8 +87,10 @@ final class ChangeCapture {
     func rules(for key: ByteView, in database: Int, event: ByteView?) -> UInt32 {
         var bits: UInt32 = 0
         for (position, active) in rules.enumerated() {
-            if active.rule.stream.database == database && active.rule.stream.withKey(key.equals) { return 0 }
-            if active.rule.covers(key, in: database) && event.map(active.rule.wants) != false { bits |= 1 << position }
+            if active.rule.stream.database != database { continue }
+            if active.rule.stream.withKey({ key.equals($0) }) { return 0 }
+            if let event, !active.rule.wants(event) { continue }
+            if active.rule.covers(key, in: database) { bits |= 1 << position }
         }
         return bits
     }
@@ -99,18 +101,26 @@ final class ChangeCapture {
 
     // MARK: noting
 
+    func noteEviction(of key: ByteView, in keyspace: Keyspace, _ execution: Execution) {
+        for active in rules where execution.keyspaces[active.rule.stream.database] === keyspace {
+            if active.rule.stream.withKey(key.equals) { active.rule.stream.noteEviction(execution) }
+        }
+    }
+
     /// - Parameter named: the fields of a hash event, each after its length (varint).
     func note(_ event: StaticString, _ key: ByteView, in database: Int, fields named: ByteView, _ execution: Execution) {
-        let (name, keyspace): (ByteView, Keyspace) = (ByteView(event), execution.keyspaces[database])
+        let name: ByteView = ByteView(event)
         let bits: UInt32 = rules(for: key, in: database, event: name)
+        if bits == 0 { return }
+        let keyspace: Keyspace = execution.keyspaces[database]
         // A move's hidden copy expires like the original, whose shard reports that.
-        if bits == 0 || keyspace.hides(key) && execution.shard?.gathering == nil { return }
+        if keyspace.hides(key) && execution.shard?.gathering == nil { return }
         var note: Note = Note(event: event, database: database, rules: bits, key: noteBytes.count..<noteBytes.count + key.count)
         noteBytes.append(key)
         if rules.indices.contains(where: { bits & 1 << $0 != 0 && rules[$0].rule.hasValues }) {
-            let details: ChangeDetails = details(in: noteBytes, execution)
             if name.equals(ByteView("hexpired")) {
                 note.content = .details
+                let details: ChangeDetails = details(in: noteBytes, execution)
                 details.appendHead(of: keyspace.find(key))
                 details.appendExpiredFields(named, values: execution.events.expiredValues.view)
             } else if !named.isEmpty {
@@ -118,7 +128,7 @@ final class ChangeCapture {
                 noteBytes.append(named)
             } else if name.equals(ByteView("del")) || name.equals(ByteView("expired")) || name.equals(ByteView("evicted")) {
                 note.content = .details
-                let entry: StoredKey? = keyspace.find(key)
+                let (entry, details): (StoredKey?, ChangeDetails) = (keyspace.find(key), details(in: noteBytes, execution))
                 details.appendHead(of: entry)
                 if let entry { details.appendValue(of: entry, in: keyspace) }
             } else {
@@ -228,7 +238,8 @@ final class ChangeCapture {
         endCommand(execution)
         for active in rules where !active.pending.isEmpty {
             let stream: ChangeStream = active.rule.stream
-            if execution.changeQueues.has(stream) || !stream.isServed(execution) || !stream.takesEntries(execution, hasRule: true)
+            if !execution.changeQueues.isEmpty && execution.changeQueues.has(stream) || !stream.isServed(execution)
+                || !stream.takesEntries(execution, hasRule: true)
             {
                 execution.changeQueues.add(active.pending.view, for: stream, execution)
             } else {
@@ -241,19 +252,29 @@ final class ChangeCapture {
 
     /// Calls `body` with the names and values of a stream entry.
     func withFields(of entry: ChangeEntry, after previous: StreamID, _ body: (Arguments.Views) -> Void) {
+        let names: ByteView = ByteView("keyeventpreviouslast01")
         scratch.removeAll()
-        func append(_ name: StaticString, _ value: ByteView) {
-            StoredArguments.append(ByteView(name), to: scratch)
-            StoredArguments.append(value, to: scratch)
-        }
-        append("key", entry.key)
-        append("event", entry.event)
-        previous.withText { append("previous", $0) }
-        append("last", entry.isLast ? ByteView("1") : ByteView("0"))
+        scratch.append(names)
+        scratch.append(entry.key)
+        scratch.append(entry.event)
+        previous.withText { scratch.append($0) }
+        let (event, id, details): (Int, Int, Int) = (
+            names.count + entry.key.count, names.count + entry.key.count + entry.event.count, scratch.count
+        )
         scratch.append(entry.details)
+        let fields: Arguments = self.fields
         fields.removeAll(over: scratch.view)
-        var reader: ByteReader = ByteReader(scratch.view)
-        while let word = reader.word() { fields.append(offset: reader.offset - word.count, count: word.count) }
+        // Each name in `names`, and then its value.
+        fields.append(offset: 0, count: 3)
+        fields.append(offset: names.count, count: entry.key.count)
+        fields.append(offset: 3, count: 5)
+        fields.append(offset: event, count: entry.event.count)
+        fields.append(offset: 8, count: 8)
+        fields.append(offset: id, count: details - id)
+        fields.append(offset: 16, count: 4)
+        fields.append(offset: entry.isLast ? 21 : 20, count: 1)
+        var reader: ByteReader = ByteReader(entry.details)
+        while let word = reader.word() { fields.append(offset: details + reader.offset - word.count, count: word.count) }
         body(fields.views)
     }
 

@@ -37,6 +37,7 @@ struct ChangeEntry {
     }
 
     /// - Parameter closing: marks the last entry as the end of a transaction.
+    @inline(__always)
     static func forEach(in entries: ByteView, closing: Bool = false, _ body: (ChangeEntry) -> Void) {
         var reader: ByteReader = ByteReader(entries)
         while reader.remaining > 0 {

@@ -31,11 +31,13 @@ package struct ChangeRule: Equatable {
 
     package init(stream: ChangeStream) { self.stream = stream }
 
+    @inline(__always)
     func covers(_ key: ByteView, in database: Int) -> Bool {
         database == stream.database
-            && prefixes.contains { prefix in prefix.count <= key.count && prefix.withView(key.slice(0, prefix.count).equals) }
+            && prefixes.contains { prefix in prefix.count <= key.count && prefix.withView { key.slice(0, $0.count).equals($0) } }
     }
 
+    @inline(__always)
     func wants(_ event: ByteView) -> Bool { events.isEmpty || events.contains { $0.withView(event.equals) } }
 
     var encoded: [UInt8] {

@@ -30,6 +30,7 @@ package struct ChangeStream: Equatable {
 
     package var database: Int { Int(name[0]) }
 
+    @inline(__always)
     package func withKey<Result>(_ body: (ByteView) -> Result) -> Result { name.withView { body($0.dropFirst(1)) } }
 
     /// False if the key is in another shard, is about to move, or is locked by a transaction across shards.
@@ -38,7 +39,8 @@ package struct ChangeStream: Equatable {
     }
 
     private func entry(_ execution: Execution) -> StoredKey? {
-        withKey(execution.keyspaces[database].find).flatMap { execution.isAlive($0) ? $0 : nil }
+        guard let entry = withKey({ execution.keyspaces[database].find($0) }), execution.isAlive(entry) else { return nil }
+        return entry
     }
 
     /// False if the key has another type, or has no IDs left. Only a rule creates the key, so that a deleted stream stays deleted.
@@ -65,10 +67,13 @@ package struct ChangeStream: Equatable {
     }
 
     private static func unreadCount(of stream: StreamValue) -> Int {
-        var most: Int64 = 0
-        stream.forEachGroup { most = max(most, stream.lag(of: $0) ?? 0) }
-        return min(Int(most), stream.count)
+        var most: Int = 0
+        stream.forEachGroup { most = max(most, stream.lag(of: $0).map(Int.init) ?? stream.entries.count(after: $0.lastID)) }
+        return min(most, stream.count)
     }
+
+    /// Call before the key is evicted. Without a group, nothing tells whether its entries were read.
+    func noteEviction(_ execution: Execution) { execution.noteLostChanges(max(1, unreadCount(execution))) }
 
     // MARK: appending
 
@@ -79,19 +84,18 @@ package struct ChangeStream: Equatable {
         check(!execution.savepoint.isOpen && execution.shard?.gathering == nil, "entries are appended only once they are final")
         if entries.isEmpty { return }
         let outer: Int = execution.database
-        execution.select(database)
-        defer { execution.select(outer) }
+        if outer != database { execution.select(database) }
+        defer { if outer != database { execution.select(outer) } }
         withKey { key in execution.deliveries.withoutClient { append(entries, closing: closing, at: key, execution) } }
     }
 
     private func append(_ entries: ByteView, closing: Bool, at key: ByteView, _ execution: Execution) {
-        let entry: StoredKey? = execution.lookupWrite(key)
-        check(entry?.holds(.stream) != false, "entries wait while their key has another type")
-        let stream: StreamValue
-        if case .value(let found) = execution.write(StreamValue.self, at: key) {
-            stream = found
-        } else {
-            stream = StreamValue()
+        let (stream, isNew): (StreamValue, Bool)
+        switch execution.write(StreamValue.self, at: key) {
+        case .wrongType: unreachable("entries wait while their key has another type")
+        case .value(let found): (stream, isNew) = (found, false)
+        case .absent:
+            (stream, isNew) = (StreamValue(), true)
             if execution.producerDefaults != StreamProducers.Summary() { stream.setProducerSummary(execution.producerDefaults) }
         }
         ChangeEntry.forEach(in: entries, closing: closing) { append($0, to: stream, execution) }
@@ -99,7 +103,7 @@ package struct ChangeStream: Equatable {
             execution.noteLostChanges(ChangeStream.unreadCount(of: stream) - maxLength)
             _ = stream.trim(.count(maxLength), isApproximate: false, limit: 0)
         }
-        if entry == nil { execution.setCollection(key, stream) } else { execution.changed(stream, at: key) }
+        if isNew { execution.setCollection(key, stream) } else { execution.changed(stream, at: key) }
     }
 
     private func append(_ entry: ChangeEntry, to stream: StreamValue, _ execution: Execution) {

@@ -48,6 +48,7 @@ extension Execution {
         credit(entry.creditBytes)
         deliveries.withoutClient { noteChange(key, in: keyspace) }
         notify(.evicted, "evicted", key, in: keyspace)
+        changeCapture.noteEviction(of: key, in: keyspace, self)
         keyspace.remove(key)
     }
 }

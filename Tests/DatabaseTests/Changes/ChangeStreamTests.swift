@@ -253,6 +253,20 @@ import Testing
         expectEqual(driver.execution.storedBytes(of: .changes), 0)
     }
 
+    @Test func unreadEntriesAreCountedAndTheirEvictionIsALoss() throws {
+        create("")
+        for command in ["set k 1", "xgroup create s g $", "mset k1 1 k2 2 k3 3"] { driver.run(command) }
+        driver.run("xdel s \(driver.machine.changeEntries("s")[3].id)")
+        #expect(driver.run("xinfo groups s").hasSuffix("lag|$-1"))
+        expectEqual(driver.execution.unreadChangeCount, 2)
+        driver.run("kv.set-parameter maxmemory 100000000 maxmemory-policy allkeys-lru")
+        let keyspace = driver.execution.keyspaces[0]
+        let version = try #require(keyspace.find(ByteView("s"))).version
+        let victim = EvictedKey(database: 0, hash: keyspace.hashOf(ByteView("s")), version: version)
+        driver.tell(.evict, words: [Wire().u64(1).bytes, encodedBytes(victim.append)])
+        expectEqual(driver.execution.statistics.lostChanges, 2)
+    }
+
     @Test func aDeletedStreamIsNotCreatedToSayThatItHasEnded() {
         create()
         for command in ["del s", "kv.changes delete s"] { driver.run(command) }

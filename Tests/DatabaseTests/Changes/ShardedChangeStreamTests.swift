@@ -270,7 +270,7 @@ import Testing
             if let shard = owner(ofKey: key) { run(command(key), in: shard) }
         }
         var generations: Set<UInt64> = []
-        for number in 0..<2_500 {
+        for number in 0..<(seed % 2 == 0 ? 5_000 : 2_500) {
             let (shard, ttl) = (random.index(below: 3), 1 + random.index(below: 30))
             cluster.slots = cluster.shards.reduce(cluster.slots) { $0.merging($1.state.record.slots) }
             switch random.index(below: 24) {

@@ -120,7 +120,7 @@ import Testing
             #expect(driver.execution.statistics.itemsExecuted == 1 && driver.execution.statistics.itemsSkipped == 0)
         }
         let fresh: DatabaseStatistics = LogDriver().execution.statistics
-        #expect(Mirror(reflecting: fresh).children.allSatisfy { $0.value as? UInt64 == 0 })
+        #expect(Mirror(reflecting: fresh).children.allSatisfy { "\($0.value)" == "0" })
     }
 
     /// A key takes a header of 16 bytes, 16 more for a TTL, its name and its value, in steps of 8. Above 256 bytes it takes 16 more,

@@ -246,7 +246,8 @@ extension InfoSection {
                 $0.dataStatistics.changeEntries
             },
             .counter(
-                "changes_lost", "Entries that could not be stored, or that MAXLEN trimmed before a consumer group had read them."
+                "changes_lost",
+                "Entries that could not be stored, or were trimmed or evicted before a consumer group had read them."
             ) {
                 $0.dataStatistics.lostChanges
             },
