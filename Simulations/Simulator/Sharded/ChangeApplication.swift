@@ -84,6 +84,7 @@ final class ChangeApplication: Application {
 
     private func replay() throws(Violation) -> ReplayedKeys {
         var (replay, position): (ReplayedKeys, String) = (ReplayedKeys(), "0-0")
+        let hasMemoryLimit: Bool = options.memoryLimit != nil || !options.evictionPolicies.isEmpty
         let evictsStream: Bool = options.evictionPolicies.contains { $0.candidates == .allKeys }
         if world.tolerates(.evictedChanges, if: evictsStream) { replay.forgetAll() }
         let reader: StateReader = world.reader(of: stream, in: world.finalStates)
@@ -92,7 +93,7 @@ final class ChangeApplication: Application {
             let isLoss: Bool = fields["event"] == "lost" || fields["omitted"] == "memory"
             let old: ReplayedKeys.Key? = replay[fields["key"] ?? ""]
             let isExpected: Bool =
-                isLoss ? world.tolerates(.lostChanges, if: options.memoryLimit != nil) : fields["previous"] == position
+                isLoss ? world.tolerates(.lostChanges, if: hasMemoryLimit) : fields["previous"] == position
             guard isExpected, replay.apply(fields) else {
                 throw Violation(.exactlyOnce, "the change \(entry) follows \(position) and \(Self.text(old?.content ?? [:]))")
             }

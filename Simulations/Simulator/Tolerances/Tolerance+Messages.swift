@@ -40,7 +40,7 @@ extension Tolerance {
         "droppedEvent", when: "A keyspace event is missing in a run in which the nodes have a small, fixed memory limit.",
         page: "reference/limits.md", says: "keyspace events are dropped above half of the limit")
     static let lostChanges: Tolerance = Tolerance(
-        "lostChanges", when: "A change stream has `lost` or omits a value, and the nodes have a small, fixed memory limit.",
+        "lostChanges", when: "A change stream has `lost` or omits a value, and the run limits the memory of its nodes.",
         page: "guides/change-streams.md", says: "those omit their values, and then one `lost` entry stands for them")
     static let evictedChanges: Tolerance = Tolerance(
         "evictedChanges", when: "A change stream may lack its beginning, because the run evicts keys without a TTL.",

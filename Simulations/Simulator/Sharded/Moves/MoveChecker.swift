@@ -15,6 +15,8 @@ final class MoveChecker: Component {
         let move: SlotMove
         let change: RuleChange
         let generation: UInt64
+        /// The log's time, in ms.
+        let time: Int64
         /// Whether a popped element waits to go back into its key.
         let hasRequeues: Bool
     }
@@ -50,7 +52,7 @@ final class MoveChecker: Component {
         else { return }
         let now: Progress = Progress(
             index: state.appliedIndex, version: state.clusterVersion, slots: shard.record.slots, move: shard.moves.transfer,
-            change: state.execution.ruleChange, generation: state.execution.rulesGeneration,
+            change: state.execution.ruleChange, generation: state.execution.rulesGeneration, time: state.time.milliseconds,
             hasRequeues: state.hasPendingDeliveries(machine.shard.sender))
         guard let before = newest.updateValue(now, forKey: machine.shard) else { return }
         do throws(Violation) {
@@ -139,10 +141,20 @@ final class MoveChecker: Component {
         if !handover.isForRules && handover.rules != state.execution.rules {
             throw Violation(.placement, "the source and the target of a move have different placement rules")
         }
-        let copies: MovingValues = MovingValues(of: state, reusing: handover.copies[shard]) { handover.target($0) == shard }
+        // A shard that has switched appends its waiting entries to the change streams that have arrived.
+        let rules: [ChangeRule] = state.execution.changeRules
+        let hasSwitched: Bool = handover.isForRules && now.generation == handover.id
+        func isCompared(_ key: ByteView) -> Bool {
+            handover.target(key) == shard && !(hasSwitched && rules.contains { $0.stream.withKey(key.equals) })
+        }
+        let copies: MovingValues = MovingValues(of: state, reusing: handover.copies[shard], where: isCompared)
         handovers[source]?.copies[shard] = copies
+        // With change streams, the target removes the copies whose expiry the source has reported.
+        let latest: Int64? = hasSwitched ? newest.values.map(\.time).max() : handover.isForRules ? nil : newest[source]?.time
+        let time: Int64 = rules.isEmpty ? .min : latest ?? .min
         guard
-            let difference = copies.difference(from: handover.values, among: { $0.key.withView(handover.target) == shard }, world)
+            let difference = copies.difference(
+                from: handover.values, among: { $0.key.withView(isCompared) }, handedOver: time, world)
         else { return }
         throw Violation(.placement, "the copies differ from the keys that shard \(source) has sealed: \(difference)")
     }

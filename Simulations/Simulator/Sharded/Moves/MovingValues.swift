@@ -94,9 +94,13 @@ struct MovingValues {
     }
 
     /// Describes the first difference that expiry by either clock does not explain. Only the given keys of `original` count.
-    func difference(from original: MovingValues, among isSelected: (Name) -> Bool, _ world: World) -> String? {
+    ///
+    /// - Parameter handedOver: another shard's time, if the target may have removed what was due by then.
+    func difference(from original: MovingValues, among isSelected: (Name) -> Bool, handedOver: Int64 = .min, _ world: World)
+        -> String?
+    {
         if difference(from: original, among: isSelected, at: .min, world) == nil { return nil }
-        let lasting: String? = difference(from: original, among: isSelected, at: max(time, original.time), world)
+        let lasting: String? = difference(from: original, among: isSelected, at: max(time, original.time, handedOver), world)
         return world.tolerates(.expiryByOtherClock, if: lasting == nil) ? nil : lasting
     }
 
