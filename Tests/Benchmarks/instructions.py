@@ -29,6 +29,9 @@ LIMITER = "local key = 'count:' .. KEYS[1] if redis.call('INCR', key) == 1 then 
 QUEUE = """local job = redis.call('LPOP', 'jobs')
 if job then redis.call('RPUSH', 'active', job) else for i = 1, 20000 do redis.call('RPUSH', 'jobs', string.rep('j', 200)) end end
 return 1"""
+RULE = "KV.CHANGES CREATE changes PREFIX key: VALUES MAXLEN 1000"
+# The same entry as the rule makes.
+XADD = "XADD changes MAXLEN 1000 * key key:000000001000 event set previous 1800000000000-0 last 1 type string value VALUE"
 LOADS = {
     "SET": (1, ["SET", "KEY", "VALUE"]),
     "SET, pipeline 16": (16, ["SET", "KEY", "VALUE"]),
@@ -37,6 +40,8 @@ LOADS = {
     "EVALSHA, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + COMPARE_AND_SET, "1", "KEY", "VALUE", "VALUE"]),
     "limiter script, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + LIMITER, "1", "KEY"]),
     "queue script, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + QUEUE, "0"]),
+    "SET with a change stream, pipeline 16": (16, f"{RULE} THEN SET KEY VALUE".split()),
+    "SET and XADD in MULTI, pipeline 16": (16, f"MULTI AND SET KEY VALUE AND {XADD} AND EXEC".split()),
 }
 
 
