@@ -110,6 +110,23 @@ def test_sqlite_table_follows_a_failover_a_rebalance_and_a_crash(new_cluster, tm
     assert (consumer.output() + second.output()).count("copying") == 1
 
 
+def test_follower_notices_gaps_that_no_entry_shows(new_cluster, tmp_path):
+    client, db, file = connect(new_cluster(nodes=1).start()[1]), sqlite3.connect(":memory:"), tmp_path / "follow.py"
+    file.write_text(block(GUIDE, "Copy a prefix and follow it"))
+    follow = runpy.run_path(str(file))["follow"]
+    client.execute_command("KV.CHANGES", "CREATE", "changes", "PREFIX", "h:", "VALUES")
+    for commands, rows in [
+        (["HSET h:1 f 1"], [("h:1", "f", "1")]),
+        (["DEL h:1", "XTRIM changes MAXLEN 0"], []),
+        ([f"HSET h:2 f {'x' * 300_000}", "SET h:2 text", "HSET h:3 f 3"], [("h:3", "f", "3")]),
+        (["HSET h:3 f 4", "DEL changes"], [("h:3", "f", "4")]),
+    ]:
+        for command in commands:
+            client.execute_command(*command.split())
+        follow(client, db, "changes", "h:")
+        assert db.execute("SELECT * FROM fields").fetchall() == rows
+
+
 def test_timers_and_elections(new_cluster, tmp_path):
     client = connect(new_cluster(nodes=1, shards=3).start()[1])
     fire = recipe("Act once on each expired key", client, tmp_path / "timers.py")["fire_timers"]
