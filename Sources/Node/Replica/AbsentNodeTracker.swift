@@ -119,9 +119,11 @@ final class AbsentNodeTracker: NodeComponent {
 
     private var isAnyNodeAbsent: Bool { !removed.isEmpty || transport.hasUnlinkedPeer || guests?.detached.isEmpty == false }
 
-    /// A guest needs time to attach to a new leader, which announces itself only once it has applied its first entry.
+    /// A guest needs time to attach to a new leader, which announces itself only once it has applied its first entry. If this
+    /// node has just restarted, the guest may still wait to dial it again.
     private func absenceDue(of guest: RemoteNode) -> Instant {
-        absenceDue(guest.id, since: links.acceptsGuestsSince.map { max(guest.detachedAt, $0) })
+        let dialedBy: Instant = context.startedAt + context.options.dialRetryMax
+        return absenceDue(guest.id, since: links.acceptsGuestsSince.map { max(guest.detachedAt, $0, dialedBy) })
     }
 
     /// When to declare a node absent that has had no link since `since`, or to requeue its deliveries if it is absent already.
