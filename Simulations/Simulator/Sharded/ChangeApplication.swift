@@ -1,4 +1,5 @@
 import Base
+import Consensus
 import Database
 
 /// Writes keys of all shards once KV.CHANGES CREATE has been acknowledged. Replaying the stream must give those keys, and each counter
@@ -13,17 +14,65 @@ final class ChangeApplication: Application {
         "ERR KV.CHANGES needs cluster version", "ERR the shards or", "ERR the change is committed",
     ]
 
+    private static let aimedWrites: Int = 24
+    /// Entries wait while the stream's key is a string, and then begin a new stream.
+    private static let obstruct: String =
+        "if redis.call('TYPE', KEYS[1]).ok == 'stream' then redis.call('RENAME', KEYS[1], KEYS[2]) "
+        + "redis.call('SET', KEYS[1], 'x', 'PX', 200) end"
+
     private var isCreated: Bool = false
     private var stream: String { "changes" + tags[Int(options.seed / 10) % tags.count] }
 
-    override func addClients() { addClients(3) }
-    override func pause(of client: Client) -> Nanoseconds { .milliseconds(40) }
+    private var writers: [Client] = []
+    /// The tag of keys that are about to change their shard, and how many of the next writes go to them.
+    private var aim: (tag: String, writes: Int) = ("", 0)
+    /// Some runs have hundreds of moves.
+    private var aimsLeft: Int = 12
+    /// The names under which the stream's earlier parts may be.
+    private var parts: [String] = []
+    private var aimedMoves: [ShardID: UInt64] = [:]
+
+    override func addClients() { writers = addClients(3) }
+    override func pause(of client: Client) -> Nanoseconds {
+        aim.writes > 0 ? min(commits(1), .milliseconds(40)) : .milliseconds(40)
+    }
+
+    /// Writes the keys that leave a shard, and delays their entries, so that those of the next owner could overtake them.
+    override func observeLeader(_ machine: Machine, _ state: StateMachine) {
+        guard isCreated, aimsLeft > 0, let shard = state.shard, case let move = shard.moves.transfer, move.isSource,
+            move.phase != .finished && move.phase != .cleaning, aimedMoves.updateValue(move.id, forKey: machine.shard) != move.id
+        else { return }
+        let (slots, rules): (SlotMap, PlacementRules) = (shard.record.slots, state.execution.rules)
+        func leaves(_ key: ByteView) -> Bool {
+            if !move.isForRules { return move.slots.contains(key, rules) }
+            return slots.owner(of: key, rules) == machine.shard
+                && slots.owner(of: key, state.execution.ruleChange.proposed) != machine.shard
+        }
+        guard let tag = (tags + otherTags).first(where: { Array("c:n\($0)".utf8).withView(leaves) }) else { return }
+        (aim, aimsLeft) = ((tag, Self.aimedWrites), aimsLeft - 1)
+        delay(from: machine, to: leader(ofKey: stream), by: commits(24))
+        for client in writers where client.link != nil && client.waiting.isEmpty {
+            connections.schedule(client, after: Nanoseconds(0))
+        }
+    }
 
     private func keys(_ kind: String) -> [String] { (tags + otherTags).map { "c:\(kind)\($0)" } }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if link.pipes[0].isUnused { return client.send("SELECT \(Self.database)", .setup, to: buffer) }
         if !isCreated { return change(["CREATE", stream, "PREFIX", "c:", "VALUES"], from: client, to: buffer) }
+        if aim.writes == Self.aimedWrites && client.random.chance(2, in: 3) {
+            parts.append("\(stream):\(parts.count)")
+            send(["EVAL", Self.obstruct, "2", stream, parts[parts.count - 1]], from: client, to: buffer) { _ in }
+        }
+        if aim.writes > 0 {
+            aim.writes -= 1
+            let words: [String] =
+                client.random.chance(1, in: 4)
+                ? ["SET", "c:s" + aim.tag, client.nextToken(), "PX", "\(1 + client.random.index(below: 4))"]
+                : ["INCR", "c:n" + aim.tag]
+            return send(words, from: client, to: buffer) { _ in }
+        }
         if client.random.chance(1, in: 30) {
             let (second, creates): (String, Bool) = ("c:second" + otherTags[0], client.random.chance(1, in: 2))
             return change(
@@ -83,12 +132,28 @@ final class ChangeApplication: Application {
     }
 
     private func replay() throws(Violation) -> ReplayedKeys {
-        var (replay, position): (ReplayedKeys, String) = (ReplayedKeys(), "0-0")
-        let hasMemoryLimit: Bool = options.memoryLimit != nil || !options.evictionPolicies.isEmpty
+        func firstID(_ entries: [Reply]) -> [UInt64] {
+            (entries.first?.elements?.first?.text ?? "").split(separator: "-").compactMap { UInt64($0) }
+        }
+        let streams: [[Reply]] = (parts + [stream]).map {
+            world.reader(of: $0, in: world.finalStates).ask("XRANGE \($0) - +", in: Self.database).elements ?? []
+        }
         let evictsStream: Bool = options.evictionPolicies.contains { $0.candidates == .allKeys }
-        if world.tolerates(.evictedChanges, if: evictsStream) { replay.forgetAll() }
-        let reader: StateReader = world.reader(of: stream, in: world.finalStates)
-        for entry in reader.ask("XRANGE \(stream) - +", in: Self.database).elements ?? [] {
+        var replay: ReplayedKeys = ReplayedKeys()
+        // With eviction, an unknown number of streams may lie before, between and after these.
+        for entries in evictsStream
+            ? [streams[parts.count]] : streams.sorted(by: { firstID($0).lexicographicallyPrecedes(firstID($1)) })
+        {
+            if world.tolerates(.evictedChanges, if: evictsStream) { replay.forgetAll() }
+            try apply(entries, to: &replay)
+        }
+        return replay
+    }
+
+    private func apply(_ entries: [Reply], to replay: inout ReplayedKeys) throws(Violation) {
+        let hasMemoryLimit: Bool = options.memoryLimit != nil || !options.evictionPolicies.isEmpty
+        var position: String = "0-0"
+        for entry in entries {
             let fields: [String: String] = Self.pairs(entry.elements?.last?.texts ?? [])
             let isLoss: Bool = fields["event"] == "lost" || fields["omitted"] == "memory"
             let old: ReplayedKeys.Key? = replay[fields["key"] ?? ""]
@@ -99,7 +164,6 @@ final class ChangeApplication: Application {
             }
             position = entry.elements?.first?.text ?? ""
         }
-        return replay
     }
 
     private static func pairs(_ words: [String]) -> [String: String] {
