@@ -193,16 +193,15 @@ package struct Raft: Sendable {
     package mutating func peerReset(_ peer: NodeID, isConnected: Bool, now: Now, random: UInt64) {
         advance(now, random: random)
         noteResyncReport(false, from: peer)
-        // A leader that is not in this member's configuration yet must be told too.
+        // A leader that is not in this member's configuration yet must be told too, and may have requests of this member.
         if isConnected { sendResyncStatus(to: peer) }
+        if role == .follower && peer == leader { followerLostChannel(isConnected: isConnected) }
         guard let position = position(of: peer) else { return }
         progress[position].isConnected = isConnected
         if isConnected { resetResyncStatus(of: position) }
         switch role {
         case .leader:
             leaderLostChannel(to: position)
-        case .follower where peer == leader:
-            followerLostChannel(isConnected: isConnected)
         case .preCandidate, .candidate:
             if isConnected { repeatVoteRequest(position) }
         case .follower:

@@ -202,11 +202,13 @@ import Testing
         expectEqual(member.effects.failedReads, [4])
     }
 
-    @Test func forwardedReadsFailWhenTheLinkIsLost() {
+    /// Node 8 was added by an entry that this member lacks.
+    @Test(arguments: [2, 8] as [UInt32]) func forwardedReadsFailWhenTheLinkIsLost(leader: UInt32) {
         var member = Solo(term: 1)
-        member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: 2, term: 1)
+        member.receive(.heartbeat(.init(commitIndex: .zero, readRound: 0)), from: leader, term: 1)
+        expectEqual(member.raft.leader, NodeID(leader))
         member.raft.requestRead(id: 4, now: member.now)
-        member.raft.peerReset(NodeID(2), isConnected: false, now: member.now, random: 0)
+        member.raft.peerReset(NodeID(leader), isConnected: false, now: member.now, random: 0)
         member.raft.requestRead(id: 5, now: member.now)
         member.drain()
         expectEqual(member.effects.failedReads, [4, 5])
