@@ -7,7 +7,7 @@ import Testing
 @Suite struct LintTests {
     static let pure = [
         "Base", "RESP", "Consensus", "Database", "DistributedSnapshot", "Storage", "Node", "Lua", "ArgumentParsing", "HTTP",
-        "Commands", "Scripting", "Restoring", "Structures", "Health", "Compression", "JSON",
+        "Commands", "Scripting", "Restoring", "Structures", "Health", "Compression", "JSON", "Search",
     ]
 
     /// What each module may import. Dependencies point down only.
@@ -18,11 +18,12 @@ import Testing
         "Structures": ["Base", "RESP", "JSON", "Synchronization"],
         "Database": ["Base", "RESP", "JSON", "Structures", "Synchronization"],
         "Scripting": ["Base", "RESP", "Database", "Lua"],
-        "Commands": ["Base", "RESP", "JSON", "Database", "Structures", "Scripting", "Lua"],
+        "Commands": ["Base", "RESP", "JSON", "Database", "Structures", "Scripting", "Lua", "Search"],
         "DistributedSnapshot": ["Base"],
         "HTTP": ["Base"],
         "Health": ["Base"],
         "JSON": ["Base", "RESP"],
+        "Search": ["Base", "RESP", "JSON"],
         "Lua": ["Base"],
         "Storage": ["Base", "Consensus"],
         "Node": ["Base", "RESP", "Consensus", "Database", "Structures", "DistributedSnapshot", "HTTP", "Health", "Storage"],
