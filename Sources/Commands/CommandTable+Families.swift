@@ -4,7 +4,8 @@ import Scripting
 extension CommandTable {
     /// The command table with all commands of this build.
     package static let standard = CommandTable(
-        families: families, makeScriptRunner: ScriptingCommands.makeRunner, makeFirstUsers: { _ in standardUsers })
+        families: families, makeScriptRunner: ScriptingCommands.makeRunner, makeSearchEngine: { LocalSearch() },
+        makeFirstUsers: { _ in standardUsers })
 
     /// Built once, because every loaded or verified state starts with these users.
     private static let standardUsers: Users = Users(table: standard)
@@ -36,5 +37,6 @@ extension CommandTable {
         SentinelCommands.definitions,
         AccessCommands.definitions,
         ChangeCommands.definitions,
+        SearchCommands.definitions,
     ]
 }

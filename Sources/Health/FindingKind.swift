@@ -56,6 +56,7 @@ package struct FindingKind: Equatable, Sendable {
         .certificateExpired, .backupOverdue, .machineDown, .nodeCrashing, .nodeDown, .diskStalled, .nodeNotServing, .noRedundancy,
         .linkDown, .nodeRefused, .nodeLagging,
         .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
+        .indexOversized,
         .diskLow, .storageProblem, .moveStuck, .changesLost, .changesDelayed, .importActive, .certificateExpiring, .backupFailed,
         .archiveStopped,
         .remoteCopyBehind, .remoteNotTrimmed, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters,
@@ -164,6 +165,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let storageProblem: FindingKind = FindingKind(
         "storage-problem", .warning, impact: "The node may not survive a restart, or its clock is wrong.",
         advice: "Read its log, and check its disk and clock.")
+    package static let indexOversized: FindingKind = FindingKind(
+        "index-oversized", .warning, impact: "Searches on the node scan all keys, so they are slow or fail at the work limit.",
+        advice: "Add memory or shards, or index fewer fields.")
     package static let moveStuck: FindingKind = FindingKind(
         "move-stuck", .warning, impact: "Writes to the moving slots may wait, and no other move can start.",
         advice: "Check both shards, or run 'kvctl shard abort'.")

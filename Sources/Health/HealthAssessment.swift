@@ -185,6 +185,9 @@ package struct HealthAssessment: Sendable {
         if let rule = shard.nodes.compactMap(\.report?.suggestedRule).first(where: { !$0.isEmpty }) {
             add(.scriptRefused, shard, [], "\(name(shard)) has refused a script or SORT whose keys need one tag", naming: rule)
         }
+        if let (nodes, _) = Self.worst(\.oversizedIndexes, from: 1, in: shard.nodes) {
+            add(.indexOversized, shard, nodes, "a search index doesn't fit into the memory of \(Self.names(nodes))")
+        }
         if report.refusesForDisk { add(.diskFull, shard, [], "\(name(shard)) refuses writes for lack of disk space") }
         if shard.current?.hasOldLocks == true && copySeconds < NodeReport.stallSeconds {
             add(.locksStuck, shard, [], "a transaction across shards keeps keys of \(name(shard)) locked")

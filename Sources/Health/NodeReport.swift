@@ -121,6 +121,9 @@ package struct NodeReport: Equatable, Sendable {
     /// Whether its shard has lost entries within `changeLossSeconds`.
     package var hasLostChanges: Bool = false
 
+    /// The search indexes that don't fit into its memory.
+    package var oversizedIndexes: Int = 0
+
     // Upgrades. Release 0.5.0 reports none of these.
     package var clusterVersion: Int = 0
     /// The hold that it knows to be in force, and its own `--hold-version`; 0 for none.
@@ -187,6 +190,7 @@ package struct NodeReport: Equatable, Sendable {
         ("writes-begun", \.writesBegun), ("writes-finished", \.writesFinished), ("client-limit", \.reachedClientLimit),
         ("busy-for", \.busyScriptSeconds), ("pause", \.pauseSeconds), ("cross-shard-wait", \.crossShardWaitSeconds),
         ("copying-for", \.copySeconds), ("crashes", \.recentCrashes), ("change-lag", \.changeLagSeconds),
+        ("oversized-indexes", \.oversizedIndexes),
         ("keys", \.keys), ("clients", \.clients), ("commands", \.commands), ("errors", \.errors), ("writes", \.writes),
         ("reads", \.reads), ("p99", \.p99Microseconds), ("move-source", \.moveSource), ("move-target", \.moveTarget),
         ("move-permille", \.movePermille), ("move-stalled", \.moveStalledSeconds), ("backup-every", \.backup.intervalSeconds),

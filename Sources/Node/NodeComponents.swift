@@ -23,6 +23,7 @@ final class NodeComponents {
     let logWriter: LogWriter
     let rounds: ProposalRounds
     let idleFreeing: IdleFreeing
+    let searchIndexing: SearchIndexing
 
     init(_ context: NodeContext, _ recovered: RecoveredNode, marker: ApplyMarker?) {
         replication = ReplicaComponents(context, recovered)
@@ -46,6 +47,7 @@ final class NodeComponents {
         logWriter = LogWriter(context, replication, clients, peers)
         rounds = ProposalRounds(context, replication, clients, commands, applier: applier, raft: raft)
         idleFreeing = IdleFreeing(replication)
+        searchIndexing = SearchIndexing(replication)
         replication.replica.sink = commands.replies
         replication.transport.delegate = peers.router
         sharding.frames.health = health
@@ -97,6 +99,7 @@ final class NodeComponents {
         visitor.visit(commands.rdbDownloads)
         visitor.visit(shutdown)
         visitor.visit(idleFreeing)
+        visitor.visit(searchIndexing)
         visitor.visit(clients.tracker)
         visitor.visit(memory)
         visitor.visit(replication.expiry)

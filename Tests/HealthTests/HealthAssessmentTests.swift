@@ -211,6 +211,8 @@ import Testing
         check("degraded causal-time-ahead/1") { $0.set([10001], \.causalLeadMilliseconds, 1001) }
     }
 
+    @Test func searchIndexes() { check("degraded index-oversized@2") { $0.set([2], \.oversizedIndexes, 1) } }
+
     @Test func changeStreams() {
         check("degraded changes-lost/1") { $0.set([10001], \.hasLostChanges, true) }
         check("healthy") { $0.set([1], \.changeLagSeconds, 4) }

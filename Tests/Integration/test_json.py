@@ -59,7 +59,7 @@ def test_a_change_is_tracked_and_survives_a_failover(cluster):
 
 
 @pytest.mark.full
-def test_redis_om_works_without_search(cluster):
+def test_redis_om_works(cluster):
     tour = run(installed("venv-json/bin/python"), PEERS / "redis_om_tour.py", cluster.followers()[0].port)
     assert "tour complete" in tour.stdout
 

@@ -203,6 +203,22 @@ package struct CommandFamily: Sendable {
                 "These commands need cluster version 7. [JSON](../json.md) describes paths, replies and the differences from Redis."
             ]),
         CommandFamily(
+            group: .search, title: "Search", file: "search.md",
+            example: """
+                > FT.CREATE books PREFIX 1 book: SCHEMA title TEXT year NUMERIC
+                OK
+                > HSET book:1 title "Running water" year 1907
+                (integer) 2
+                > FT.SEARCH books "run @year:[1900 1910]" NOCONTENT
+                1) (integer) 1
+                2) "book:1"
+                > FT.DROPINDEX books DD
+                OK
+                """,
+            notes: [
+                "These commands need cluster version 8. The [guide](../../guides/search.md) has the fields, queries and limits."
+            ]),
+        CommandFamily(
             group: .pubsub, title: "Pub/Sub", file: "pubsub.md",
             example: """
                 > PUBLISH news "no subscribers yet"

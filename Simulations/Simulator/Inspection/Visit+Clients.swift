@@ -64,7 +64,8 @@ extension Visit {
     func checkFixedReplies() {
         let wire: Wire = open()
         let hasJSON: Bool = node.machine.clusterVersion >= .json
-        let module: String = hasJSON ? "module:name=ReJSON,ver=80800\r\n" : ""
+        var module: String = hasJSON ? "module:name=ReJSON,ver=80800\r\n" : ""
+        if node.machine.clusterVersion >= .search { module += "module:name=search,ver=80800\r\n" }
         converse(
             wire,
             [

@@ -113,7 +113,11 @@ package struct RedisAssessment {
             add(isProblem: true, "database", "\(number)", "has \(counted(keys, "key")), but Coracle has only databases 0 to 15")
         }
         // Valkey lists its Lua engine as a module.
-        for module in survey.modules where module != "lua" && module != BuiltInModule.name {
+        for module in survey.modules where module != "lua" && module != "ReJSON" {
+            if module == "search" {
+                add("module", module, "Coracle has FT.SEARCH but not all of its options, and no FT.AGGREGATE")
+                continue
+            }
             if module == "json" {
                 add("module", module, "Coracle's JSON commands follow Redis, whose results differ from Valkey's in some cases")
                 continue

@@ -44,6 +44,7 @@ enum ServerCommands {
         execution.flush(execution.keyspace)
         execution.captureChangeOfAllKeys("flushdb", in: [execution.database])
         execution.removePendingDeliveries(from: execution.database)
+        if execution.database == 0 { SearchCatalog(execution).dropAllAfterFlush() }
         execution.reply.ok()
     }
 
@@ -53,6 +54,7 @@ enum ServerCommands {
         for keyspace in execution.databases { execution.flush(keyspace) }
         execution.captureChangeOfAllKeys("flushall", in: nil)
         for database in 0..<Execution.databases { execution.removePendingDeliveries(from: database) }
+        SearchCatalog(execution).dropAllAfterFlush()
         execution.reply.ok()
     }
 

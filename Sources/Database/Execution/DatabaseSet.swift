@@ -19,7 +19,11 @@
 
     /// Swaps two keyspaces (SWAPDB). The selected number is unchanged, so it may refer to the other keyspace afterwards.
     mutating func swap(_ first: Int, _ second: Int) {
+        // The indexes belong to the number 0.
+        let engine: (any SearchEngine)? = exchange(&keyspaces[0].searchEngine, with: nil)
         keyspaces.swapAt(first, second)
+        keyspaces[0].searchEngine = engine
+        if first == 0 || second == 0 { engine?.willChangeAllKeys() }
         for number in [first, second] { keyspaces[number].removals.noteRemovalOfAllKeys() }
         select(selectedNumber)
     }

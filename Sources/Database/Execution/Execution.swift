@@ -61,6 +61,7 @@ import Structures
     package var workload: Workload = Workload()
     var timer: CommandTimer = CommandTimer()
     package var polls: PollState = PollState()
+    package var search: SearchState = SearchState()
     let savepoint: Savepoint
     /// The same without reference counting, for the calls of scripts.
     let unretainedSavepoint: Unmanaged<Savepoint>

@@ -229,7 +229,8 @@ package enum CommandIntrospection {
             } else if arguments[3].equalsIgnoringCase("pattern") {
                 accepts = { command in Array(command.fullName.utf8).withView { globMatch(value, $0, ignoringCase: true) } }
             } else if arguments[3].equalsIgnoringCase("module") {
-                accepts = { $0.definition.group == .json && value.array.elementsEqual(BuiltInModule.name.utf8) }
+                let group: CommandGroup? = BuiltInModule.all.first { value.array.elementsEqual($0.name.utf8) }?.group
+                accepts = { $0.definition.group == group }
             } else {
                 return reply.error("ERR syntax error")
             }

@@ -48,7 +48,11 @@ package final class Keyspace {
     var viewVersion: UInt64 = 0 { didSet { followGuards() } }
     /// Set while an open savepoint covers this keyspace.
     private(set) var savepoint: Unmanaged<Savepoint>?
-    /// A view or the savepoint must hear of a change to a key with this version or older. Otherwise both cost one test.
+    /// Set for database 0 while there are search indexes. Unlike `Execution.noteChange`, it also hears of the keys that moves and
+    /// transactions across shards store.
+    var searchEngine: (any SearchEngine)? { didSet { followGuards() } }
+    /// A view, the savepoint or the search engine must hear of a change to a key with this version or older. Otherwise they cost
+    /// one test.
     private(set) var guardedVersion: UInt64 = 0
     /// Gets the old expiry time of a key that is overwritten or given a new one, because only the caller knows whether it has passed.
     var willReplaceExpiry: ((Int64) -> Void)?
@@ -62,7 +66,7 @@ package final class Keyspace {
     var strays: StrayKeys.Counter? { didSet { followCounters() } }
     /// Whether one of those three must hear of inserts and removals. Otherwise they cost one test.
     private(set) var countsBySlot: Bool = false
-    /// The same for inserts, of which the savepoint must hear too.
+    /// The same for inserts, of which the savepoint and the search engine must hear too.
     private(set) var reportsInserts: Bool = false
 
     /// The maximum directory depth. 2^40 subtables would not fit in any memory.
@@ -104,8 +108,9 @@ package final class Keyspace {
 
     @inline(__always)
     private func followGuards() {
-        guardedVersion = savepoint == nil ? viewVersion : .max
-        reportsInserts = countsBySlot || savepoint != nil
+        let reportsAll: Bool = savepoint != nil || searchEngine != nil
+        guardedVersion = reportsAll ? .max : viewVersion
+        reportsInserts = countsBySlot || reportsAll
     }
 
     func setSeed(_ seed: UInt64) {

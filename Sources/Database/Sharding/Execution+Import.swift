@@ -21,7 +21,7 @@ extension Execution {
     package func admitsImported(_ command: Command, _ arguments: Arguments) -> Bool {
         guard let shard, clusterVersion >= .shardedImport else { return true }
         if command.placement != .setting { return command.routingKeys(in: arguments).allSatisfy { owns(arguments[$0]) } }
-        if shard.record.shard != .first { return false }
+        if shard.record.shard != .first || command.kind == .searchDefinition { return false }
         relaySetting(command: arguments)
         return true
     }

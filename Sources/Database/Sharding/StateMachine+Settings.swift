@@ -24,7 +24,8 @@ extension StateMachine {
         let isRelayed: Bool = shard.record.shard != .first
         if isRelayed && current.owner != ShardID.first.sender { return }
         innerArguments.take(arguments.views, from: 1, count: arguments.count - 1)
-        if table.find(innerArguments[0])?.kind == .changes { return changeRuleOfStream(isRelayed: isRelayed, reply) }
+        let kind: CommandKind? = table.find(innerArguments[0])?.kind
+        if kind == .changes || kind == .searchDefinition { return changeCheckedSetting(isRelayed: isRelayed, reply) }
         let users: InternalCommand? = innerArguments[0].count == 1 ? InternalCommand(rawValue: innerArguments[0][0]) : nil
         let replacesUsers: Bool = users == .firstUsers || users == .usersLoaded
         let found: Command? =
@@ -49,9 +50,9 @@ extension StateMachine {
         execution.call(command, innerArguments.views, reply: reply)
     }
 
-    /// KV.CHANGES CREATE and DELETE, which apply to the client's database. The origin adds the number of shards whose versions it has
-    /// checked, because an older shard would not count the change.
-    private func changeRuleOfStream(isRelayed: Bool, _ reply: ReplyWriter) {
+    /// The rules of KV.CHANGES and the definitions of indexes, which depend on the client's database. The origin adds the number of
+    /// shards whose versions it has checked, because an older shard would not count the change.
+    private func changeCheckedSetting(isRelayed: Bool, _ reply: ReplyWriter) {
         let (shard, checked): (ShardState, [UInt8]) = (execution.shardState, arguments[arguments.count - 1].array)
         func refuse(_ error: String) {
             reply.integer(0)
@@ -82,6 +83,11 @@ extension StateMachine {
     /// Call before a transaction executes the setting in `innerArguments`. Returns false after replying with an error.
     func relaySetting(ofTransaction command: Command, _ reply: ReplyWriter) -> Bool {
         guard execution.relaysSettingsOfTransactions else { return true }
+        // No node has checked the versions of the other shards.
+        if command.kind == .searchDefinition {
+            reply.error(text: ErrorText.wrappedSetting)
+            return false
+        }
         if let error = refusal(ofSetting: command, isInitial: false) {
             error.withView { reply.preformatted($0) }
             return false

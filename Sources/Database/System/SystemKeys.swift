@@ -90,6 +90,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case changeRule = 61
     /// Entries that wait for their change stream (`ChangeQueue`).
     case changeQueue = 62
+    /// The definition of a search index, or an alias (`SearchCatalog`). Since cluster version 8.
+    case searchIndex = 70
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

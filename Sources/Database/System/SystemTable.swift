@@ -93,6 +93,7 @@ enum SystemTables {
         ReplyAllowanceSystemTable.self,
         UnconfirmedReplySystemTable.self,
         RepairSystemTable.self,
+        SearchSystemTable.self,
         ChangeRuleSystemTable.self,
         ChangeQueueSystemTable.self,
     ]

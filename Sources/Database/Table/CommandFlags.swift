@@ -95,6 +95,7 @@ package struct CommandCategories: OptionSet, Sendable {
     @inlinable package static var transaction: Self { Self(rawValue: 1 << 19) }
     @inlinable package static var scripting: Self { Self(rawValue: 1 << 20) }
     @inlinable package static var json: Self { Self(rawValue: 1 << 21) }
+    @inlinable package static var search: Self { Self(rawValue: 1 << 22) }
 
     /// The category names, in the order in which Redis lists them.
     package static let names: [(CommandCategories, StaticString)] = [
@@ -102,7 +103,7 @@ package struct CommandCategories: OptionSet, Sendable {
         (.hash, "hash"), (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
         (.stream, "stream"), (.pubsub, "pubsub"), (.admin, "admin"), (.fast, "fast"), (.slow, "slow"),
         (.blocking, "blocking"), (.dangerous, "dangerous"), (.connection, "connection"), (.transaction, "transaction"),
-        (.scripting, "scripting"), (.json, "json"),
+        (.scripting, "scripting"), (.json, "json"), (.search, "search"),
     ]
 
     /// Looks up a category by name.
@@ -115,7 +116,7 @@ package struct CommandCategories: OptionSet, Sendable {
 /// The command groups, named as in COMMAND DOCS.
 package enum CommandGroup: String, Sendable {
     case string, list, set, hash, stream, bitmap, hyperloglog, geo, generic, connection, server, transactions, pubsub
-    case scripting, cluster, sentinel, json
+    case scripting, cluster, sentinel, json, search
     case sortedSet = "sorted-set"
     /// Commands that Redis does not have.
     case coracle

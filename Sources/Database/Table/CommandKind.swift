@@ -33,6 +33,9 @@ package enum CommandKind: UInt8, Sendable {
     /// DBSIZE.
     case keyCount
 
+    /// The FT commands that read, and those that change the `SearchCatalog`.
+    case search, searchDefinition
+
     // The synthesized operators would be generic calls from other modules, about 40 instructions each.
     @inlinable package static func == (a: Self, b: Self) -> Bool {
         unsafeBitCast(a, to: UInt8.self) == unsafeBitCast(b, to: UInt8.self)

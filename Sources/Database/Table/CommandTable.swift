@@ -33,6 +33,7 @@ package final class CommandTable: Sendable {
     private let subcommandMaps: [NameMap?]
     /// Creates the script runner for a state machine that uses this table.
     let makeScriptRunner: @Sendable (Execution) -> any ScriptRunner
+    let makeSearchEngine: @Sendable () -> any SearchEngine
     private let makeFirstUsers: @Sendable (CommandTable) -> Users
     /// The name maps of the older cluster versions that lack some commands, indexed by version number. They are built once,
     /// because every state that is loaded or verified needs them.
@@ -44,6 +45,7 @@ package final class CommandTable: Sendable {
     package init(
         families: [[CommandDefinition]],
         makeScriptRunner: @escaping @Sendable (Execution) -> any ScriptRunner = { _ in fatalError("this table has no scripts") },
+        makeSearchEngine: @escaping @Sendable () -> any SearchEngine = { fatalError("this table has no search") },
         makeFirstUsers: @escaping @Sendable (CommandTable) -> Users = { Users(table: $0) }
     ) {
         var index = 0
@@ -61,6 +63,7 @@ package final class CommandTable: Sendable {
         let newest = indexed.map(\.definition.version.rawValue).max() ?? 0
         self.commands = commands
         self.makeScriptRunner = makeScriptRunner
+        self.makeSearchEngine = makeSearchEngine
         self.makeFirstUsers = makeFirstUsers
         indexCount = index
         scriptCalls = ScriptCallFilter(commands)
@@ -79,6 +82,7 @@ package final class CommandTable: Sendable {
         whole = table
         earlier = []
         makeScriptRunner = table.makeScriptRunner
+        makeSearchEngine = table.makeSearchEngine
         makeFirstUsers = table.makeFirstUsers
     }
 

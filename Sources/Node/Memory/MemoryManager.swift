@@ -83,6 +83,8 @@ final class MemoryManager: NodeComponent {
         buffers += proposer.queue.bytes + (sharding?.queuedBytes ?? 0) + replica.raft.log.cachedBytes
         buffers += context.payloads.overheadBytes + (machine.execution.scripting.runner?.bytesUsed ?? 0)
         for link in transport.links.values { buffers += link.output.referencedBytes }
+        let searchBytes: Int = machine.execution.search.engine?.memoryBytes ?? 0
+        buffers += searchBytes
         let data: Int = machine.dataBytes
         var nodesInPool: Int = 1
         if sample.pool != 0 {
@@ -99,6 +101,9 @@ final class MemoryManager: NodeComponent {
         heapUsage.purges = context.statistics.memoryPurges
         let own: MemoryReport = gauge.report
         accountLimit.measured(own, data: data)
+        // The indexes give way while the data still has room, so that they cause no eviction and no refused write.
+        let searchLimit: Int = searchBytes + own.availableBytes(data: data) - own.reserveBytes / 2
+        machine.execution.search.engine?.limitMemory(to: own.limitBytes == 0 ? .max : max(0, searchLimit))
         heldBytes = machine.usedMemory - data
         measureViews(resident: sample.residentBytes - buffers, data: data)
         // The pages that changes to large collections copy for a view are not charged.

@@ -1,7 +1,7 @@
 import Base
 import Database
 
-/// What the background jobs may do in this turn: state files, snapshot parts, digests, freeing and slab compaction.
+/// What the background jobs may do in this turn: state files, snapshot parts, digests, search indexes, freeing and slab compaction.
 final class BackgroundBudget {
     private let context: NodeContext
     fileprivate var pace: BackgroundPace
@@ -87,6 +87,7 @@ final class BackgroundScheduler: NodeComponent {
         if digests.isComputing { count += 1 }
         if parts.canAdvance { count += 1 }
         if replica.machine.hasPendingFrees { count += 1 }
+        if replica.machine.hasSearchWork { count += 1 }
         return count
     }
 

@@ -36,7 +36,8 @@ enum UnsupportedTypes {
     static func areWritten(by arguments: Arguments, _ table: CommandTable) -> Bool {
         let word: ByteView = arguments[0]
         if word.equalsIgnoringCase("restore") { return arguments.count > 3 && includes(payload: arguments[3]) }
-        return table.find(word) == nil && areWritten(by: word)
+        // An import copies no indexes, so it can't replay FT.ALIASUPDATE and the like either.
+        return table.find(word).map { $0.definition.group == .search } ?? areWritten(by: word)
     }
 
     /// The same by the name of a command that Coracle lacks.

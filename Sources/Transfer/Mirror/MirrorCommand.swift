@@ -169,6 +169,9 @@ package struct MirrorCommand {
     }
 
     private func copier(from source: MirrorSide, to target: MirrorSide) throws(MirrorError) -> KeyCopier {
+        if sourceCluster != nil, case let count = try source.first.info("coracle").number("search_indexes"), count > 0 {
+            progress.warnOnce("search indexes (\(count)) are not copied; create them in \(targetName) with FT.CREATE afterwards")
+        }
         if !hasConnected, try source.probedSizes().isEmpty { try MirrorTarget.requireNoKeys(target, source: source, direction) }
         try MirrorTarget.checkWrites(target, unusedKey: claim.name)
         return try KeyCopier(source: source, target: target, unusedKey: claim.name, failures: failures, progress: progress)

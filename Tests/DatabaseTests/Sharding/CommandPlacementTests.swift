@@ -20,6 +20,8 @@ import Testing
         (.setting, "function|load function|delete function|flush function|restore kv.changes|create kv.changes|delete"),
         (.allShards, "dbsize keys randomkey scan flushall flushdb pubsub|shardchannels pubsub|shardnumsub"),
         (.allShards, "swapdb debug|set-active-expire"),
+        (.allShards, "ft._list ft.info ft.search"),
+        (.setting, "ft.aliasadd ft.aliasdel ft.aliasupdate ft.alter ft.create ft.dropindex"),
         (.ownerOfAllKeys, "debug|populate debug|digest"),
         (.unsupported, "kv.import|begin kv.import|apply"),
         (.namedShard, "kv.import|shard-begin kv.import|shard-apply kv.import|shard-status"),

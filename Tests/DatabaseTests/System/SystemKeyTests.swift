@@ -122,6 +122,7 @@ import Testing
         // Only a backup schedule writes it. `BackupRecordTests` corrupts it.
         absent.append(.backup)
         // These need cluster version 7 or 8. `SystemKeyFormatTests` corrupts them.
+        absent += [.searchIndex]
         absent += [.onceIDPage, .onceLoss, .onceLoan, .changeRule, .changeQueue]
         // These exist only while several shards work together. The tests of transactions and moves corrupt them.
         absent += [

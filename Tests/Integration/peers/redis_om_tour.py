@@ -1,9 +1,7 @@
-"""redis-om's models, without search. The arguments are a node's port and, if the release has no JSON, `hashes`."""
+"""redis-om's models. The arguments are a node's port and, if the release has neither JSON nor search, `hashes`."""
 
 import os
 import sys
-
-import redis
 
 # redis-om reads this when it is imported.
 os.environ["REDIS_OM_URL"] = f"redis://127.0.0.1:{sys.argv[1]}"
@@ -45,11 +43,11 @@ def tour(model, **fields):
     assert model.delete(first.pk) == 1 and raises(NotFoundError, model.get, first.pk)
 
 
-# Applications run this at startup. It must get over the missing search commands.
+# Applications run this at startup. It must get over missing search commands.
 Migrator().run()
 tour(Customer)
 if sys.argv[2:] != ["hashes"]:
     tour(Order, items=[Item(count=3)])
-    # redis-om takes JSON.SET as a sign of search. A query must fail clearly, and not find nothing.
-    assert "unknown command 'FT.SEARCH'" in raises(redis.ResponseError, Customer.find(Customer.name == "B").all)
+    for model in (Customer, Order):
+        assert [one.name for one in model.find(model.name == "B").all()] == ["B"]
 print("tour complete")

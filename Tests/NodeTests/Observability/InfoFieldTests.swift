@@ -242,6 +242,7 @@ import Testing
 
         # Modules
         module:name=ReJSON,ver=0
+        module:name=search,ver=0
 
         # Errorstats
         errorstat_ERR:count=0
@@ -315,6 +316,9 @@ import Testing
         change_backlog_bytes:0
         change_lag_seconds:0
         change_entries_unread:0
+        search_indexes:0
+        search_index_bytes:0
+        search_indexes_oversized:0
         import_active:0
         import_connected:0
         import_started_timestamp_seconds:0

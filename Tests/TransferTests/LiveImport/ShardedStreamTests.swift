@@ -186,7 +186,9 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         try skipped.add(Array("b".utf8), type: "array", in: 0)
     }
 
-    @Test(arguments: ["BF.ADD b x", "ts.add b 1 1", "FT._CREATEIFNX b", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x"])
+    @Test(arguments: [
+        "BF.ADD b x", "ts.add b 1 1", "FT._CREATEIFNX b", "FT.ALIASUPDATE b i", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x",
+    ])
     func onlyTheFlagLetsACommandOfAnUnsupportedTypePass(command: String) throws {
         var strict: Importer = try Importer()
         let error: Failure? = #expect(throws: Failure.self) { try strict.take(command) }

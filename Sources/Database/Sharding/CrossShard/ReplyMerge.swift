@@ -15,6 +15,8 @@ package enum ReplyMerge: Sendable {
     case counts
     /// A page of SCAN ends at the smallest cursor of any shard. The keys beyond it come again in the next page.
     case scan
+    /// The `SearchEngine` merges them, and may need a second round.
+    case search
 
     /// The merge that the command's definition declares.
     package init(_ command: Command) {
@@ -45,6 +47,7 @@ package enum ReplyMerge: Sendable {
             let keys: [Reply] = replies.filter { $0 != .null }
             if keys.isEmpty { return writer.null() }
             keys[Int(random % UInt64(keys.count))].bytes.withView { writer.bulk($0) }
+        case .search: unreachable("a search is in no transaction across shards")
         case .counts: writeCounts(replies.map { $0.elements ?? [] }, to: writer)
         case .scan: writePage(replies.map { $0.elements ?? [] }.filter { $0.count == 2 }, execution, to: writer)
         }

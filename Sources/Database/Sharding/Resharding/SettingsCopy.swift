@@ -20,6 +20,8 @@ struct SettingsCopy {
         case placement = 8
         /// The value is the `ChangeRule`. Since cluster version 8.
         case changeRule = 9
+        /// The name and the value are those of the system key. Since cluster version 8.
+        case searchIndex = 12
     }
 
     private let machine: StateMachine
@@ -60,6 +62,7 @@ struct SettingsCopy {
         }
         for (_, value) in stored(.volatileChannels) { send(.volatileChannels, .empty, value) }
         for (_, value) in stored(.sentinelNames) { send(.sentinelNames, .empty, value) }
+        for (key, value) in stored(.searchIndex) { key.withView { send(.searchIndex, $0, value) } }
         for (_, value) in stored(.placement) { send(.placement, .empty, value) }
         for rule in execution.changeRules { send(.changeRule, .empty, rule.encoded) }
     }
@@ -93,6 +96,7 @@ struct SettingsCopy {
             if key[0] == UInt8(ascii: "s") && value[0] == 1 { names.append(name(.script, key)) }
         }
         names += execution.changeRules.map { name(.changeRule, $0.encoded) }
+        names += stored(.searchIndex).map { name(.searchIndex, $0.key) }
         return names + stored(.volatileChannels).map { _ in name(.volatileChannels, []) }
             + stored(.sentinelNames).map { _ in name(.sentinelNames, []) }
     }
@@ -113,6 +117,7 @@ struct SettingsCopy {
             case .library: Array(name[21...]).withView { call(["function", "delete"], $0) }
             case .volatileChannels: call(["kv.set-parameter", Execution.volatileChannelsParameter.description], .empty)
             case .sentinelNames: execution.setSentinelNames(.empty)
+            case .searchIndex: SearchCatalog(execution).remove(key: Array(name[1...]))
             case .changeRule:
                 guard let active = execution.changeCapture.rules.first(where: { $0.rule.encoded[...] == name[1...] }) else {
                     continue
@@ -155,6 +160,7 @@ struct SettingsCopy {
         case .sentinelNames: execution.setSentinelNames(value)
         case .changeRule: execution.copyChangeRule(value)
         case .placement: execution.indexes.placement.copy(value, execution)
+        case .searchIndex: SearchCatalog(execution).copy(name, value)
         }
     }
 
@@ -174,6 +180,7 @@ extension StateMachine {
             return ("change streams", .changeStreams)
         }
         if execution.configuration.published.version == .subkeyEvents { return ("subkey events", .subkeyEvents) }
+        if !SearchCatalog(execution).all(.index).isEmpty { return ("search indexes", .search) }
         var newest: (feature: String, version: ClusterVersion)? =
             execution.ruleChange.id != 0
             ? ("placement rules", execution.rulesGeneration != 0 ? .movingRuleChanges : .placementRules) : nil

@@ -44,7 +44,7 @@ final class BouncedCommands {
         case .connection(let id): take(bounce, of: id, from: shards.own)
         case .callback(let id):
             shards.own.propose(.clientResumed, [bounce.item.connection])
-            if clients[id]?.requests.wait == .run { return bounce.complete { callbacks.complete(number, with: $0) } }
+            if clients[id]?.takesBouncedParts == true { return bounce.complete { callbacks.complete(number, with: $0) } }
             // It is a setting that this node has sent as if the cluster were not sharded.
             encodedError(ErrorText.justSharded).withView { callbacks.complete(number, with: .reply($0)) }
         }
@@ -110,6 +110,11 @@ final class BouncedCommands {
         context.isTurnWanted = true
         return attempts
     }
+}
+
+extension ClientConnection {
+    /// Whether the completion of a write expects `ShardReply.locked` for a bounce.
+    var takesBouncedParts: Bool { requests.wait == .run || routing?.repeatsBouncedParts == true }
 }
 
 extension Bounce {

@@ -190,6 +190,8 @@ final class GuestReads: NodeComponent {
             ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: machine.execution.rulesGeneration)
                 .append(to: replies)
         }
+        machine.execution.search.isPart = options.contains(.covered)
+        defer { machine.execution.search.isPart = false }
         if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }

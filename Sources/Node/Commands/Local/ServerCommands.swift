@@ -28,13 +28,15 @@ struct ServerCommands: LocalCommandFamily {
 
     private func listModules() {
         let writer: ReplyWriter = connection.writer
-        if machine.clusterVersion < .json { return writer.array(0) }
-        writer.array(1)
-        writer.map(4)
-        for word in ["name", BuiltInModule.name, "ver"] { writer.bulk(text: word) }
-        writer.integer(BuiltInModule.version)
-        for word in ["path", "", "args"] { writer.bulk(text: word) }
-        writer.array(0)
+        let modules: [BuiltInModule] = BuiltInModule.all.filter { machine.clusterVersion >= $0.since }
+        writer.array(modules.count)
+        for module in modules {
+            writer.map(4)
+            for word in ["name", module.name, "ver"] { writer.bulk(text: word) }
+            writer.integer(BuiltInModule.version)
+            for word in ["path", "", "args"] { writer.bulk(text: word) }
+            writer.array(0)
+        }
     }
 
     // MARK: MEMORY

@@ -55,6 +55,7 @@ extension NodeView {
         let lossTime: Int64 = replica.machine.execution.statistics.lastLostChangeTime
         report.hasLostChanges = lossTime > 0 && now.wall.milliseconds - lossTime < 1000 * Int64(NodeReport.changeLossSeconds)
         report.isImporting = replica.machine.execution.isImporting
+        report.oversizedIndexes = replica.machine.execution.search.engine?.oversizedCount ?? 0
         report.isImportAbandoned =
             report.isImporting && !replica.machine.execution.importState.hasImporter(at: now.wall.milliseconds)
         if let record = backupRecord { report.backup = NodeView.backup(record) }

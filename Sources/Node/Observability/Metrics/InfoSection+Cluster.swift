@@ -258,6 +258,13 @@ extension InfoSection {
             .gauge("change_entries_unread", "The largest lag of a consumer group of a change stream in this shard.") {
                 $0.machine.execution.unreadChangeCount
             },
+            .gauge("search_indexes", "The indexes of FT.CREATE.") { SearchCatalog($0.machine.execution).all(.index).count },
+            .gauge("search_index_bytes", "The memory of this node's search indexes.") {
+                $0.machine.execution.search.engine?.memoryBytes ?? 0
+            },
+            .gauge("search_indexes_oversized", "Search indexes that don't fit into this node's memory.") {
+                $0.machine.execution.search.engine?.oversizedCount ?? 0
+            },
             .gauge("import_active", "1 during a live import from Redis, while keys don't expire.") {
                 $0.machine.execution.isImporting ? 1 : 0
             },

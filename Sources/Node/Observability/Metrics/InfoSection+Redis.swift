@@ -267,9 +267,10 @@ extension InfoSection {
     static let modules = InfoSection(
         name: "modules",
         metrics: [
-            .rows("module", "The built-in JSON module, from cluster version 7 on.") { source in
-                if source.machine.clusterVersion < .json { return [] }
-                return [Metric.Row("", [("name", .text(BuiltInModule.name)), ("ver", .integer(Int64(BuiltInModule.version)))])]
+            .rows("module", "The built-in modules: JSON from cluster version 7 on, and search from 8 on.") { source in
+                BuiltInModule.all.filter { source.machine.clusterVersion >= $0.since }.map {
+                    Metric.Row("", [("name", .text($0.name)), ("ver", .integer(Int64(BuiltInModule.version)))])
+                }
             }
         ])
     static let cluster = InfoSection(

@@ -132,7 +132,7 @@ final class ForwardedReplies {
             guard let bounce = Bounce(record.bytes) else { return close([request], of: session) }
             if bounce.awaitsMemory { session.confirmFeedSoon() }
             guard let completion = request.completion else { return bounced.take(bounce, of: request.connection, from: session) }
-            guard clients[request.connection]?.requests.wait == .run else { return close([request], of: session) }
+            guard clients[request.connection]?.takesBouncedParts == true else { return close([request], of: session) }
             session.propose(.clientResumed, [request.connection.rawValue])
             bounce.complete(completion)
         default: session.parked[request.number] = request

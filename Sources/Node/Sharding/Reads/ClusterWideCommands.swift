@@ -27,6 +27,7 @@ final class ClusterWideCommands: NodeComponent {
     private let responder: Responder
     private let shards: ShardEndpoints
     private let rounds: ShardRounds
+    private let searches: SearchRounds
     private var changes: [Change] = []
     private let scratch: Arguments = Arguments()
 
@@ -40,6 +41,7 @@ final class ClusterWideCommands: NodeComponent {
         responder = clients.responder
         shards = clients.endpoints
         self.rounds = rounds
+        searches = SearchRounds(context, replication, clients, rounds)
     }
 
     /// Takes a setting, or a read whose placement is `allShards`. No other request of the connection precedes it.
@@ -50,7 +52,11 @@ final class ClusterWideCommands: NodeComponent {
             throw Refusal(error)
         }
         responder.beginWait(for: request, of: connection)
-        if isSetting {
+        if request.command.kind == .search {
+            searches.search(request, for: connection)
+        } else if request.command.kind == .searchDefinition {
+            changeDefinition(request, for: connection)
+        } else if isSetting {
             // Shard 0 refuses the change if it has shards that this node has not checked.
             let checked: [[UInt8]] = request.command.containerKind == .changes ? [Array("\(links.slots.shardCount)".utf8)] : []
             change(request.command, request.arguments.copies + checked, for: connection)
@@ -58,6 +64,18 @@ final class ClusterWideCommands: NodeComponent {
             askAll(request, for: connection)
         }
         return .taken
+    }
+
+    private func changeDefinition(_ request: Request, for connection: ClientConnection) {
+        let (command, words): (Command, [[UInt8]]) = (request.command, request.arguments.copies)
+        let checked: [UInt8] = Array("\(links.slots.shardCount)".utf8)
+        // Of these commands only FT.DROPINDEX is dangerous.
+        guard command.categories.contains(.dangerous), words.count == 3, request.arguments[2].equalsIgnoringCase("dd") else {
+            return change(command, words + [checked], for: connection)
+        }
+        searches.deleteDocuments(of: words[1], item: request.item, for: connection) { [unowned self] in
+            change(command, [words[0], words[1], checked], for: $0)
+        }
     }
 
     /// Changes a setting on behalf of a local command.
@@ -112,7 +130,10 @@ final class ClusterWideCommands: NodeComponent {
             return "ERR a command for all shards has at most \(CommandBatch.argumentsMax - 1) arguments; it was not executed"
         }
         if command.access == .setParameter, let error = refusal(ofParameters: arguments) { return error }
-        if command.containerKind == .changes, let error = refusalOfChangeRule(arguments) { return error }
+        if command.containerKind == .changes, let error = refusal(of: "KV.CHANGES", arguments, before: .changeStreams) {
+            return error
+        }
+        if command.definition.group == .search, let error = refusal(of: "search", arguments, before: .search) { return error }
         return shards.refusal(
             by: all, bytes: arguments.byteCount, isWrite: command.scope == .write, mayGrow: space.mayGrow(command, arguments))
     }
@@ -130,12 +151,12 @@ final class ClusterWideCommands: NodeComponent {
         return nil
     }
 
-    private func refusalOfChangeRule(_ arguments: Arguments) -> String? {
+    private func refusal(of feature: String, _ arguments: Arguments, before version: ClusterVersion) -> String? {
         // `take` adds a second argument.
         if arguments.count + 1 >= CommandBatch.argumentsMax { return "ERR syntax error" }
-        guard let older = shards.sessions.first(where: { $0.clusterVersion < .changeStreams }) else { return nil }
+        guard let older = shards.sessions.first(where: { $0.clusterVersion < version }) else { return nil }
         return older.unknownVersionError
-            ?? "ERR KV.CHANGES needs cluster version \(ClusterVersion.changeStreams), which shard \(older.shard) has not reported; "
+            ?? "ERR \(feature) needs cluster version \(version), which shard \(older.shard) has not reported; "
             + "nothing was changed"
     }
 
@@ -148,10 +169,7 @@ final class ClusterWideCommands: NodeComponent {
         let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: stored.words) }
         rounds.ask(parts, .read(.covered), of: command, item: stored.item, for: connection) {
             [unowned self] answers, connection in
-            // The failure of a shard that has lost its slots since does not count.
-            let hasFailed: Bool = zip(parts, answers).contains { $1.stamp == nil && links.slots.owners.contains($0.shard) }
-            let isMixed: Bool = isRepeated || Set(answers.compactMap { $0.stamp?.low }).count > 1
-            if !hasFailed && (isMixed || answers.reduce(0, { $0 &+ ($1.stamp?.high ?? 0) }) != SlotSet.all.coverage) {
+            if ShardRounds.mustRepeat(parts, answers, owners: links.slots.owners, isMixed: isRepeated) {
                 return bounced.retry(stored, of: connection.id)
             }
             responder.endShardWait(of: connection.id, isRead: true) {

@@ -81,6 +81,14 @@ final class ShardRounds {
         }
     }
 
+    /// Whether the answers to a read with the option `covered` don't cover each slot exactly once, by the same rules, although no
+    /// shard has failed. The failure of a shard that has lost its slots since does not count.
+    static func mustRepeat(_ parts: [Part], _ answers: [Answer], owners: [ShardID], isMixed isForced: Bool = false) -> Bool {
+        let hasFailed: Bool = zip(parts, answers).contains { $1.stamp == nil && owners.contains($0.shard) }
+        let isMixed: Bool = isForced || Set(answers.compactMap { $0.stamp?.low }).count > 1
+        return !hasFailed && (isMixed || answers.reduce(0, { $0 &+ ($1.stamp?.high ?? 0) }) != SlotSet.all.coverage)
+    }
+
     /// Returns whether the round is complete.
     private func take(_ reply: ShardReply, at position: Int, of round: Round, _ id: ConnectionID) -> Bool {
         check(round.missing > 0, "a part is answered once")

@@ -6,6 +6,8 @@ final class ConnectionRouting {
     var attempts: Attempts?
     /// The slot for which its last script without declared keys was bounced. The next one probably needs it too.
     var scriptSlot: Int?
+    /// Whether `SearchRounds` has deletions in flight, which it sends again after a bounce.
+    var repeatsBouncedParts: Bool = false
     var window: ForwardingWindow = ForwardingWindow()
     /// The shards that may hold a blocked command, watches or subscriptions of the connection.
     private var hosts: [(session: ShardSession, subscriptions: SubscriptionCounts)] = []

@@ -84,7 +84,8 @@ final class Destinations {
             let target: ClientConnection? = parseInteger(arguments[2]).flatMap { clients[UInt64(bitPattern: $0)] }
             return target?.requests.currentShard.flatMap { $0 == own ? nil : .shard($0) } ?? .anyShard
         case .setting: return .setting
-        case .allShards where isClusterPort:
+        // A Cluster client sends a search to one node, and expects the keys of all shards.
+        case .allShards where isClusterPort && command.kind != .search:
             return command.name == "swapdb" ? .refused("ERR SWAPDB is not allowed in cluster mode") : ofOwnKeyspace(connection)
         case .allShards: return command.scope == .write ? .acrossShards(owners) : .allShards
         case .ownerOfAllKeys:

@@ -1,0 +1,71 @@
+import Base
+import RESP
+
+/// A state machine's search indexes (docs/internals/search.md). The module `Commands` implements it, so that `Database` compiles
+/// beside `Search`. Nothing in it is replicated, and no stored data may depend on it.
+package protocol SearchEngine: AnyObject {
+    /// Called after the `SearchCatalog` has changed or was loaded.
+    func definitionsChanged(_ execution: Execution)
+    /// Called when a key of database 0 is created, changed or removed. Its value must not be read yet.
+    func willChange(_ key: ByteView)
+    func willChangeAllKeys()
+
+    /// Whether an index has keys to read or memory to free.
+    var hasWork: Bool { get }
+    /// Does about as much of that work as encoding `bytes` of a state file takes.
+    func work(bytes: Int, _ execution: Execution)
+
+    var memoryBytes: Int { get }
+    /// Indexes that would exceed this size are given up, and their queries scan the keys.
+    func limitMemory(to bytes: Int)
+    /// The number of indexes that were given up.
+    var oversizedCount: Int { get }
+
+    /// Combines the replies of all shards to a command that ran with `SearchState.isPart`. None of them is an error.
+    func merge(_ parts: [[UInt8]]) -> SearchMerge
+}
+
+package enum SearchMerge {
+    case reply((ReplyWriter) -> Void)
+    /// The shards must be asked again, with this as the added argument.
+    case askAgain([UInt8])
+    /// The shards have used different definitions.
+    case mixed
+}
+
+/// This node's part of search.
+package struct SearchState {
+    /// Nil until it is needed.
+    package fileprivate(set) var engine: (any SearchEngine)?
+    /// Whether the running read is one shard's part of a command for all shards. A search then has one more argument, and replies
+    /// in the format of `SearchEngine.merge`.
+    package var isPart: Bool = false
+}
+
+extension Execution {
+    package var searchEngine: any SearchEngine {
+        if let engine = search.engine { return engine }
+        let created: any SearchEngine = table.makeSearchEngine()
+        search.engine = created
+        return created
+    }
+
+    /// Whether some stored key of database 0 may be expired or belong to another shard, or the user may not read it.
+    package var mayHideKeysFromSearch: Bool {
+        let keyspace: Keyspace = keyspaces[0]
+        if keyspace.hiddenCount > 0 || keyspace.nextExpiryTime ?? .max <= expiryCutoff { return true }
+        guard checksPermissions else { return false }
+        return access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.readsAllKeys } != true
+    }
+
+    /// Calls `body` with the hashes of database 0 that have expired fields.
+    package func forEachHashWithExpiredFields(_ body: (ByteView) -> Void) { keyspaces[0].forEachHash(dueBy: expiryCutoff, body) }
+
+    /// How far a scan has come at this cursor, from 0 to 1.
+    package static func fraction(scannedBefore cursor: UInt64) -> Double { Double(cursor) / Double(Keyspace.positionEnd) }
+}
+
+extension StateMachine {
+    /// A suspended script is in the middle of an entry, whose changes may still be undone.
+    package var hasSearchWork: Bool { execution.search.engine?.hasWork == true && !isSuspended }
+}

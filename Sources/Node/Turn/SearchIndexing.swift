@@ -1,0 +1,26 @@
+import Database
+
+/// Builds the search indexes, and reads the keys that have changed into them. A query does what is left of that itself.
+final class SearchIndexing: NodeComponent {
+    private let replica: Replica
+    private let budget: BackgroundBudget
+    private let busy: BusyKeepalive
+
+    init(_ replication: ReplicaComponents) {
+        replica = replication.replica
+        budget = replication.budget
+        busy = replication.busyKeepalive
+    }
+
+    func afterProposing() {
+        guard budget.slice > 0, replica.machine.hasSearchWork else { return }
+        let execution: Execution = replica.machine.execution
+        // A large document is read in one step.
+        busy.enter()
+        defer { busy.leave() }
+        budget.run { bytes in
+            execution.searchEngine.work(bytes: bytes, execution)
+            return replica.machine.hasSearchWork
+        }
+    }
+}

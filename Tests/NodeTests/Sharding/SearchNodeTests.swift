@@ -1,0 +1,43 @@
+import Testing
+
+@testable import NodeTestSupport
+@testable import TestSupport
+
+/// The key `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.
+@Suite struct SearchNodeTests {
+    private func filled(shards: Int) throws -> MiniCluster {
+        let cluster = try shards == 1 ? MiniCluster(1) : MiniCluster.serving(shards: shards)
+        cluster.skip(milliseconds: 3_000)
+        expectEqual(cluster.call("HSET a t x", "HSET b t x,y", "FT.CREATE i SCHEMA t TEXT", "HSET c t y"), ":1 :1 +OK :1")
+        return cluster
+    }
+
+    @Test func scoresAreTheSameOnOneShardAndOnThree() throws {
+        let query = "FT.SEARCH i x|y WITHSCORES LIMIT 0 2"
+        let (expected, cluster) = (try filled(shards: 1).call(query), try filled(shards: 3))
+        expectLines([expected], "*7 :3 b …")
+        expectEqual(cluster.call(query, on: 2), expected)
+        expectEqual(cluster.call(query, on: 1, to: .cluster), expected)
+        try cluster.moveSlot(of: "a", from: 2, to: 1)
+        expectEqual(cluster.call(query, on: 2), expected)
+        expectLines([cluster.call("FT.INFO i", on: 1)], "…+num_docs :3 …")
+    }
+
+    @Test(arguments: [1, 3]) func aUserFindsAndDeletesOnlyItsKeys(shards: Int) throws {
+        let cluster = try filled(shards: shards)
+        expectEqual(cluster.call("ACL SETUSER u on nopass +@all ~a %R~c"), "+OK")
+        expectEqual(cluster.call("AUTH u x", "FT.SEARCH i * NOCONTENT"), "+OK *3 :2 a c")
+        expectLines([cluster.call("AUTH u x", "FT.DROPINDEX i DD")], "+OK -NOPERM …")
+        expectEqual(cluster.call("EXISTS b c", "ACL SETUSER u ~c"), ":2 +OK")
+        expectEqual(cluster.call("AUTH u x", "FT.DROPINDEX i DD", "FT._LIST"), "+OK +OK *0")
+        expectEqual(cluster.call("KEYS *"), "*1 b")
+    }
+
+    @Test func anIndexIsBuiltWithoutAQuery() throws {
+        let cluster = try filled(shards: 1)
+        cluster.run(milliseconds: 200)
+        for machine in cluster.machines {
+            expectEqual(machine.node?.machine.execution.search.engine?.hasWork, false)
+        }
+    }
+}
