@@ -1,4 +1,5 @@
 import Base
+import Database
 
 /// Runs the clients: asks the workload of each client for commands, passes the replies back to it, and schedules the next batch.
 final class ClientDriver: Component, ClientEndpoint {
@@ -288,6 +289,8 @@ final class ClientDriver: Component, ClientEndpoint {
                 true
             } else if reply.isError("ERR Error trying to load the state file") {
                 machine.hasCorruptStateFile
+            } else if reply.description.hasSuffix(StateView.abandonedReason) && options.mayAbandonViews {
+                true
             } else if reply.isError("ERR Error trying to save the state") {
                 client.openRequests?.node.hasHadFullDisk == true || options.filesLostOneIn > 0 || machine.isDiskDamaged
                     || machine.hasCorruptStateFile

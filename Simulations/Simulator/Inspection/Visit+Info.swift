@@ -124,7 +124,7 @@ extension Visit {
         if node.isDiverged { require(!info["storage_warning"].isEmpty, "a diverged node has no storage_warning") }
         guard isIntact && options.faultWeights.isEmpty else { return }
         let isAbandoned: Bool = info["storage_warning"].hasSuffix(StateView.abandonedReason)
-        if world.tolerates(.abandonedView, if: isAbandoned && (options.enablesRareRefusals || options.memoryLimit != nil)) {
+        if world.tolerates(.abandonedView, if: isAbandoned && options.mayAbandonViews) {
             return
         }
         expect(info, ["storage_warning": "", "rdb_last_bgsave_status": "ok"])

@@ -189,5 +189,8 @@ extension World {
 }
 
 extension RunOptions {
+    /// Whether memory may be short, or `RollbackWorkload` may roll back a flush.
+    var mayAbandonViews: Bool { enablesRareRefusals || memoryLimit != nil || wrapsGenerated }
+
     var enablesRareRefusals: Bool { RareBranch.refusals.contains { enables(rareBranch: $0.name) } }
 }

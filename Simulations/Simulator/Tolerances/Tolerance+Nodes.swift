@@ -8,9 +8,9 @@ extension Tolerance {
 
     static let failedReload: Tolerance = Tolerance(
         "failedReload",
-        when: "DEBUG RELOAD meets another one or a state file from the leader, or the simulator has damaged that node's disk "
-            + "or state.", page: "reference/configuration.md",
-        says: "It fails if another one is running, if a state file from the leader arrives, or if the disk fails.")
+        when: "DEBUG RELOAD meets another one or a state file from the leader, its old values are given up in a run in which "
+            + "scripts can get OOM, or the simulator has damaged that node's disk or state.", page: "reference/configuration.md",
+        says: "It fails if another one is running, if a state file from the leader arrives, or if the state can't be saved.")
     static let failedLogRead: Tolerance = Tolerance(
         "failedLogRead", when: "KV.SNAPSHOT LOG meets a disk that fails reads or is damaged, or 8 other reads.",
         page: "internals/log-archive.md",
