@@ -222,6 +222,24 @@ import Testing
             ["{a}k", "{b}k"].map { Array($0.utf8).withView(cluster[0].execution.keyspaces[0].find) != nil }, [true, false])
     }
 
+    @Test func aMoveFreezesOnlyWhenFewKeysAreDue() {
+        cluster = .withFragments()
+        cluster[0].changeSetting("kv.changes create {c}s prefix {a} 3")
+        settle()
+        expectEqual(owner(ofKey: "{x}0"), 2)
+        expectEqual(run(["msetex 20000"] + (0..<20_000).map { "{x}\($0) v" } + ["px 5"], in: 2), ":1")
+        move("a", to: 0)
+        cluster.advance(milliseconds: 10, in: [2])
+        for _ in 0..<1_000 where cluster[2].state.moves.move.phase != .sealed {
+            step(2, visits: 100_000)
+            if cluster[2].state.moves.move.phase != .sealed { exchange(2, 0) }
+            if owner(of: "a") == 0 { break }
+        }
+        #expect(cluster[2].execution.keyspaces[0].count <= 10_000)
+        settle()
+        expectEqual(owner(of: "a"), 0)
+    }
+
     @Test func aBacklogIsBoundedByTheBudget() {
         create()
         cluster[2].execution.budget.nodeLimitBytes = 10_000
@@ -246,7 +264,9 @@ import Testing
         expectEqual(changes.dropFirst(3).map { $0["last"]! }.joined(), "100000001")
     }
 
-    private func run(_ words: [String], in shard: Int) { run(words.joined(separator: " "), in: shard) }
+    @discardableResult private func run(_ words: [String], in shard: Int) -> String {
+        run(words.joined(separator: " "), in: shard)
+    }
 
     @Test func aRuleThatOvertakesACommitReportsTheLoss() {
         run("set {a}k 1", in: 2)

@@ -48,6 +48,21 @@ import Testing
         }
     }
 
+    /// They are about to become keys, so they can't live in the reserve as other system keys do.
+    @Test func waitingChangesTakeTheirMemoryFromTheKeys() throws {
+        func remaining() -> Int? {
+            machine.execution.budget = MemoryBudget()
+            let report = MemoryReport(limitBytes: 1 << 30, dataLimitBytes: 1 << 29)
+            return MemoryGovernor().budget(for: machine, data: 1 << 20, limitingNode: (NodeID(1), report))?.nodeRemaining
+        }
+        try bench.execute("KV.CHANGES CREATE stream PREFIX k VALUES")
+        try bench.execute("SET stream obstacle")
+        let before = try #require(remaining())
+        try bench.execute("SETRANGE k 100000 x")
+        #expect(machine.execution.storedBytes(of: .changes) > 100_000)
+        #expect(abs(try #require(remaining()) - before) < 1_000)
+    }
+
     @Test func warningsBeginWithTheLastByte() {
         bench.takeLog()
         for (node, maxmemory, text): (Int, Int, String) in [(1, 1, ""), (1, 0, "…maxmemory"), (0, 1, "…add memory")] {
