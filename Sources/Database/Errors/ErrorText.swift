@@ -213,6 +213,13 @@ package enum ErrorText {
             "a change of users, functions, scripts or parameters can't be in a transaction or in KV.ONCE; it was not executed")
     }
 
+    package static var searchInTransaction: String {
+        text(
+            .crossSlot,
+            "in a sharded cluster, a transaction with FT.SEARCH, FT.INFO or FT._LIST can't have other commands, WATCH or a "
+                + "KV.ONCE id; nothing was executed. Use a pipeline without MULTI")
+    }
+
     package static func unconfirmedChange(by shards: [ShardID]) -> String {
         text(
             .unconfirmedChange,

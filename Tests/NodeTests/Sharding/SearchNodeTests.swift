@@ -23,6 +23,20 @@ import Testing
         expectLines([cluster.call("FT.INFO i", on: 1)], "…+num_docs :3 …")
     }
 
+    @Test func aTransactionOfSearchesGivesTheSameOnThreeShards() throws {
+        func transact(_ cluster: MiniCluster, on index: Int) -> String {
+            cluster.call(
+                "MULTI", "FT.SEARCH i x|y WITHSCORES", "FT.SEARCH j *", "FT._LIST", "FT.SEARCH i * LIMIT 0 0", "EXEC", on: index)
+        }
+        let (expected, cluster) = (transact(try filled(shards: 1), on: 0), try filled(shards: 3))
+        expectLines([expected], "…*4 *10 :3 b … -ERR Unknown index name… *1 i *1 :3")
+        expectEqual(transact(cluster, on: 2), expected)
+        try cluster.moveSlot(of: "a", from: 2, to: 1)
+        expectEqual(transact(cluster, on: 1), expected)
+        expectLines([cluster.call("MULTI", "DEL a", "FT._LIST", "EXEC", "EXISTS a")], "+OK +QUEUED -CROSSSLOT … -EXECABORT … :1")
+        expectLines([cluster.call("WATCH a", "MULTI", "FT._LIST", "EXEC")], "+OK +OK +QUEUED -EXECABORT …")
+    }
+
     @Test(arguments: [1, 3]) func aUserFindsAndDeletesOnlyItsKeys(shards: Int) throws {
         let cluster = try filled(shards: shards)
         expectEqual(cluster.call("ACL SETUSER u on nopass +@all ~a %R~c"), "+OK")

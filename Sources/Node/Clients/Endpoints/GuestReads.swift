@@ -61,8 +61,9 @@ final class GuestReads: NodeComponent {
 
     static func appendItem(_ request: Request, options: GuestReadOptions, to items: ByteBuffer) {
         let item: CommandBatch.Item = request.item
+        let isBlock: Bool = request.block != nil || request.isBlock && options.contains(.covered)
         CommandBatch.appendItem(
-            request.block == nil ? .command : .transaction, database: item.database,
+            isBlock ? .transaction : .command, database: item.database,
             connection: options.union(item.tracksAccess ? [] : .noTouch).rawValue, version: item.version,
             user: item.user, arguments: request.arguments, to: items)
     }
@@ -186,15 +187,18 @@ final class GuestReads: NodeComponent {
         }
         // An empty reply is the encoding of `ShardReply.locked`.
         if !options.isDisjoint(with: [.stamped, .stampOnly]) || machine.isLocked(command, arguments) { return }
-        if options.contains(.covered), let record = machine.shard?.record {
-            ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: machine.execution.rulesGeneration)
-                .append(to: replies)
-        }
-        machine.execution.search.isPart = options.contains(.covered)
+        if options.contains(.covered) { beginPart(machine) }
         defer { machine.execution.search.isPart = false }
         if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
+    }
+
+    /// Begins this shard's reply to a read of all shards.
+    private func beginPart(_ machine: StateMachine) {
+        machine.execution.search.isPart = true
+        guard let record = machine.shard?.record else { return }
+        ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: machine.execution.rulesGeneration).append(to: replies)
     }
 
     /// A guest passes the error on, and its client must not conclude that the fault is the guest's.
@@ -294,6 +298,8 @@ final class GuestReads: NodeComponent {
     @inline(never)
     private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
         guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
+        if GuestReadOptions(rawValue: item.connection).contains(.covered) { beginPart(machine) }
+        defer { machine.execution.search.isPart = false }
         let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
         let isPoll: Bool = GuestReadOptions(rawValue: item.connection).contains(.poll)
         writer.array(reader.commands)

@@ -44,15 +44,16 @@ final class ClusterWideCommands: NodeComponent {
         searches = SearchRounds(context, replication, clients, rounds)
     }
 
-    /// Takes a setting, or a read whose placement is `allShards`. No other request of the connection precedes it.
+    /// Takes a setting, a read whose placement is `allShards`, or a MULTI block of searches. No other request of the connection precedes it.
     func take(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
         check(connection.requests.count(before: request.stage) == 0, "a command for all shards overtakes no request")
         let isSetting: Bool = request.command.placement == .setting
+        if request.isBlock, let error = refusal(of: "search", request.arguments, before: .search) { throw Refusal(error) }
         if let error = refusal(of: request.command, request.arguments, in: isSetting ? [.first] : links.slots.owners) {
             throw Refusal(error)
         }
         responder.beginWait(for: request, of: connection)
-        if request.command.kind == .search {
+        if request.isBlock || request.command.kind == .search {
             searches.search(request, for: connection)
         } else if request.command.kind == .searchDefinition {
             changeDefinition(request, for: connection)

@@ -39,35 +39,86 @@ final class SearchRounds {
         self.rounds = rounds
     }
 
-    /// Answers the connection's waiting request.
+    /// Answers the connection's waiting request. A shard executes all searches of a MULTI block at one moment.
     func search(_ request: Request, for connection: ClientConnection) {
         let stored: StoredRequest = StoredRequest(request, from: shards.own.shard)
-        ask(request.command, stored.words, item: stored.item, for: connection) { [unowned self] outcome, connection in
+        let ranges: [Range<Int>]? = request.isBlock ? TransactionItem.Reader(request.arguments)?.ranges : nil
+        let searches: [[[UInt8]]] = ranges?.map { Array(stored.words[$0]) } ?? [stored.words]
+        ask(request.command, searches, item: stored.item, for: connection) { [unowned self] outcome, connection in
             guard case .reply(let write) = outcome else { return bounced.retry(stored, of: connection.id) }
             responder.endShardWait(of: connection.id, isRead: true) { write($0) }
         }
     }
 
+    /// - Parameter added: for each search, what the first round has found; nil in the first round.
     private func ask(
-        _ command: Command, _ words: [[UInt8]], adding added: [UInt8] = [], item: CommandBatch.Item,
+        _ command: Command, _ searches: [[[UInt8]]], adding added: [[UInt8]]? = nil, item: CommandBatch.Item,
         for connection: ClientConnection, then finish: @escaping (Outcome, ClientConnection) -> Void
     ) {
-        // Only FT.SEARCH takes more arguments.
-        let sent: [[UInt8]] = command.arity < 0 ? words + [added] : words
-        let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: sent) }
+        let isBlock: Bool = item.kind == .transaction
+        let sent: [[[UInt8]]] = searches.enumerated().map { position, words in
+            words[0].withView { $0.equalsIgnoringCase("ft.search") } ? words + [added?[position] ?? []] : words
+        }
+        let words: [[UInt8]] = isBlock ? sent.flatMap { $0 } + [SearchRounds.table(of: sent)] : sent[0]
+        let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: words) }
         rounds.ask(parts, .read(.covered), of: command, item: item, for: connection) { [unowned self] answers, connection in
             if ShardRounds.mustRepeat(parts, answers, owners: links.slots.owners) { return finish(.mixed, connection) }
             if let error = answers.first(where: \.isError)?.reply {
-                return finish(.reply { writer in error.withView { writer.preformatted($0) } }, connection)
+                let text: String = String(decoding: error.dropFirst().dropLast(2), as: UTF8.self)
+                let reply: [UInt8] = isBlock ? encodedError(TransactionNeeds.abortError(text)) : error
+                return finish(.reply { writer in reply.withView { writer.preformatted($0) } }, connection)
             }
             // A shard that has not answered has lost its slots, but the others may have answered before they got them.
             if answers.contains(where: { $0.stamp == nil }) { return finish(.mixed, connection) }
-            switch replica.machine.execution.searchEngine.merge(answers.map(\.reply)) {
-            case .reply(let write): finish(.reply(write), connection)
-            case .askAgain(let next) where added.isEmpty:
-                ask(command, words, adding: next, item: item, for: connection, then: finish)
-            case .askAgain, .mixed: finish(.mixed, connection)
+            let replies: [[[UInt8]]] = answers.map { isBlock ? SearchRounds.elements(of: $0.reply) : [$0.reply] }
+            if replies.contains(where: { $0.count != searches.count }) { return finish(.mixed, connection) }
+            var (writes, next): ([(ReplyWriter) -> Void], [[UInt8]]) = ([], [])
+            for position in searches.indices {
+                switch merge(replies.map { $0[position] }) {
+                case .reply(let write):
+                    writes.append(write)
+                    next.append([])
+                case .askAgain(let argument) where added == nil: next.append(argument)
+                case .askAgain, .mixed: return finish(.mixed, connection)
+                }
             }
+            if writes.count < searches.count {
+                return ask(command, searches, adding: next, item: item, for: connection, then: finish)
+            }
+            let outcome: Outcome = .reply { [writes] writer in
+                if isBlock { writer.array(writes.count) }
+                for write in writes { write(writer) }
+            }
+            finish(outcome, connection)
+        }
+    }
+
+    private func merge(_ parts: [[UInt8]]) -> SearchMerge {
+        guard let error = parts.first(where: { $0.first == UInt8(ascii: "-") }) else {
+            return replica.machine.execution.searchEngine.merge(parts)
+        }
+        return .reply { writer in error.withView { writer.preformatted($0) } }
+    }
+
+    private static func table(of commands: [[[UInt8]]]) -> [UInt8] {
+        let table: ByteBuffer = ByteBuffer()
+        TransactionItem.beginTable(flags: 0, commands: commands.count, to: table)
+        for words in commands { table.append(variable: UInt64(words.count)) }
+        return withExtendedLifetime(table) { table.view.array }
+    }
+
+    /// The encoded elements of an array.
+    private static func elements(of reply: [UInt8]) -> [[UInt8]] {
+        reply.withView { bytes in
+            var (rest, elements): (ByteView, [[UInt8]]) = (
+                bytes.dropFirst(bytes.firstIndex(of: 0x0A).map { $0 + 1 } ?? bytes.count), []
+            )
+            var parser: ReplyParser = ReplyParser()
+            while !rest.isEmpty, case .reply(_, let length) = parser.next(in: rest) {
+                elements.append(rest.slice(0, length).array)
+                rest = rest.dropFirst(length)
+            }
+            return elements
         }
     }
 
@@ -98,7 +149,7 @@ final class SearchRounds {
         }
         let options: [String] = ["*", "nocontent", "limit", "0", "\(SearchRounds.deletedPerRound)"]
         let words: [[UInt8]] = [Array("ft.search".utf8), deletion.index] + options.map { Array($0.utf8) }
-        ask(command("ft.search"), words, item: deletion.item, for: connection) { [unowned self] outcome, connection in
+        ask(command("ft.search"), [words], item: deletion.item, for: connection) { [unowned self] outcome, connection in
             guard case .reply(let write) = outcome else { return find(deletion, for: connection) }
             let buffer: ByteBuffer = ByteBuffer()
             write(ReplyWriter(buffer))

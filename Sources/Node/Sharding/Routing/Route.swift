@@ -68,6 +68,10 @@ extension Destinations {
         var needs: TransactionNeeds =
             request.block.flatMap { $0.sharding.mapChanges == mapChanges ? $0.sharding : nil }
             ?? needs(of: request.arguments, reader.ranges, from: connection)
+        if needs.searches && needs.error == nil {
+            return Route(
+                destination: reader.id == nil && request.watched.isEmpty ? .allShards : .refused(ErrorText.searchInTransaction))
+        }
         // A retry may come through any node and without the watch, and must find its id.
         if reader.id != nil && needs.shards.isEmpty { needs.add([.first]) }
         needs.add(request.watched)

@@ -25,6 +25,10 @@ struct TransactionNeeds {
     /// The hashes of the cached scripts that it names.
     fileprivate var scripts: Set<[UInt8]> = []
 
+    /// Whether it has a search, and whether it has any other command. A shard's log would store what the search has found.
+    fileprivate(set) var searches: Bool = false
+    fileprivate var hasOtherCommands: Bool = false
+
     var isAcrossShards: Bool { shards.count > 1 || usesAllKeys }
     var orderedScripts: [[UInt8]] { scripts.ordered { $0.lexicographicallyPrecedes($1) } }
 
@@ -66,6 +70,8 @@ extension Destinations {
         if destination == .anyShard && command.runsScript {
             needs.scriptSlot = needs.scriptSlot ?? likelySlot(ofScript: arguments, from: connection)
         }
+        if command.kind == .search { needs.searches = true } else { needs.hasOtherCommands = true }
+        if needs.searches && needs.hasOtherCommands { needs.error = needs.error ?? ErrorText.searchInTransaction }
         if destination == .allShards { destination = .acrossShards(owners) }
         // The reply doesn't wait until the other shards have the change, so they must have no keys.
         if destination == .setting {
