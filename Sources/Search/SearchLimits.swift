@@ -22,6 +22,8 @@ package enum SearchLimits {
     package static let resultsMax: Int = 1_000_000
     /// The work of one command in one shard.
     package static let stepsMax: Int = 100_000_000
+    /// What a command spends on an index that is behind, unless it needs the index and can finish it.
+    static let briefStepsMax: Int = 2_000_000
 }
 
 /// Counts the work of a command. A step is about the work of comparing one value.

@@ -30,8 +30,8 @@ let mathematics = SearchMathematics(
 struct Hash: HashFields {
     var words: [[UInt8]]
 
-    func value(of field: [UInt8]) -> [UInt8]? {
-        stride(from: 0, to: words.count, by: 2).first { words[$0] == field }.map { words[$0 + 1] }
+    func append(valueOf field: [UInt8], to output: ByteBuffer) -> Bool {
+        stride(from: 0, to: words.count, by: 2).first { words[$0] == field }.map { output.append(words[$0 + 1]) } != nil
     }
     func forEach(_ body: ([UInt8], [UInt8]) -> Void) {
         for index in stride(from: 0, to: words.count, by: 2) { body(words[index], words[index + 1]) }
@@ -72,12 +72,19 @@ final class Shard: DocumentSource {
         return (cursor + 1) % 4
     }
 
+    func fraction(scannedBefore cursor: UInt64) -> Double { Double(cursor) / 4 }
+
     func forEachHashWithExpiredFields(_ body: (ByteView) -> Void) {
         for (key, record) in records where record.version == nil { key.withView(body) }
     }
 
     var mayHideKeys: Bool { !hidden.isEmpty }
     func isVisible(_ key: ByteView) -> Bool { !hidden.contains(key.array) }
+    func listHiddenKeys(_ body: (ByteView) -> Bool) -> Bool {
+        if hidden.count % 2 == 0 { return false }
+        _ = hidden.allSatisfy { $0.withView(body) }
+        return true
+    }
 
     func searcher(scans: Bool = false, _ meter: WorkMeter = WorkMeter()) -> Searcher<Shard> {
         (scans ? nil : Searcher(self, name: bytes("i"), in: indexes, meter))

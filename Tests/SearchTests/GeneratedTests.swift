@@ -119,7 +119,7 @@ private struct Generator {
         let request = try SearchRequest(arguments: words("* SORTBY t"))
         let parts = [
             try shard.searcher().part(request, shared: [], mathematics, bytesMax: 1 << 20),
-            ShardPart(shard.searcher().describe { _ in 0 }),
+            ShardPart(shard.searcher().describe()),
         ]
         for encoded in parts.map(\.encoded) {
             for position in encoded.indices {
@@ -130,6 +130,34 @@ private struct Generator {
                 else { continue }
                 expectEqual(reply(.two, merged.write) == "not one reply", false)
             }
+        }
+    }
+
+    /// The tree gets three levels, and loses them again.
+    @Test func scatteredDeletionsFreeThePostings() throws {
+        let postings = Postings()
+        let order = (0..<20_000).map { UInt32($0 * 7_919 % 20_000) }
+        for number in order { postings.insert(UInt64(number / 3), number) }
+        #expect((1_500...6_000).contains(postings.estimate(1_000...1_999)) && postings.estimate(5...5) < 8)
+        let full = postings.memoryBytes
+        for number in order where number % 50 != 0 { postings.remove(UInt64(number / 3), number) }
+        var found: [UInt32] = []
+        try postings.forEach(in: 0...UInt64.max) { found.append($0) }
+        expectEqual(found, order.filter { $0 % 50 == 0 }.sorted())
+        #expect(postings.memoryBytes < full / 8)
+        for number in found { postings.remove(UInt64(number / 3), number) }
+        expectEqual(postings.memoryBytes, 0)
+    }
+
+    @Test func aKeyReachesTheOwnersOfItsPrefixes() {
+        var random = RandomGenerator(seed: 1)
+        func draw() -> [UInt8] { (0..<random.index(below: 5)).map { _ in UInt8(random.index(below: 3)) } }
+        for _ in 0..<200 {
+            let prefixes = (0..<random.index(below: 8)).map { _ in [draw(), draw() + [1]] }
+            let (table, key) = (PrefixTable(prefixes), draw())
+            var found: Set<Int> = []
+            key.withView { table.forEachOwner(of: $0) { found.insert($0) } }
+            expectEqual(found, Set(prefixes.indices.filter { prefixes[$0].contains(where: key.starts) }))
         }
     }
 

@@ -29,10 +29,17 @@ import Testing
             [shard.search(selective, scans: true, WorkMeter(stepsMax: 5000))],
             "error: the search exceeded the limit of 5000 steps…")
         expectLines([shard.search(selective, WorkMeter(stepsMax: 1000))], "error: the index is still being built…1000 steps…")
-        let report = shard.searcher(WorkMeter(stepsMax: 1000)).describe { Double($0) / 4 }
+        let report = shard.searcher(WorkMeter(stepsMax: 1000)).describe()
         #expect(!report.isComplete && report.progress == 0.5)
         expectEqual((0..<3).map { _ in shard.search(selective, WorkMeter(stepsMax: 1000)) }.last, "[2 k7 k8]")
         expectLines([shard.search(words("* LIMIT 0 100"), bytesMax: 5000)], "error: the results exceed the limit of 5000 bytes…")
+    }
+
+    @Test func aQueryThatCannotFinishTheIndexFailsEarly() throws {
+        let (shard, meter) = (try shard(keys: 32_000), WorkMeter(stepsMax: 6_000_000))
+        expectLines([shard.search(selective, meter)], "error: the index is still being built…")
+        #expect(!meter.isExhausted)
+        expectEqual(shard.search(selective), "[2 k7 k8]")
     }
 
     @Test func queriesHaveBoundedSize() throws {
@@ -58,7 +65,7 @@ import Testing
             shard.indexes.limitMemory(to: limit)
             while shard.indexes.hasWork { shard.indexes.work(steps: 1000, shard) }
             expectEqual(shard.indexes.memoryBytes, limit > size ? size : 0)
-            expectEqual(shard.searcher().describe { _ in 0 }.oversizedShards, limit > size ? 0 : 1)
+            expectEqual(shard.searcher().describe().oversizedShards, limit > size ? 0 : 1)
             expectEqual(shard.search(selective), "[2 k7 k8]")
         }
         // It is given up in the middle of the query that builds it.

@@ -200,7 +200,7 @@ import Testing
         let shard = Shard(try IndexDefinition(encoded: definition.encoded))
         try shard.set("p:1", "a x")
         expectLines(
-            [reply(.two, shard.searcher().describe { _ in 0 }.write)],
+            [reply(.two, shard.searcher().describe().write)],
             "[index_name i index_options [] index_definition [key_type HASH prefixes [p:] default_score 1] attributes "
                 + "[[identifier a attribute a type TAG SEPARATOR ,] [identifier sortable attribute b type TEXT WEIGHT 1 NOSTEM]] "
                 + "num_docs 1 hash_indexing_failures 0 indexing 0 percent_indexed 1 …]")

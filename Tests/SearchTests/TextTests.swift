@@ -29,7 +29,7 @@ import Testing
 
     @Test func wordsEndAtPunctuation() {
         var found: [String] = []
-        bytes("A_b,c\td\\-e f\ng\\\\ é!").withView { Words.forEach(in: $0) { found.append($0.shown) } }
+        bytes("A_b,c\td\\-e f\ng\\\\ é!").withView { Words.forEach(in: $0) { found.append($0.array.shown) } }
         expectEqual(found, ["a_b", "c", "d-e", "fg\\", "é"])
     }
 

@@ -56,7 +56,10 @@ struct KeyspaceSource: DocumentSource {
         let hash: HashValue
         let seed: UInt64
 
-        func value(of field: [UInt8]) -> [UInt8]? { field.withView { hash.value(of: $0, seed: seed)?.array } }
+        func append(valueOf field: [UInt8], to output: ByteBuffer) -> Bool {
+            field.withView { hash.value(of: $0, seed: seed)?.withBytes { output.append($0) } != nil }
+        }
+
         func forEach(_ body: ([UInt8], [UInt8]) -> Void) { hash.forEach { body($0.array, $1.array) } }
     }
 
@@ -77,9 +80,17 @@ struct KeyspaceSource: DocumentSource {
         keyspace.scan(from: cursor, count: count, mayEndEarly: false) { body($0.key) }
     }
 
+    func fraction(scannedBefore cursor: UInt64) -> Double { Execution.fraction(scannedBefore: cursor) }
+
     func forEachHashWithExpiredFields(_ body: (ByteView) -> Void) { execution.forEachHashWithExpiredFields(body) }
 
     var mayHideKeys: Bool { execution.mayHideKeysFromSearch }
+
+    func listHiddenKeys(_ body: (ByteView) -> Bool) -> Bool {
+        if !execution.hidesOnlyExpiredKeysFromSearch { return false }
+        execution.forEachDueKey { isVisible($0) || body($0) }
+        return true
+    }
 
     func isVisible(_ key: ByteView) -> Bool {
         guard let entry = keyspace.find(key) else { return false }

@@ -63,10 +63,13 @@ enum SearchCommands {
         }
     }
 
-    private static func searcher(_ execution: Execution) throws(SearchError) -> Searcher<KeyspaceSource> {
+    private static func searcher(_ execution: Execution, finishesIndex: Bool = true) throws(SearchError) -> Searcher<
+        KeyspaceSource
+    > {
         let name: [UInt8] = execution.arguments[1].array
         guard let index = resolve(name, execution), let engine = execution.searchEngine as? LocalSearch,
-            let searcher = Searcher(KeyspaceSource(execution: execution), name: index, in: engine.indexes, WorkMeter())
+            let searcher = Searcher(
+                KeyspaceSource(execution: execution), name: index, in: engine.indexes, finishesIndex: finishesIndex, WorkMeter())
         else { throw unknownIndex(name) }
         return searcher
     }
@@ -76,7 +79,7 @@ enum SearchCommands {
     }
 
     private static func info(_ execution: Execution) throws(SearchError) -> ShardPart? {
-        ShardPart(try searcher(execution).describe(progress: Execution.fraction(scannedBefore:)))
+        ShardPart(try searcher(execution, finishesIndex: false).describe())
     }
 
     private static func search(_ execution: Execution) throws(SearchError) -> ShardPart? {

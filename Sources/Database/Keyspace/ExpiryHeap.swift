@@ -134,13 +134,23 @@ final class ExpiryHeap {
 
     /// Visits at most that many keys and their children.
     func hasDue(moreThan limit: Int, by time: Int64) -> Bool {
-        var (due, open): (Int, [Int]) = (0, count > limit ? [0] : [])
-        while due <= limit, let index = open.popLast() {
-            if self[index].expiryTime > time { continue }
+        var due: Int = 0
+        if count <= limit { return false }
+        forEachDue(by: time) { _ in
             due += 1
-            open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
+            return due <= limit
         }
         return due > limit
+    }
+
+    /// Ends when `body` returns false.
+    func forEachDue(by time: Int64, _ body: (StoredKey) -> Bool) {
+        var open: [Int] = count == 0 ? [] : [0]
+        while let index = open.popLast() {
+            if self[index].expiryTime > time { continue }
+            if !body(self[index].entry) { return }
+            open += min(index * 4 + 1, count)..<min(index * 4 + 5, count)
+        }
     }
 
     private func position(of entry: StoredKey) -> Int {

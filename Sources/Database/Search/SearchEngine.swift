@@ -52,11 +52,17 @@ extension Execution {
 
     /// Whether some stored key of database 0 may be expired or belong to another shard, or the user may not read it.
     package var mayHideKeysFromSearch: Bool {
-        let keyspace: Keyspace = keyspaces[0]
-        if keyspace.hiddenCount > 0 || keyspace.nextExpiryTime ?? .max <= expiryCutoff { return true }
-        guard checksPermissions else { return false }
-        return access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.readsAllKeys } != true
+        keyspaces[0].nextExpiryTime ?? .max <= expiryCutoff || !hidesOnlyExpiredKeysFromSearch
     }
+
+    package var hidesOnlyExpiredKeysFromSearch: Bool {
+        if keyspaces[0].hiddenCount > 0 { return false }
+        return !checksPermissions
+            || access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.readsAllKeys } == true
+    }
+
+    /// Calls `body` with the stored keys of database 0 that have expired, while it returns true.
+    package func forEachDueKey(_ body: (ByteView) -> Bool) { keyspaces[0].heap.forEachDue(by: expiryCutoff) { body($0.key) } }
 
     /// Calls `body` with the hashes of database 0 that have expired fields.
     package func forEachHashWithExpiredFields(_ body: (ByteView) -> Void) { keyspaces[0].forEachHash(dueBy: expiryCutoff, body) }

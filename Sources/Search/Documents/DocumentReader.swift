@@ -8,6 +8,8 @@ final class DocumentReader {
     /// False if only the validity of the documents is wanted. No tag or word affects that.
     var keepsStrings: Bool = true
     private let output: ByteBuffer = ByteBuffer()
+    private let fieldValue: ByteBuffer = ByteBuffer()
+    private let word: ByteBuffer = ByteBuffer()
     private let json: JSONContext = JSONContext(seed: 0)
     private var wordCount: Int = 0
     /// The size of the values that were taken from the key.
@@ -62,8 +64,9 @@ final class DocumentReader {
     private func append(_ field: Field, of record: Record) -> Bool {
         switch record.content {
         case .hash(let hash):
-            guard let value = hash.value(of: field.identifier) else { return true }
-            return admit(bytes: value.count) && append(value, to: field, isFirst: true)
+            defer { fieldValue.removeAll() }
+            guard hash.append(valueOf: field.identifier, to: fieldValue) else { return true }
+            return admit(bytes: fieldValue.count) && append(fieldValue.view, to: field, isFirst: true)
         case .json(let document):
             return withExtendedLifetime(document) {
                 values(of: field, in: document)?.enumerated().allSatisfy { append($1, to: field, isFirst: $0 == 0) } ?? false
@@ -99,7 +102,7 @@ final class DocumentReader {
     private func append(_ value: JSONNode, to field: Field, isFirst: Bool) -> Bool {
         if !admit(bytes: value.encodedBytes + (field.kind == .vector ? field.vector.storedBytes : 8)) { return false }
         if field.kind != .numeric && field.kind != .vector {
-            return string(value, field).map { append($0, to: field, isFirst: isFirst) } ?? false
+            return string(value, field)?.withView { append($0, to: field, isFirst: isFirst) } ?? false
         }
         if isFirst { output.append(count: 0) }
         if field.kind == .numeric {
@@ -111,33 +114,32 @@ final class DocumentReader {
         return field.vector.append(numbers: value.children.compactMap { $0.value.number?.double }, to: output)
     }
 
-    private func append(_ value: [UInt8], to field: Field, isFirst: Bool) -> Bool {
-        if !keepsStrings && (field.kind == .tag || field.kind == .text) { return true }
-        return value.withView { text in
-            if isFirst {
-                let isKept: Bool = field.isSortable && (field.kind == .tag || field.kind == .text)
-                output.append(sized: !isKept ? [] : field.sortsFolded ? CaseFolding.folded(text) : value)
-            }
-            switch field.kind {
-            case .tag: appendTags(text, field)
-            case .text: appendWords(text, field, isFirst: isFirst)
-            case .numeric:
-                guard let number = parseDouble(text) else { return false }
-                output.append(double: number)
-            case .geo:
-                guard let point = GeoPoint(text: value) else { return false }
-                output.append(double: point.longitude)
-                output.append(double: point.latitude)
-            case .vector: return field.vector.append(blob: text, to: output)
-            }
-            return true
+    private func append(_ text: ByteView, to field: Field, isFirst: Bool) -> Bool {
+        let isString: Bool = field.kind == .tag || field.kind == .text
+        if !keepsStrings && isString { return true }
+        if isFirst {
+            let kept: ByteView = field.isSortable && isString ? text : .empty
+            if field.sortsFolded { CaseFolding.append(sized: kept, to: output) } else { output.append(sized: kept) }
         }
+        switch field.kind {
+        case .tag: appendTags(text, field)
+        case .text: appendWords(text, field, isFirst: isFirst)
+        case .numeric:
+            guard let number = parseDouble(text) else { return false }
+            output.append(double: number)
+        case .geo:
+            guard let point = GeoPoint(text: text) else { return false }
+            output.append(double: point.longitude)
+            output.append(double: point.latitude)
+        case .vector: return field.vector.append(blob: text, to: output)
+        }
+        return true
     }
 
     private func appendTags(_ text: ByteView, _ field: Field) {
         func append(_ tag: ByteView) {
             if tag.isEmpty && !field.indexesEmpty { return }
-            if field.isCaseSensitive { output.append(sized: tag) } else { output.append(sized: CaseFolding.folded(tag)) }
+            if field.isCaseSensitive { output.append(sized: tag) } else { CaseFolding.append(sized: tag, to: output) }
         }
         func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
         guard let separator = field.separator else { return append(text) }
@@ -154,17 +156,18 @@ final class DocumentReader {
     }
 
     private func appendWords(_ text: ByteView, _ field: Field, isFirst: Bool) {
-        func append(_ word: [UInt8], stem: [UInt8]) {
+        func append(_ word: ByteView, stem: ByteView) {
             output.append(sized: word)
-            output.append(sized: stem == word ? [] : stem)
+            output.append(sized: stem.equals(word) ? .empty : stem)
         }
         if !field.isIndexed { return }
-        if !isFirst { append([], stem: Token.boundary) }
-        if text.isEmpty && field.indexesEmpty { append([], stem: []) }
-        Words.forEach(in: text) { word in
+        if !isFirst { Token.boundary.withView { append(.empty, stem: $0) } }
+        if text.isEmpty && field.indexesEmpty { append(.empty, stem: .empty) }
+        let isStemmed: Bool = field.isStemmed
+        Words.forEach(in: text, word: word) { word in
             if definition.stopWords.contains(word) { return }
             wordCount += 1
-            append(word, stem: field.isStemmed ? Stemmer.stem(word) : word)
+            if isStemmed { Stemmer.withStem(of: word) { append(word, stem: $0) } } else { append(word, stem: word) }
         }
     }
 }

@@ -7,6 +7,8 @@ package protocol DocumentSource {
     func record(at key: ByteView, isJSON: Bool) -> Record?
     /// Calls `body` with about `count` stored keys. Returns the next cursor, or 0 at the end.
     func scan(from cursor: UInt64, count: Int, _ body: (ByteView) -> Void) -> UInt64
+    /// How far a scan has come at this cursor, from 0 to 1.
+    func fraction(scannedBefore cursor: UInt64) -> Double
     /// Hashes lose their expired fields without a change.
     func forEachHashWithExpiredFields(_ body: (ByteView) -> Void)
 
@@ -14,6 +16,8 @@ package protocol DocumentSource {
     var mayHideKeys: Bool { get }
     /// Whether the query may find a stored key: it has not expired, belongs to this shard, and the user may read it.
     func isVisible(_ key: ByteView) -> Bool
+    /// Calls `body` with the keys that are not visible, while it returns true. Returns false at once if only a scan finds them.
+    func listHiddenKeys(_ body: (ByteView) -> Bool) -> Bool
 }
 
 /// The value of a key. It is valid until the next change.
@@ -34,8 +38,17 @@ package struct Record {
 }
 
 package protocol HashFields {
-    func value(of field: [UInt8]) -> [UInt8]?
+    /// Returns false if the field is missing.
+    func append(valueOf field: [UInt8], to output: ByteBuffer) -> Bool
     func forEach(_ body: (_ field: [UInt8], _ value: [UInt8]) -> Void)
+}
+
+extension HashFields {
+    func value(of field: [UInt8]) -> [UInt8]? {
+        var exists: Bool = false
+        let value: [UInt8] = ByteBuffer.collect { exists = append(valueOf: field, to: $0) }
+        return exists ? value : nil
+    }
 }
 
 extension DocumentSource {

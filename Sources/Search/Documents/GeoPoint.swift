@@ -14,10 +14,16 @@ package struct GeoPoint {
     }
 
     /// The longitude and the latitude, with a comma or a space between them.
-    init?(text: [UInt8]) {
-        let parts: [ArraySlice<UInt8>] = text.split(maxSplits: 2) { $0 == 0x20 || $0 == UInt8(ascii: ",") }
-        guard parts.count == 2, let longitude = Array(parts[0]).withView(parseDouble),
-            let latitude = Array(parts[1]).withView(parseDouble)
+    init?(text: ByteView) {
+        var position: Int = 0
+        func nextPart() -> ByteView {
+            func isSeparator(_ byte: UInt8) -> Bool { byte == 0x20 || byte == UInt8(ascii: ",") }
+            while position < text.count && isSeparator(text[position]) { position += 1 }
+            let start: Int = position
+            while position < text.count && !isSeparator(text[position]) { position += 1 }
+            return text.slice(start, position - start)
+        }
+        guard let longitude = parseDouble(nextPart()), let latitude = parseDouble(nextPart()), nextPart().isEmpty
         else { return nil }
         self.init(longitude: longitude, latitude: latitude)
     }

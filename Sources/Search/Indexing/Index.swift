@@ -17,6 +17,8 @@ final class Index {
     private let reader: DocumentReader
     private let keys: PostingKeys
     private var build: Build = .waiting
+    /// The work of the first scan so far.
+    private var scanSteps: Int = 0
     /// The keys that may have changed (varint length, bytes).
     private let notes: ByteBuffer = ByteBuffer()
     /// The keys whose documents depend on the time.
@@ -31,6 +33,7 @@ final class Index {
     /// By the hash of the key.
     private let numbers: Postings = Postings()
     private let postings: [Postings]
+    private let indexedFields: [(position: Int, kind: Field.Kind)]
     private var documentBytes: Int = 0
     private var postingBytes: Int = 0
     private(set) var counts: DocumentCounts = DocumentCounts()
@@ -39,6 +42,7 @@ final class Index {
         reader = DocumentReader(definition)
         keys = PostingKeys(hasher: SeededHash(seed: seed))
         postings = definition.fields.map { _ in Postings() }
+        indexedFields = definition.fields.enumerated().filter { $1.isIndexed }.map { ($0, $1.kind) }
     }
 
     deinit { for document in documents { document?.start.deallocate() } }
@@ -60,10 +64,16 @@ final class Index {
         }
     }
 
-    /// Returns false if so many notes wait that the index should be built anew.
+    /// An estimate of the work that the first scan has left.
+    func stepsToBuild(_ source: some DocumentSource) -> Double {
+        guard let done = cursor.map(source.fraction), done > 0 else { return 0 }
+        return Double(scanSteps) * (1 - done) / done
+    }
+
+    /// Takes a key that the definition covers. Returns false if so many notes wait that the index should be built anew.
     func note(_ key: ByteView) -> Bool {
         if case .waiting = build { return true }
-        if reader.definition.covers(key) { notes.append(sized: key) }
+        notes.append(sized: key)
         return notes.count <= max(Index.noteBytesMax, documentBytes)
     }
 
@@ -71,7 +81,9 @@ final class Index {
     func noteExpiredFields(_ source: some DocumentSource) {
         for key in unsettled.ordered(by: { $0.lexicographicallyPrecedes($1) }) { _ = key.withView(note) }
         if reader.definition.isJSON { return }
-        source.forEachHashWithExpiredFields { key in if !unsettled.contains(key.array) { _ = note(key) } }
+        source.forEachHashWithExpiredFields { key in
+            if reader.definition.covers(key) && !unsettled.contains(key.array) { _ = note(key) }
+        }
     }
 
     /// Reads one noted key, or the next few of the first scan.
@@ -82,7 +94,9 @@ final class Index {
             notes.consume(pending.offset)
             if notes.isEmpty { notes.removeAll() }
         } else if let cursor {
+            let before: Int = meter.steps
             let next: UInt64 = source.scan(for: reader.definition, from: cursor, meter) { refresh($0, source, meter) }
+            scanSteps += meter.steps - before
             build = next == 0 ? .complete : .scanning(cursor: next)
         }
     }
@@ -90,8 +104,7 @@ final class Index {
     private func refresh(_ key: ByteView, _ source: some DocumentSource, _ meter: WorkMeter) {
         meter.add(40)
         let hash: UInt64 = keys.hasher.hash(key)
-        var found: UInt32?
-        try? numbers.forEach(in: hash...hash) { if documents[Int($0)]?.key.equals(key) == true { found = $0 } }
+        let found: UInt32? = number(of: key, hash: hash)
         let old: Document? = found.flatMap { documents[Int($0)] }
         let record: Record? = source.record(at: key, isJSON: reader.definition.isJSON)
         if let version = record?.version, version != 0, version == old?.version { return }
@@ -102,6 +115,12 @@ final class Index {
         if record != nil { return }
         numbers.remove(hash, number)
         freeNumbers.append(number)
+    }
+
+    private func number(of key: ByteView, hash: UInt64) -> UInt32? {
+        var found: UInt32?
+        try? numbers.forEach(in: hash...hash) { if documents[Int($0)]?.key.equals(key) == true { found = $0 } }
+        return found
     }
 
     private func addNumber(_ hash: UInt64) -> UInt32 {
@@ -116,17 +135,22 @@ final class Index {
 
     private func replace(_ number: UInt32, with new: Document?, _ meter: WorkMeter) {
         let old: Document? = documents[Int(number)]
-        for (position, field) in reader.definition.fields.enumerated() where field.isIndexed {
+        for (position, kind) in indexedFields {
             let before: ByteReader? = old.flatMap { $0.isValid ? $0.values(of: position) : nil }
             let after: ByteReader? = new.flatMap { $0.isValid ? $0.values(of: position) : nil }
             if let before, let after, before.view.equals(after.view) { continue }
             let set: Postings = postings[position]
             var edits: Int = 0
             postingBytes -= set.memoryBytes
-            for (values, edit) in [(before, set.remove), (after, set.insert)] {
-                guard let values else { continue }
-                keys.forEachKey(of: field.kind, values) {
-                    edit($0, number)
+            if let before {
+                keys.forEachKey(of: kind, before) {
+                    set.remove($0, number)
+                    edits += 1
+                }
+            }
+            if let after {
+                keys.forEachKey(of: kind, after) {
+                    set.insert($0, number)
                     edits += 1
                 }
             }
@@ -160,6 +184,8 @@ final class Index {
     }
 
     // MARK: reading
+
+    func document(at key: ByteView) -> Document? { number(of: key, hash: keys.hasher.hash(key)).flatMap { documents[Int($0)] } }
 
     /// Calls `body` once with each document that may match, and with all for a node that has no spans.
     func forEachCandidate(

@@ -17,6 +17,8 @@ package final class LocalIndexes {
     }
 
     private var entries: [Entry] = []
+    /// Its owners are positions in `entries`.
+    private var prefixes: PrefixTable = PrefixTable()
     /// Indexes that are freed in steps.
     private var retired: [Index] = []
     private var limitBytes: Int = .max
@@ -42,6 +44,7 @@ package final class LocalIndexes {
             return entry
         }
         for entry in previous where old[entry.name] != nil { retire(entry) }
+        prefixes = PrefixTable(entries.map(\.definition.prefixes))
     }
 
     func entry(named name: [UInt8]) -> Entry? { entries.first { $0.name == name } }
@@ -55,7 +58,9 @@ package final class LocalIndexes {
 
     // MARK: changes
 
-    package func willChange(_ key: ByteView) { for entry in entries where entry.index?.note(key) == false { restart(entry) } }
+    package func willChange(_ key: ByteView) {
+        prefixes.forEachOwner(of: key) { if entries[$0].index?.note(key) == false { restart(entries[$0]) } }
+    }
 
     package func willChangeAllKeys() { entries.forEach(restart) }
 

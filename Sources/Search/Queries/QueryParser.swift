@@ -160,7 +160,7 @@ struct QueryParser {
 
     // MARK: text
 
-    private func isStopWord(_ word: [UInt8]) -> Bool { !request.keepsStopWords && definition.stopWords.contains(word) }
+    private func isStopWord(_ word: [UInt8]) -> Bool { !request.keepsStopWords && word.withView(definition.stopWords.contains) }
 
     private mutating func word() throws(SearchError) -> Node? {
         let hasStart: Bool = !scanner.take("*")
@@ -186,7 +186,7 @@ struct QueryParser {
             return .term(try term(.whole, []))
         }
         var words: [[UInt8]] = []
-        text.withView { Words.forEach(in: $0) { words.append($0) } }
+        text.withView { Words.forEach(in: $0) { words.append($0.array) } }
         var terms: [Int] = []
         for word in words where !isStopWord(word) { terms.append(try term(.whole, word)) }
         return terms.count > 1 ? .phrase(terms) : terms.first.map { .term($0) }

@@ -22,12 +22,20 @@ package struct Searcher<Source: DocumentSource> {
         mayHideKeys = source.mayHideKeys
     }
 
-    /// Brings the index up to date as far as the meter allows. Nil if there is no index of that name.
-    package init?(_ source: Source, name: [UInt8], in indexes: LocalIndexes, _ meter: WorkMeter) {
+    /// Brings the index up to date if that is little work. Nil if there is no index of that name.
+    ///
+    /// - Parameter finishesIndex: whether to do so as far as the meter allows.
+    package init?(_ source: Source, name: [UInt8], in indexes: LocalIndexes, finishesIndex: Bool = true, _ meter: WorkMeter) {
         guard let entry = indexes.entry(named: name) else { return nil }
         self.init(scanning: source, name: name, entry.definition, meter)
         entry.index?.noteExpiredFields(source)
-        indexes.catchUp(entry, source, meter)
+        let brief: WorkMeter = WorkMeter(stepsMax: min(meter.stepsMax, SearchLimits.briefStepsMax))
+        indexes.catchUp(entry, source, brief)
+        meter.add(brief.steps)
+        // Other clients would wait for a query that then fails all the same.
+        if finishesIndex, let index = entry.index, index.stepsToBuild(source) < Double(meter.stepsMax - meter.steps) {
+            indexes.catchUp(entry, source, meter)
+        }
         index = entry.index
         isOversized = index == nil
     }
@@ -70,9 +78,17 @@ package struct Searcher<Source: DocumentSource> {
     }
 
     private func count(into counts: inout DocumentCounts) throws(SearchError) {
-        if let index, index.isCurrent, !mayHideKeys {
+        if let index, index.isCurrent {
             counts = index.counts
-            return
+            if !mayHideKeys { return }
+            // Where keys have TTLs, a few are usually waiting for their removal.
+            let isListed: Bool = source.listHiddenKeys { key in
+                meter.add(40)
+                if let document = index.document(at: key) { counts.add(document, times: -1) }
+                return !meter.isExhausted
+            }
+            if isListed { return try meter.charge(1) }
+            counts = DocumentCounts()
         }
         try forEachCandidate(for: .all, in: Query()) { if isVisible($0) { counts.add($0, times: 1) } }
     }
@@ -87,13 +103,11 @@ package struct Searcher<Source: DocumentSource> {
     }
 
     /// For FT.INFO, which answers even if the work limit stops the count.
-    ///
-    /// - Parameter progress: how far a scan has come at a cursor, from 0 to 1.
-    package func describe(progress: (UInt64) -> Double) -> IndexReport {
+    package func describe() -> IndexReport {
         var report: IndexReport = IndexReport(name: name, definition: definition.encoded)
         report.isComplete = (try? count(into: &report.counts)) != nil
-        if let index, !index.isCurrent, !mayHideKeys { report.counts = index.counts }
-        report.progress = index?.cursor.map(progress) ?? 1
+        if let index, !index.isCurrent, source.listHiddenKeys({ _ in false }) { report.counts = index.counts }
+        report.progress = index?.cursor.map(source.fraction) ?? 1
         report.memoryBytes = index?.memoryBytes ?? 0
         report.oversizedShards = isOversized ? 1 : 0
         return report

@@ -14,7 +14,7 @@ package struct IndexDefinition {
     private(set) var score: Double = 1
     /// Nil for the default ones.
     private(set) var customStopWords: [[UInt8]]?
-    private(set) var stopWords: Set<[UInt8]> = Words.defaultStopWords
+    private(set) var stopWords: WordSet = Words.defaultStopWords
     private(set) var fields: [Field] = []
 
     /// - Parameter arguments: those of FT.CREATE after the name.
@@ -75,7 +75,7 @@ package struct IndexDefinition {
         } else if reader.take("stopwords") {
             let words: [[UInt8]] = try reader.list().map { $0.withView(CaseFolding.folded) }
             customStopWords = words
-            stopWords = Set(words)
+            stopWords = WordSet(words)
         } else if !reader.take("maxtextfields") && !reader.take("nohl") {
             // Those two ask for what every index does: it takes more text fields, and has no highlighting.
             throw reader.unknownArgument

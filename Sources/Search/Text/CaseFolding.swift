@@ -39,6 +39,15 @@ enum CaseFolding {
                 target: numbers[numbers.count - 1])
         }
 
+    /// Appends the folded text after its length.
+    static func append(sized text: ByteView, to output: ByteBuffer) {
+        if !text.isASCII { return output.append(sized: folded(text)) }
+        output.append(count: text.count)
+        let bytes: UnsafeMutableRawBufferPointer = output.reserve(text.count)
+        for index in 0..<text.count { bytes[index] = lowercased(text[index]) }
+        output.commit(text.count)
+    }
+
     static func folded(_ text: ByteView) -> [UInt8] {
         if text.isASCII { return text.rawBuffer.map(lowercased) }
         var result: [UInt8] = []

@@ -31,6 +31,18 @@ import Testing
             [LogDriver(version: .seventh).run("ft.create i schema x tag")], "-ERR this command can be used when all nodes…")
     }
 
+    @Test func expiredKeysDoNotCountForScores() {
+        for command in ["ft.create t prefix 1 t schema w text", "hset t1 w x", "hset t2 w y,z", "debug set-active-expire 0"] {
+            driver.run(command)
+        }
+        let expected = driver.read("ft.search t x withscores nocontent")
+        for command in ["hset t3 w x,z,z", "pexpire t3 5", "set other 1 px 5"] { driver.run(command) }
+        #expect(driver.read("ft.search t x withscores nocontent") != expected)
+        driver.advance(milliseconds: 10)
+        #expect(driver.execution.mayHideKeysFromSearch)
+        expectEqual(driver.read("ft.search t x withscores nocontent"), expected)
+    }
+
     @Test func noStoredDataDependsOnASearch() {
         expectLines([driver.exec("hset k3 g a", "ft.search i * limit 0 0")], "*2|:1|*1|:3")
         expectLines([driver.run("kv.once id ft.search i *")], "-ERR each node has its own answer…")
