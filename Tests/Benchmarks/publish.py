@@ -49,6 +49,7 @@ PARTS: dict[str, Part] = {
     "throughput": Part("compare", "9 0.4 --loads table", "1 0.02 --loads table", "valkey"),
     "workloads": Part("workloads", "--rounds 5 --seconds 0.3", "--rounds 1 --seconds 0.02 --only publish-1,fcall", "valkey"),
     "threads": Part("threads", "--rounds 5", "--rounds 1 --requests 2000", "valkey"),
+    "search": Part("search", "", "--documents 1000 --vectors 100 --requests 200"),
     "memory": Part("server-memory", "--keys 1000000", "--keys 16000", "valkey"),
     "sharding": Part("shard-ratios", "--rounds 5", "--rounds 1"),
     "zones": Part("zones", "2 10 40 --requests 50", "10 --requests 3", "etcd"),

@@ -60,7 +60,7 @@ extension RunOptions {
         if random.chance(3, in: 4) { options.node.limits.ungroupedWritesMax = random.choice(of: [0, 0, 1, 2]) }
         options.delaysRaces = random.chance(3, in: 4)
         if random.chance(2, in: 5) { options.favourMoves(&random) }
-        options.chooseChangeStreams()
+        options.chooseObservers()
         if options.endsWithInterleavings { options.endsWithProcedure = true }
         options.duration = duration ?? options.duration
         options.drawRareBranches()
@@ -82,14 +82,15 @@ extension RunOptions {
         options.omittedFeatures = [
             ListApplication.name, QueueApplication.name, ChannelApplication.name, CensusApplication.name, WorkerApplication.name,
             CacheApplication.name, ModelApplication.name, EventApplication.name, RuleChangeApplication.name, JobApplication.name,
-            GroupApplication.name, OnceApplication.name, ChangeApplication.name,
+            GroupApplication.name, OnceApplication.name, ChangeApplication.name, SearchApplication.name,
         ]
         return options
     }
 
-    /// One seed in five has change streams. A rule makes all writes collect their events, so the others have none.
-    private mutating func chooseChangeStreams() {
-        if ![6, 7].contains(seed % 10) { omittedFeatures.append(ChangeApplication.name) }
+    /// A change stream or an index makes all writes take a slower path, so most seeds have neither.
+    private mutating func chooseObservers() {
+        if ![5, 6, 7].contains(seed % 10) { omittedFeatures.append(ChangeApplication.name) }
+        if ![7, 8, 9].contains(seed % 10) { omittedFeatures.append(SearchApplication.name) }
     }
 
     private mutating func drawMoves(_ random: inout RandomGenerator) {
@@ -133,7 +134,7 @@ extension RunOptions {
         guard evictionPolicies.contains(where: { $0.candidates == .allKeys }) else { return }
         let remaining: [String] = [
             LeaseApplication.name, CacheApplication.name, EventApplication.name, LimitsApplication.name,
-            ReshardingApplication.name, MovingKeyApplication.name, ChangeApplication.name,
+            ReshardingApplication.name, MovingKeyApplication.name, ChangeApplication.name, SearchApplication.name,
         ]
         let hasRules: Bool = !omittedFeatures.contains(RuleApplication.name)
         clientCount = 0
@@ -159,7 +160,7 @@ extension RunOptions {
         thinkTime = random.choice(of: [.milliseconds(35), .milliseconds(100), max(thinkTime, .milliseconds(40))])
         let kept: [String] = [
             ProbeApplication.name, ReshardingApplication.name, MovingKeyApplication.name, RuleChangeApplication.name,
-            ChangeApplication.name,
+            ChangeApplication.name, SearchApplication.name,
         ]
         for type in ShardedWorkload.applicationTypes where !kept.contains(type.name) && random.chance(1, in: 3) {
             omittedFeatures.append(type.name)

@@ -82,7 +82,7 @@ final class ShardedWorkload: Component {
             LimitsApplication.self, ReshardingApplication.self, WorkerApplication.self, CacheApplication.self,
             ModelApplication.self, EventApplication.self, RuleApplication.self, RuleChangeApplication.self, JobApplication.self,
             MovingKeyApplication.self, GroupApplication.self, WatchApplication.self, StreamReaderApplication.self,
-            LargeMessageApplication.self, OnceApplication.self, ChangeApplication.self,
+            LargeMessageApplication.self, OnceApplication.self, ChangeApplication.self, SearchApplication.self,
         ]
     }
 
@@ -98,6 +98,7 @@ final class ShardedWorkload: Component {
     private lazy var moves: MoveChecker = MoveChecker(world)
     private lazy var resharding: ReshardingApplication? = applications.lazy.compactMap { $0 as? ReshardingApplication }.first
     private lazy var ruleChanges: RuleChangeApplication? = applications.lazy.compactMap { $0 as? RuleChangeApplication }.first
+    private lazy var search: SearchApplication? = applications.lazy.compactMap { $0 as? SearchApplication }.first
     private var queues: QueueApplication? { applications.lazy.compactMap { $0 as? QueueApplication }.first }
     private lazy var workers: WorkerApplication? = applications.lazy.compactMap { $0 as? WorkerApplication }.first
 
@@ -162,6 +163,7 @@ final class ShardedWorkload: Component {
         try moves.observe(machine)
         resharding?.observe(machine)
         ruleChanges?.observe(machine)
+        try search?.observe(machine)
     }
 
     func observeLeader(_ machine: Machine, _ state: StateMachine) {

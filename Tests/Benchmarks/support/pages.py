@@ -107,6 +107,14 @@ def threads(lines: list[dict]) -> str:
     return table(["µs per request", "SET, main thread", "SET, all threads", "GET, main thread", "GET, all threads"], rows)
 
 
+def search(lines: list[dict]) -> str:
+    rows = (
+        [line["name"], f"{number(line['value'])} {line['unit']}", f"{number(line['reference'])} ({line['referenceName']})"]
+        for line in lines
+    )
+    return table(["Work", "Cost", "Compared with"], rows)
+
+
 def zones(lines: list[dict]) -> str:
     cells = [(command, role) for role in ("leader", "follower") for command in ("SET", "GET")]
     rows = []
@@ -146,7 +154,8 @@ def moves(lines: list[dict]) -> str:
 
 
 BLOCKS: dict[str, Callable[[list[dict]], str]] = {
-    block.__name__: block for block in (throughput, threads, workloads, sharding, memory, zones, failover, migration, moves)
+    block.__name__: block
+    for block in (throughput, threads, workloads, search, sharding, memory, zones, failover, migration, moves)
 }
 
 
