@@ -2,6 +2,7 @@
 /// writes, so changing them needs a cluster version.
 package enum SearchLimits {
     package static let fieldsMax: Int = 1024
+    package static let prefixesMax: Int = 256
     package static let dimensionsMax: Int = 32768
     /// The values that an index takes from one key.
     package static let documentBytesMax: Int = 16 << 20

@@ -86,7 +86,7 @@ final class Shard: DocumentSource {
         return true
     }
 
-    func searcher(scans: Bool = false, _ meter: WorkMeter = WorkMeter()) -> Searcher<Shard> {
+    func searcher(scans: Bool = false, _ meter: WorkMeter = WorkMeter()) -> Searcher {
         (scans ? nil : Searcher(self, name: bytes("i"), in: indexes, meter))
             ?? Searcher(scanning: self, name: bytes("i"), definition, meter)
     }
@@ -148,10 +148,10 @@ final class Cluster {
     private func merge(_ arguments: [[UInt8]], shared: [UInt8], to writer: ReplyWriter) throws {
         let request = try SearchRequest(arguments: arguments)
         let answers = try parts.map { try $0.searcher().part(request, shared: shared, mathematics, bytesMax: 1 << 30).encoded }
-        switch MergedParts(answers.compactMap { $0.withView { ShardPart($0) } }) {
+        switch MergedParts(answers.compactMap { $0.withView { ShardPart($0) } }, asked: shared) {
         case .complete(let part): part.write(to: writer)
-        case .askAgain(let next) where shared.isEmpty: try merge(arguments, shared: next, to: writer)
-        default: writer.simple("mixed")
+        case .askAgain(let next): try merge(arguments, shared: next, to: writer)
+        case .mixed: writer.simple("mixed")
         }
     }
 

@@ -155,9 +155,9 @@ private struct Generator {
         for _ in 0..<200 {
             let prefixes = (0..<random.index(below: 8)).map { _ in [draw(), draw() + [1]] }
             let (table, key) = (PrefixTable(prefixes), draw())
-            var found: Set<Int> = []
-            key.withView { table.forEachOwner(of: $0) { found.insert($0) } }
-            expectEqual(found, Set(prefixes.indices.filter { prefixes[$0].contains(where: key.starts) }))
+            var found: [Int] = []
+            key.withView { table.forEachOwner(of: $0) { found.append($0) } }
+            expectEqual(found.sorted(), prefixes.indices.filter { prefixes[$0].contains(where: key.starts) })
         }
     }
 

@@ -42,6 +42,17 @@ import Testing
         expectEqual(shard.search(selective), "[2 k7 k8]")
     }
 
+    @Test func writesLeaveLittleWorkToAQuery() throws {
+        let (shard, meter) = (try shard(keys: 10), WorkMeter())
+        expectEqual(shard.search(selective), "[2 k7 k8]")
+        for number in 0..<4_000 {
+            try shard.set("k\(number)-with-a-name-that-is-about-as-long-as-that-of-a-checkpoint", "n -1")
+            if number % 100 == 0 { shard.indexes.keepUp(shard) }
+        }
+        expectEqual(shard.search(selective, meter), "[2 k7 k8]")
+        #expect(meter.steps < 200_000)
+    }
+
     @Test func queriesHaveBoundedSize() throws {
         let shard = try shard(keys: 1)
         for dialect in ["1", "2"] {

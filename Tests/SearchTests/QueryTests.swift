@@ -26,7 +26,15 @@ import Testing
             -@t:{red} → [3 k2 k3 k4]
             @c:{a} → [0]
             @c:{A} @c:{b\,c} → [1 k1]
-            @unknown:{red} → [0]
+            @t:{$p} ¦ PARAMS 2 p a\-b → [1 k2]
+            @t:{w'$p'} ¦ PARAMS 2 p ?rg* → [1 k2]
+            @t:{'a\-b'} ¦ DIALECT 1 → [1 k2]
+            @unknown:{red} ¦ DIALECT 1 → [0]
+            -@unknown:{red} → error: Unknown field at offset 1 near unknown
+            @t:red → error: Expected a TEXT field at offset 0 near t
+            @t:{$p} ¦ PARAMS 2 p red DIALECT 1 → error: …parameters need DIALECT 2
+            (@t:{red})=>{$weight: 2} → error: search does not support $weight without a word…
+            * ~@t:{red} → error: search does not support `~` without a word…
             * ¦ INKEYS 2 k2 other → [1 k2]
             @t:{} → error: Syntax error at offset 4 near `}`: expected a tag
             @t:{a-b} → error: Syntax error at offset 5 near `-b}`…
@@ -83,11 +91,43 @@ import Testing
             *lds | *unni* → [3 a b c]
             x\.y "x\.y" → [1 b]
             the → [0]
+            $p ¦ PARAMS 2 p x\.y → [1 b]
+            -$p ¦ PARAMS 2 p run DIALECT 1 → error: …parameters need DIALECT 2
+            @t:* → error: Syntax error at offset 4…
             run AND world → [1 a]
             run ~world → [2 a b]
             %run% → error: search does not support fuzzy terms (offset 0)
             run ¦ SLOP 1 → error: search does not support SLOP
             """#)
+    }
+
+    @Test func aNumberIsOneWord() throws {
+        try Cluster("SCHEMA t TEXT", ["a": "t covid-19", "b": "t covid", "c": #"t 3\.14␣\-5"#, "d": "t 14␣3␣2x"]).expect(
+            "covid-19 → [0]\n3.14 → [1 c]\n-5 → [1 c]\n3 -(19) → [1 d]\n-2x → [3 a b c]")
+    }
+
+    @Test func aDeepPageReadsLittleContent() throws {
+        let cluster = try Cluster("SCHEMA n NUMERIC t TEXT")
+        for number in 0..<1200 { try cluster.set("k\(number)", "n \(number) t x") }
+        cluster.expect(
+            options: "SORTBY n LIMIT 900 1 RETURN 1 n", "* → [1200 k900 [n 900]]\nx ¦ WITHSCORES → [1200 k900 … [n 900]]")
+        let request = try SearchRequest(arguments: words("* SORTBY n LIMIT 900 1 RETURN 1 n"))
+        var (shared, counts): ([UInt8], [Int]) = ([], [])
+        for round in 0..<3 {
+            // The page moves too far for the second round.
+            for number in 0..<(round == 1 ? 200 : 0) { try cluster.set("k\(number)", nil) }
+            let parts = try cluster.parts.map { try $0.searcher().part(request, shared: shared, mathematics, bytesMax: 1 << 30) }
+            counts.append(
+                parts.reduce(0) {
+                    if case .result(_, let result) = $1.content { $0 + result.rows.count { $0.content != nil } } else { $0 }
+                })
+            switch MergedParts(parts, asked: shared) {
+            case .askAgain(let next): shared = next
+            case .complete(let part): expectEqual(reply(.two, part.write), "[1000 k1100 [n 1100]]")
+            case .mixed: Issue.record("mixed")
+            }
+        }
+        expectEqual(counts, [0, 257, 1000])
     }
 
     @Test func dialectsDifferInPrecedence() throws {
@@ -126,6 +166,10 @@ import Testing
             """)
         try cluster("IP").expect(options: options, "*=>[KNN 2 @v $q AS d] → [2 a [d -2] b [d 0]]")
         try cluster("COSINE").expect(options: options, "*=>[KNN 3 @v $q AS d] → [3 b [d 0] a [d 0.40000000596] c [d 1]]")
+        try cluster("COSINE").expect(
+            options: "DIALECT 2 RETURN 1 d",
+            "*=>[KNN 1 @v $q AS d] ¦ PARAMS 2 q <1e30,0> → [1 b [d 0]]\n*=>[KNN 1 @v $q AS d] ¦ PARAMS 2 q <1e-30,0> → [1 b [d 0]]"
+        )
     }
 
     @Test func allElementTypesMeanTheSameNumbers() throws {
@@ -175,7 +219,11 @@ import Testing
             * ¦ SORTBY x → error: Property `x` not loaded nor in schema
             * ¦ LIMIT 1 1000000 → error: LIMIT exceeds maximum of 1000000
             """)
-        cluster.expect(options: "LIMIT 0 1", "* ¦ SORTBY n → [4 2 [n 9 s C]]")
+        cluster.expect(options: "LIMIT 0 1", "* ¦ SORTBY n → [4 2 [n 9 s C]]\n* ¦ RETURN 1 __key → [4 1 [__key 1]]")
+        try Cluster("SCHEMA low AS name TAG", ["a": "name Bob low bob"]).expect(
+            options: "SORTBY name", "* → [1 a [name Bob low bob]]")
+        try Cluster("ON JSON SCHEMA $.n AS n TAG SORTABLE", ["a": #"{"n":"a"}"#, "b": #"{"n":"C"}"#]).expect(
+            "* ¦ SORTBY n → [2 b a]")
         let result = try cluster.whole.searcher().search(
             SearchRequest(arguments: words("@s:{c} WITHSCORES RETURN 1 s")), mathematics, bytesMax: 1000)
         expectEqual(
@@ -190,6 +238,7 @@ import Testing
             "SCHEMA a LIST": "Invalid field type…", "FILTER x SCHEMA a TAG": "search does not support FILTER",
             "LANGUAGE german SCHEMA a TEXT": "search does not support the language 'german'",
             "PREFIX 9 a SCHEMA a TAG": "PREFIX takes…",
+            "PREFIX 257\(String(repeating: " a", count: 257)) SCHEMA a TAG": "…256 prefixes",
             "ON JSON SCHEMA $.[ TAG": "invalid JSON path…", "SCHEMA v VECTOR FLAT 2 DIM 2": "a vector field needs…",
         ]
         for (create, error) in refused {

@@ -75,7 +75,7 @@ final class IndexAudit: Component {
         state.execution.search.isPart = false
         guard case .bulk(let part) = reply else { return reply }
         let output: ByteBuffer = ByteBuffer()
-        switch state.execution.searchEngine.merge([Array("$\(part.count)\r\n".utf8) + part + Array("\r\n".utf8)]) {
+        switch state.execution.searchEngine.merge([Array("$\(part.count)\r\n".utf8) + part + Array("\r\n".utf8)], asked: added) {
         case .reply(let write): write(ReplyWriter(output))
         case .askAgain(let next) where added.isEmpty: return search(index, query, in: state, adding: next)
         case .askAgain, .mixed: return reply

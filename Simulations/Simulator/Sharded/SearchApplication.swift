@@ -72,7 +72,7 @@ final class SearchApplication: Application {
             "HSET K g \(tag) n \(number) t \(word)", "HSET K g \(tag) t \(word)", "HSET K n \(number)", "HSET K n bad",
             "HINCRBY K n 1", "HDEL K g n", "HSETEX K PX \(ttl) FIELDS 1 g \(tag)", "HPEXPIRE K \(ttl) FIELDS 2 n t",
             "HPERSIST K FIELDS 2 g n", "JSON.SET K $ {\"g\":\"\(tag)\",\"n\":\(number)}", "JSON.SET K $.t \"\(word)\"",
-            "JSON.NUMINCRBY K $.n 1", "JSON.DEL K $.g", "DEL K O", "SET K 1 PX \(ttl)", "PEXPIRE K \(ttl)", "PEXPIRE K 100000",
+            "JSON.NUMINCRBY K $.n 1", "JSON.DEL K $.g", "DEL K O", "SET K 1 PX \(ttl)", "PEXPIRE K \(ttl)", "PEXPIRE K 1000",
             "PERSIST K", "RENAME K O", "COPY K O REPLACE",
         ]
         return Self.words(client.random.choice(of: forms)).map { $0 == "K" ? key : $0 == "O" ? other : $0 }

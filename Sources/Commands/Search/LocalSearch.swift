@@ -31,18 +31,31 @@ final class LocalSearch: SearchEngine {
         indexes.work(steps: bytes / LocalSearch.bytesPerStep, KeyspaceSource(execution: execution))
     }
 
+    func keepUp(_ execution: Execution) { indexes.keepUp(KeyspaceSource(execution: execution)) }
+
     var memoryBytes: Int { indexes.memoryBytes }
     func limitMemory(to bytes: Int) { indexes.limitMemory(to: bytes) }
     var oversizedCount: Int { indexes.oversizedCount }
 
-    func merge(_ parts: [[UInt8]]) -> SearchMerge {
-        let decoded: [ShardPart] = parts.compactMap { reply in
-            var parser: ReplyParser = ReplyParser()
-            guard case .reply(.bulk(let bytes), _) = reply.withView({ parser.next(in: $0) }) else { return nil }
-            return bytes.withView { ShardPart($0) }
-        }
+    func denial(of words: [[UInt8]], user: UInt64, _ execution: Execution) -> String? {
+        SearchCommands.denial(of: words, user: user, execution)
+    }
+
+    func index(named name: [UInt8], thatGave part: [UInt8], _ execution: Execution) -> [UInt8]? {
+        guard let (index, definition) = SearchCommands.index(named: name, execution) else { return nil }
+        return LocalSearch.decode(part)?.fingerprint == definition.fingerprint(name: index) ? index : nil
+    }
+
+    private static func decode(_ reply: [UInt8]) -> ShardPart? {
+        var parser: ReplyParser = ReplyParser()
+        guard case .reply(.bulk(let bytes), _) = reply.withView({ parser.next(in: $0) }) else { return nil }
+        return bytes.withView { ShardPart($0) }
+    }
+
+    func merge(_ parts: [[UInt8]], asked: [UInt8]) -> SearchMerge {
+        let decoded: [ShardPart] = parts.compactMap(LocalSearch.decode)
         if decoded.count < parts.count { return .reply { $0.error("ERR a shard's reply is malformed") } }
-        return switch MergedParts(decoded) {
+        return switch MergedParts(decoded, asked: asked) {
         case .complete(let part): .reply(part.write)
         case .askAgain(let argument): .askAgain(argument)
         case .mixed: .mixed
@@ -88,7 +101,17 @@ struct KeyspaceSource: DocumentSource {
 
     func listHiddenKeys(_ body: (ByteView) -> Bool) -> Bool {
         if !execution.hidesOnlyExpiredKeysFromSearch { return false }
-        execution.forEachDueKey { isVisible($0) || body($0) }
+        var wantsMore: Bool = true
+        execution.forEachDueKey { key in
+            wantsMore = isVisible(key) || body(key)
+            return wantsMore
+        }
+        // A hash also expires with its last field.
+        execution.forEachHashWithExpiredFields { key in
+            if wantsMore && !isVisible(key) && keyspace.find(key)?.expiryTime ?? .max > execution.expiryCutoff {
+                wantsMore = body(key)
+            }
+        }
         return true
     }
 

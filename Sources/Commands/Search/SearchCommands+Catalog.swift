@@ -38,9 +38,33 @@ extension SearchCommands {
         let bytes: Int = (1..<execution.arguments.count).reduce(0) { $0 + 1 + execution.arguments[$1].count }
         do throws(SearchError) {
             if bytes > SearchCatalog.definitionBytesMax { throw tooLarge }
+            // Shard 0 has checked that before it sent the command on.
+            if !execution.isSharded, let error = denial(of: words(execution, from: 0), user: execution.item.user, execution) {
+                return execution.reply.error(text: error)
+            }
             if try body(execution.arguments[1].array, execution) { execution.reply.ok() }
         } catch {
             execution.reply.error(text: "ERR " + error.message)
+        }
+    }
+
+    static func index(named name: [UInt8], _ execution: Execution) -> (name: [UInt8], IndexDefinition)? {
+        let catalog: SearchCatalog = SearchCatalog(execution)
+        let index: [UInt8] = catalog.value(.alias, name) ?? name
+        return catalog.value(.index, index).flatMap { try? IndexDefinition(encoded: $0) }.map { (index, $0) }
+    }
+
+    /// Otherwise a user could empty or drop the index of other users' keys, and DD would leave those behind.
+    static func denial(of command: [[UInt8]], user: UInt64, _ execution: Execution) -> String? {
+        func has(name: StaticString) -> Bool { command[0].withView { $0.equalsIgnoringCase(name) } }
+        let names: ArraySlice<[UInt8]> = command.dropFirst().prefix(
+            has(name: "ft.aliasadd") || has(name: "ft.aliasupdate") ? 2 : 1)
+        let prefixes: [[UInt8]] =
+            has(name: "ft.create")
+            ? (try? IndexDefinition(arguments: Array(command.dropFirst(2))))?.prefixes ?? []
+            : names.flatMap { index(named: $0, execution)?.1.prefixes ?? [] }
+        return prefixes.first { !execution.user(user, readsAllKeysWith: $0) }.map {
+            "NOPERM changing this index needs the permission to read all keys with the prefix '\($0.shown)'"
         }
     }
 

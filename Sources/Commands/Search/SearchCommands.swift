@@ -67,6 +67,7 @@ enum SearchCommands {
         KeyspaceSource
     > {
         let name: [UInt8] = execution.arguments[1].array
+        if execution.database != 0 { throw SearchError("indexes exist only in database 0: no such index") }
         guard let index = resolve(name, execution), let engine = execution.searchEngine as? LocalSearch,
             let searcher = Searcher(
                 KeyspaceSource(execution: execution), name: index, in: engine.indexes, finishesIndex: finishesIndex, WorkMeter())

@@ -190,6 +190,16 @@ package struct Selector: Sendable {
 
     var readsAllKeys: Bool { keys?.contains { $0.reads && $0.pattern == Selector.star } ?? true }
 
+    /// A pattern that ends with a star and matches the prefix also matches whatever follows that.
+    func readsAllKeys(with prefix: [UInt8]) -> Bool {
+        keys?.contains { key in
+            let isOpen: Bool = key.pattern.last == Selector.star[0] && key.pattern.dropLast().last != UInt8(ascii: "\\")
+            return key.reads && isOpen
+                && (key.pattern == Selector.star
+                    || key.pattern.withView { pattern in prefix.withView { globMatch(pattern, $0) } })
+        } ?? true
+    }
+
     func allows(_ command: Command) -> Bool { allowed[command.index] || command.flags.contains(.noAuth) }
 
     func allows(reading key: ByteView) -> Bool {

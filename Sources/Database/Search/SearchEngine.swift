@@ -14,6 +14,8 @@ package protocol SearchEngine: AnyObject {
     var hasWork: Bool { get }
     /// Does about as much of that work as encoding `bytes` of a state file takes.
     func work(bytes: Int, _ execution: Execution)
+    /// Does the part of it that must not wait for a share of the background work.
+    func keepUp(_ execution: Execution)
 
     var memoryBytes: Int { get }
     /// Indexes that would exceed this size are given up, and their queries scan the keys.
@@ -22,7 +24,13 @@ package protocol SearchEngine: AnyObject {
     var oversizedCount: Int { get }
 
     /// Combines the replies of all shards to a command that ran with `SearchState.isPart`. None of them is an error.
-    func merge(_ parts: [[UInt8]]) -> SearchMerge
+    ///
+    /// - Parameter asked: the added argument.
+    func merge(_ parts: [[UInt8]], asked: [UInt8]) -> SearchMerge
+    /// The index that a name or alias stands for; nil unless a shard has used the same definition for its part of an FT.SEARCH.
+    func index(named name: [UInt8], thatGave part: [UInt8], _ execution: Execution) -> [UInt8]?
+    /// The error if a command would change an index that covers keys which the user may not read. It depends only on replicated state.
+    func denial(of words: [[UInt8]], user: UInt64, _ execution: Execution) -> String?
 }
 
 package enum SearchMerge {
@@ -59,6 +67,11 @@ extension Execution {
         if keyspaces[0].hiddenCount > 0 { return false }
         return !checksPermissions
             || access.users[id: item.user]?.rules.selectors.contains { $0.allows(command) && $0.readsAllKeys } == true
+    }
+
+    package func user(_ id: UInt64, readsAllKeysWith prefix: [UInt8]) -> Bool {
+        id == 0 && !access.restrictsDefault
+            || access.users[id: id]?.rules.selectors.contains { $0.readsAllKeys(with: prefix) } == true
     }
 
     /// Calls `body` with the stored keys of database 0 that have expired, while it returns true.

@@ -66,6 +66,12 @@ extension StateMachine {
             reply.integer(0)
             return error.withView { reply.preformatted($0) }
         }
+        if !isRelayed && command.kind == .searchDefinition,
+            let error = execution.searchEngine.denial(
+                of: (0..<innerArguments.count).map { innerArguments[$0].array }, user: current.user, execution)
+        {
+            return refuse(error)
+        }
         if !isRelayed && (shard.isChangingRules || checked != Array("\(shard.record.slots.shardCount)".utf8)) {
             return refuse("ERR the shards or placement rules are being changed; nothing was executed")
         }

@@ -13,11 +13,12 @@ final class SearchIndexing: NodeComponent {
     }
 
     func afterProposing() {
-        guard budget.slice > 0, replica.machine.hasSearchWork else { return }
+        guard replica.machine.hasSearchWork else { return }
         let execution: Execution = replica.machine.execution
         // A large document is read in one step.
         busy.enter()
         defer { busy.leave() }
+        execution.searchEngine.keepUp(execution)
         budget.run { bytes in
             execution.searchEngine.work(bytes: bytes, execution)
             return replica.machine.hasSearchWork

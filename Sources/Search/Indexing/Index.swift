@@ -13,6 +13,8 @@ final class Index {
 
     /// Beyond this and the size of the documents, the notes are not worth keeping.
     private static let noteBytesMax: Int = 16 << 20
+    /// A few thousand keys.
+    private static let waitingNoteBytesMax: Int = 32 << 10
 
     private let reader: DocumentReader
     private let keys: PostingKeys
@@ -34,6 +36,9 @@ final class Index {
     private let numbers: Postings = Postings()
     private let postings: [Postings]
     private let indexedFields: [(position: Int, kind: Field.Kind)]
+    /// The old and the new keys of the field that is being changed.
+    private var removed: [UInt64] = []
+    private var added: [UInt64] = []
     private var documentBytes: Int = 0
     private var postingBytes: Int = 0
     private(set) var counts: DocumentCounts = DocumentCounts()
@@ -54,6 +59,9 @@ final class Index {
     // MARK: following the keys
 
     var isCurrent: Bool { if case .complete = build { notes.isEmpty } else { false } }
+
+    /// Whether reading the noted keys would hold up a query noticeably.
+    var isBehind: Bool { notes.count > Index.waitingNoteBytesMax }
 
     /// Nil once all keys have been read.
     var cursor: UInt64? {
@@ -140,22 +148,21 @@ final class Index {
             let after: ByteReader? = new.flatMap { $0.isValid ? $0.values(of: position) : nil }
             if let before, let after, before.view.equals(after.view) { continue }
             let set: Postings = postings[position]
-            var edits: Int = 0
+            collect(before, kind, into: &removed)
+            collect(after, kind, into: &added)
             postingBytes -= set.memoryBytes
-            if let before {
-                keys.forEachKey(of: kind, before) {
-                    set.remove($0, number)
-                    edits += 1
+            // An edited text keeps most of its words.
+            var next: Int = 0
+            for key in removed {
+                while next < added.count && added[next] < key {
+                    set.insert(added[next], number)
+                    next += 1
                 }
+                if next < added.count && added[next] == key { next += 1 } else { set.remove(key, number) }
             }
-            if let after {
-                keys.forEachKey(of: kind, after) {
-                    set.insert($0, number)
-                    edits += 1
-                }
-            }
+            for position in next..<added.count { set.insert(added[position], number) }
             postingBytes += set.memoryBytes
-            meter.add(30 * edits)
+            meter.add(30 * (removed.count + added.count))
         }
         if let old { free(old) }
         documents[Int(number)] = new.map { document in
@@ -165,6 +172,20 @@ final class Index {
             documentBytes += document.bytes.count + 16
             return Document(start: copy)
         }
+    }
+
+    /// Gives the keys of a field's postings in order, each once.
+    private func collect(_ values: ByteReader?, _ kind: Field.Kind, into found: inout [UInt64]) {
+        found.removeAll(keepingCapacity: found.capacity < 4096)
+        if let values { keys.forEachKey(of: kind, values) { found.append($0) } }
+        if found.count < 2 { return }
+        found.sort()
+        var kept: Int = 1
+        for position in 1..<found.count where found[position] != found[kept - 1] {
+            found[kept] = found[position]
+            kept += 1
+        }
+        found.removeLast(found.count - kept)
     }
 
     private func free(_ document: Document) {
@@ -196,7 +217,10 @@ final class Index {
             return meter.isExhausted ? 0 : postings[span.field].estimate(span.keys)
         }
         guard let spans = keys.spans(for: node, in: query, estimate: estimate) else {
-            for case let document? in documents { try body(document) }
+            for number in documents.indices {
+                if number + 1 < documents.count, let next = documents[number + 1] { prefetch(next.start, lines: 8) }
+                if let document = documents[number] { try body(document) }
+            }
             return
         }
         visit += 1

@@ -76,11 +76,19 @@ package final class LocalIndexes {
         }
     }
 
+    /// Makes writes wait for the indexes if they outpace the background work. Otherwise the first query after a bulk load would fail.
+    package func keepUp(_ source: some DocumentSource) {
+        let meter: WorkMeter = WorkMeter(stepsMax: 5 * SearchLimits.briefStepsMax)
+        for entry in entries { catchUp(entry, source, meter, while: \.isBehind) }
+    }
+
     /// Continues until the index is current, it is given up, or the meter is exhausted.
-    func catchUp(_ entry: Entry, _ source: some DocumentSource, _ meter: WorkMeter) {
-        guard let index = entry.index, !index.isCurrent else { return }
+    func catchUp(
+        _ entry: Entry, _ source: some DocumentSource, _ meter: WorkMeter, while hasWork: (Index) -> Bool = { !$0.isCurrent }
+    ) {
+        guard let index = entry.index, hasWork(index) else { return }
         var room: Int = limitBytes - (usedBytes - index.memoryBytes)
-        while entry.index != nil && !index.isCurrent && !meter.isExhausted {
+        while entry.index != nil && hasWork(index) && !meter.isExhausted {
             index.catchUp(source, meter)
             if index.memoryBytes <= room { continue }
             shed()

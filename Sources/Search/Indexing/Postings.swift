@@ -1,3 +1,5 @@
+import Base
+
 /// The first index below `count` for which `isAfter` holds, or `count`. It must hold for all later ones too.
 @inline(__always) func partitionPoint(_ count: Int, _ isAfter: (Int) -> Bool) -> Int {
     var (low, high): (Int, Int) = (0, count)
@@ -44,7 +46,12 @@ final class Postings {
         var children: UnsafeMutablePointer<Node> { (start + Node.byteCount(level: 0)).assumingMemoryBound(to: Node.self) }
 
         /// Where the entry is in a leaf, or belongs.
-        func position(of entry: Entry) -> Int { partitionPoint(count) { !entries[$0].isBefore(entry) } }
+        func position(of entry: Entry) -> Int {
+            // The steps of the search would miss the cache one after the other.
+            prefetch(start, lines: Node.byteCount(level: 0) / 64 + 1)
+            return partitionPoint(count) { !entries[$0].isBefore(entry) }
+        }
+
         func positionOfChild(for entry: Entry) -> Int { partitionPoint(count - 1) { entry.isBefore(entries[$0 + 1]) } }
 
         /// Replaces what the target has from `destination` on with what this node has from `first` on.

@@ -14,7 +14,12 @@ struct PrefixTable {
 
     /// - Parameter prefixes: those of each owner.
     init(_ prefixes: [[[UInt8]]] = []) {
-        items = prefixes.enumerated().flatMap { owner, own in own.map { Item(prefix: $0, owner: owner) } }
+        func shortest(_ own: [[UInt8]]) -> [[UInt8]] {
+            own.ordered { $0.lexicographicallyPrecedes($1) }.reduce(into: []) { kept, prefix in
+                if kept.last.map(prefix.starts) != true { kept.append(prefix) }
+            }
+        }
+        items = prefixes.enumerated().flatMap { owner, own in shortest(own).map { Item(prefix: $0, owner: owner) } }
             .ordered { $0.prefix.lexicographicallyPrecedes($1.prefix) }
         for position in items.indices.dropFirst() {
             var parent: Int? = position - 1
@@ -25,7 +30,6 @@ struct PrefixTable {
         }
     }
 
-    /// An owner comes once for each of its prefixes that the key has.
     @inline(__always) func forEachOwner(of key: ByteView, _ body: (Int) -> Void) {
         let end: Int = partitionPoint(items.count) { position in items[position].prefix.withView { $0.compare(key) > 0 } }
         var next: Int? = end == 0 ? nil : end - 1

@@ -77,7 +77,7 @@ struct Pattern {
         return false
     }
 
-    /// `*` stands for any bytes and `?` for one, unless they follow a backslash.
+    /// `*` stands for any characters and `?` for one, unless they follow a backslash.
     private static func matches(wildcard: ByteView, _ value: ByteView, _ meter: WorkMeter) -> Bool {
         var (next, position): (Int, Int) = (0, 0)
         var lastStar: (next: Int, position: Int)?
@@ -93,6 +93,7 @@ struct Pattern {
             } else if symbol == UInt8(ascii: "?") || symbol != nil && wildcard[next + length - 1] == value[position] {
                 next += length
                 position += 1
+                while symbol == UInt8(ascii: "?") && position < value.count && value[position] & 0xC0 == 0x80 { position += 1 }
             } else if let star = lastStar {
                 (next, position) = (star.next, star.position + 1)
                 lastStar = (next, position)

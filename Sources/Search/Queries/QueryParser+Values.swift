@@ -21,17 +21,17 @@ extension QueryParser {
     }
 
     private mutating func tag() throws(SearchError) -> Pattern {
-        if request.dialect > 1 && scanner.take("w'") { return Pattern(kind: .wildcard, text: try scanner.quoted(until: "'")) }
+        if request.dialect > 1 && scanner.take("w'") { return Pattern(kind: .wildcard, text: try scanner.wildcard()) }
         let hasStart: Bool = !scanner.take("*")
         let text: [UInt8]
         if scanner.takeAdjacent("\"") {
             text = scanner.word { !$0.isAt("\"") }
             try scanner.expect("\"")
-        } else if scanner.isAtSingleQuote && scanner.take("'") {
+        } else if scanner.takeAdjacent("'") {
             text = scanner.word { !$0.isAt("'") }
             try scanner.expect("'")
         } else if let value = try scanner.parameter() {
-            text = value
+            text = QueryScanner.unescaped(value)
         } else {
             text = try tagWords()
         }
@@ -74,11 +74,11 @@ extension QueryParser {
     }
 
     /// Nil if no operator follows.
-    mutating func comparison(_ field: Int?) throws(SearchError) -> Node? {
+    mutating func comparison(_ name: [UInt8]) throws(SearchError) -> Node? {
         let symbols: [StaticString] = ["==", "!=", "<=", ">=", "<", ">"]
         guard let symbol = symbols.first(where: { scanner.take($0) })?.description else { return nil }
         let bound: Bound = Bound(value: try number(), isExcluded: symbol.utf8.count == 1)
-        guard let field else { return .nothing }
+        guard let field = try field(name, .numeric) else { return .nothing }
         let node: Node = .numbers(
             field: field, from: symbol.hasPrefix("<") ? Bound(value: -.infinity) : bound,
             to: symbol.hasPrefix(">") ? Bound(value: .infinity) : bound)
@@ -98,7 +98,7 @@ extension QueryParser {
         let isSingle: Bool = request.dialect > 1 && !low.isExcluded && scanner.take("]")
         let high: Bound = isSingle ? low : try bound()
         if isSingle || scanner.take("]") {
-            return field(name, .numeric).map { .numbers(field: $0, from: low, to: high) } ?? .nothing
+            return try field(name, .numeric).map { .numbers(field: $0, from: low, to: high) } ?? .nothing
         }
         if low.isExcluded || high.isExcluded { throw scanner.error("expected `]`") }
         let numbers: [Double] = [low.value, high.value, try bound().value]
@@ -120,7 +120,7 @@ extension QueryParser {
     private mutating func probe(_ name: [UInt8]) throws(SearchError) {
         scanner.skipSpaces()
         guard let blob = try scanner.parameter() else { throw scanner.error("expected a parameter, which needs DIALECT 2") }
-        guard let position = field(name, .vector) else { throw SearchError("`\(name.shown)` is not a vector field") }
+        guard let position = try? field(name, .vector) else { throw SearchError("`\(name.shown)` is not a vector field") }
         if query.probes.count == SearchLimits.queryVectorsMax {
             throw scanner.error("a query has at most \(SearchLimits.queryVectorsMax) vectors")
         }
@@ -148,7 +148,7 @@ extension QueryParser {
         query.nearestCount = Int(count)
         let last: Int = query.probes.count - 1
         while !scanner.take("]") { try setVectorOption(scanner.operand(), to: scanner.operand(), probe: last) }
-        _ = try attributes(of: .near(last, radius: .infinity))
+        _ = try attributes(of: .near(last, radius: .infinity), hasWords: false)
         if query.probes[last].name == nil { query.probes[last].name = Array("__".utf8) + name + Array("_score".utf8) }
     }
 
@@ -166,7 +166,7 @@ extension QueryParser {
     }
 
     /// Applies `=>{$name: value; …}`, if that follows.
-    mutating func attributes(of node: Node?) throws(SearchError) -> Node? {
+    mutating func attributes(of node: Node?, hasWords: Bool) throws(SearchError) -> Node? {
         let start: Int = scanner.offset
         guard scanner.take("=>"), scanner.take("{") else {
             scanner.offset = start
@@ -188,6 +188,7 @@ extension QueryParser {
             _ = scanner.take(";")
         }
         guard let node, let weight else { return node }
+        if !hasWords && weight != 1 { throw .unsupported("$weight without a word, since only words score") }
         return .weighted(node, weight)
     }
 }

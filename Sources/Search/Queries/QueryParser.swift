@@ -18,6 +18,9 @@ struct QueryParser {
     var query: Query = Query()
     /// The text fields in which words are looked for.
     private var scope: [Int]
+    private var isInField: Bool = false
+    /// Where the last name of a field began.
+    private var fieldOffset: Int = 0
     private var depth: Int = 0
     private var partCount: Int = 0
 
@@ -26,7 +29,7 @@ struct QueryParser {
         var filters: [Node] = [try parser.whole()]
         for range in request.ranges {
             filters.append(
-                parser.field(range.field, .numeric).map { .numbers(field: $0, from: range.low, to: range.high) } ?? .nothing)
+                try parser.field(range.field, .numeric).map { .numbers(field: $0, from: range.low, to: range.high) } ?? .nothing)
         }
         for circle in request.circles { filters.append(try .circle(field: parser.field(circle.field, .geo), circle.words)) }
         parser.query.filter = filters.count == 1 ? filters[0] : .every(filters)
@@ -41,9 +44,16 @@ struct QueryParser {
         scope = textFields(definition.fields.map(\.name))
     }
 
-    /// Nil unless the schema has such a field. As in Redis, a condition on any other matches nothing.
-    func field(_ name: [UInt8], _ kind: Field.Kind) -> Int? {
-        definition.position(of: name).flatMap { definition.fields[$0].kind == kind && definition.fields[$0].isIndexed ? $0 : nil }
+    /// Nil unless the schema has such a field. As in Redis, a condition on any other matches nothing in dialect 1, and is an error
+    /// in the later ones.
+    func field(_ name: [UInt8], _ kind: Field.Kind) throws(SearchError) -> Int? {
+        let position: Int? = definition.position(of: name)
+        if let position, definition.fields[position].kind == kind && definition.fields[position].isIndexed { return position }
+        if request.dialect == 1 { return nil }
+        let problem: String =
+            position.map { definition.fields[$0].isIndexed ? "Expected a \(kind.rawValue) field" : "Field has NOINDEX" }
+            ?? "Unknown field"
+        throw SearchError("\(problem) at offset \(fieldOffset) near \(name.shown)")
     }
 
     private func textFields(_ names: [[UInt8]]) -> [Int] {
@@ -101,10 +111,17 @@ struct QueryParser {
         try count(parts: 1)
         if depth > SearchLimits.queryDepthMax { throw scanner.error("a query has at most \(SearchLimits.queryDepthMax) levels") }
         scanner.skipSeparators()
-        if scanner.take("-") { return try (request.dialect == 1 ? sequence() : unary()).map { .not($0) } }
-        if scanner.take("~") { return try (request.dialect == 1 ? sequence() : unary()).map { .optional($0) } }
+        if !scanner.isAtNumber && scanner.take("-") { return try (request.dialect == 1 ? sequence() : unary()).map { .not($0) } }
+        let (terms, probes): (Int, Int) = (query.terms.count, query.probes.count)
+        if scanner.take("~") {
+            guard let node = request.dialect == 1 ? try sequence() : try unary() else { return nil }
+            if query.terms.count == terms && query.probes.count == probes {
+                throw .unsupported("`~` without a word, since only words score")
+            }
+            return .optional(node)
+        }
         let node: Node? = try atom()
-        return try attributes(of: node)
+        return try attributes(of: node, hasWords: query.terms.count > terms)
     }
 
     private mutating func atom() throws(SearchError) -> Node? {
@@ -118,7 +135,7 @@ struct QueryParser {
         if scanner.take("\"") { return try phrase(scanner.quoted(until: "\"")) }
         if scanner.isAtSingleQuote && scanner.take("'") { return try phrase(scanner.quoted(until: "'")) }
         if request.dialect > 1 && scanner.take("ismissing(") { return try missing() }
-        if request.dialect > 1 && scanner.take("w'") { return .term(try term(.wildcard, scanner.quoted(until: "'"))) }
+        if request.dialect > 1 && scanner.take("w'") { return .term(try term(.wildcard, scanner.wildcard())) }
         return try word()
     }
 
@@ -131,18 +148,20 @@ struct QueryParser {
             }
             names.append(try fieldName())
         } while scanner.take("|")
-        if names.count == 1, request.dialect > 1, let node = try comparison(field(names[0], .numeric)) { return node }
+        if names.count == 1, request.dialect > 1, let node = try comparison(names[0]) { return node }
         try scanner.expect(":")
         if names.count == 1 && scanner.take("{") { return try tags(field(names[0], .tag)) }
         if names.count == 1 && scanner.take("[") { return try range(names[0]) }
         try count(parts: definition.fields.count / 16)
-        let outer: [Int] = exchange(&scope, with: textFields(names))
-        defer { scope = outer }
+        for name in names { _ = try field(name, .text) }
+        let outer: ([Int], Bool) = (exchange(&scope, with: textFields(names)), exchange(&isInField, with: true))
+        defer { (scope, isInField) = outer }
         return request.dialect == 1 ? try sequence(endsAtField: true) : try unary()
     }
 
     mutating func fieldName() throws(SearchError) -> [UInt8] {
         scanner.skipSpaces()
+        fieldOffset = max(0, scanner.offset - 1)
         let name: [UInt8] = scanner.word()
         if name.isEmpty { throw scanner.error("expected the name of a field") }
         return name
@@ -164,11 +183,12 @@ struct QueryParser {
 
     private mutating func word() throws(SearchError) -> Node? {
         let hasStart: Bool = !scanner.take("*")
-        let parameter: [UInt8]? = try scanner.parameter()
-        let text: [UInt8] = parameter ?? scanner.word()
+        let parameter: [UInt8]? = try scanner.parameter().map(QueryScanner.unescaped)
+        let text: [UInt8] = parameter ?? scanner.number() ?? scanner.word()
         if hasStart && parameter == [] { return try phrase([]) }
         if text.isEmpty {
             if hasStart { throw scanner.error("expected a word or a condition") }
+            if isInField { throw scanner.error("expected a word; for any value, use `-ismissing(@field)`") }
             return .all
         }
         let kind: Pattern.Kind = QueryParser.kind(hasStart: hasStart, hasEnd: !scanner.takeAdjacent("*"))

@@ -13,7 +13,14 @@ struct QueryScanner {
     }
 
     var next: UInt8? { offset < text.count ? text[offset] : nil }
-    var hasParameters: Bool { request.dialect > 1 }
+
+    /// Dialect 1 has no parameters, and a `$` is punctuation there. It must not turn the name of one into a word.
+    private var isAtParameter: Bool {
+        if !isAt("$") || request.dialect > 1 { return isAt("$") }
+        var ahead: QueryScanner = self
+        ahead.offset += 1
+        return !request.parameters.isEmpty && request.parameters[ahead.word()] != nil
+    }
 
     func isAt(_ symbol: StaticString) -> Bool { symbol.withUTF8Buffer { text[offset...].starts(with: $0) } }
 
@@ -45,7 +52,7 @@ struct QueryScanner {
 
     /// Between words, punctuation without a meaning counts as a space.
     mutating func skipSeparators() {
-        while next != nil && !isAtWord && !isAt(anyOf: "()|-~@\"*%{}[]:;") && !isAt("=>") && !(hasParameters && isAt("$")) {
+        while next != nil && !isAtWord && !isAt(anyOf: "()|-~@\"*%{}[]:;") && !isAt("=>") && !isAtParameter {
             if isAtSingleQuote { return }
             offset += 1
         }
@@ -61,11 +68,46 @@ struct QueryScanner {
     mutating func word(while accepts: (QueryScanner) -> Bool = { $0.isAtWord }) -> [UInt8] {
         var word: [UInt8] = []
         while offset < text.count && (isAtEscape || accepts(self)) {
-            if isAtEscape && (!Words.isWordByte(text[offset + 1]) || text[offset + 1] == UInt8(ascii: "_")) { offset += 1 }
+            if isAtEscape && QueryScanner.isEscapable(text[offset + 1]) { offset += 1 }
             word.append(text[offset])
             offset += 1
         }
         return word
+    }
+
+    /// Removes the backslashes that `word` does.
+    static func unescaped(_ text: [UInt8]) -> [UInt8] {
+        var (result, position): ([UInt8], Int) = ([], 0)
+        while position < text.count {
+            if text[position] == Words.backslash && position + 1 < text.count && isEscapable(text[position + 1]) { position += 1 }
+            result.append(text[position])
+            position += 1
+        }
+        return result
+    }
+
+    private static func isEscapable(_ byte: UInt8) -> Bool { !Words.isWordByte(byte) || byte == UInt8(ascii: "_") }
+
+    /// The end of a number such as -5 or 3.14, which is one word as in Redis; nil if none follows.
+    private var numberEnd: Int? {
+        func digitsEnd(from start: Int) -> Int? {
+            let end: Int = text[start...].firstIndex { $0 &- 0x30 > 9 } ?? text.count
+            return end > start ? end : nil
+        }
+        guard var end = digitsEnd(from: offset + (isAt("-") ? 1 : 0)) else { return nil }
+        if end < text.count && text[end] == UInt8(ascii: ".") { end = digitsEnd(from: end + 1) ?? end }
+        return end < text.count && (Words.isWordByte(text[end]) || text[end] == Words.backslash) ? nil : end
+    }
+
+    var isAtNumber: Bool { numberEnd != nil }
+
+    mutating func number() -> [UInt8]? { numberEnd.map { Array(text[exchange(&offset, with: $0)..<$0]) } }
+
+    /// What follows a `w'`.
+    mutating func wildcard() throws(SearchError) -> [UInt8] {
+        guard let value = try parameter() else { return try quoted(until: "'") }
+        try expect("'")
+        return value
     }
 
     /// Reads up to the closing quote, and keeps the backslashes.
@@ -79,7 +121,9 @@ struct QueryScanner {
 
     /// The value of `$name`; nil if no parameter follows.
     mutating func parameter() throws(SearchError) -> [UInt8]? {
-        guard hasParameters, takeAdjacent("$") else { return nil }
+        guard isAtParameter else { return nil }
+        if request.dialect == 1 { throw error("parameters need DIALECT 2") }
+        offset += 1
         let (start, name): (Int, [UInt8]) = (offset - 1, word())
         guard let value = request.parameters[name] else {
             throw SearchError("No such parameter `\(name.shown)` at offset \(start)")

@@ -10,6 +10,8 @@ struct ContentLoader {
         let path: JSONPath?
     }
 
+    private static let keyName: [UInt8] = Array("__key".utf8)
+
     private let plan: SearchPlan
     private let meter: WorkMeter
     private let json: JSONContext = JSONContext(seed: 0)
@@ -37,7 +39,7 @@ struct ContentLoader {
         }
     }
 
-    mutating func content(of record: Record, distances: [Double?]) throws(SearchError) -> [Row.Value] {
+    mutating func content(of record: Record, at key: [UInt8], distances: [Double?]) throws(SearchError) -> [Row.Value] {
         var values: [Row.Value] = []
         for probe in probes {
             if let distance = distances[probe.position] {
@@ -45,9 +47,14 @@ struct ContentLoader {
             }
         }
         try meter.charge(40 + 20 * columns.count)
+        for column in columns where column.identifier == ContentLoader.keyName { try add(column.name, key, to: &values) }
         switch record.content {
         case .hash(let hash):
-            for column in columns { if let text = hash.value(of: column.identifier) { try add(column.name, text, to: &values) } }
+            for column in columns where column.identifier != ContentLoader.keyName {
+                // The name of the sort field must not hide a stored field.
+                let stored: [UInt8]? = plan.request.returned == nil ? hash.value(of: column.name) : nil
+                if let text = stored ?? hash.value(of: column.identifier) { try add(column.name, text, to: &values) }
+            }
             if plan.request.returned != nil { break }
             let taken: [[UInt8]] = values.map(\.name)
             hash.forEach { name, text in

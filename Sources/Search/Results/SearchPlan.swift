@@ -57,6 +57,8 @@ struct BestRows {
     private var bytes: Int = 0
     /// Set once there are enough rows that are not after it.
     private var last: Row?
+    /// For KNN, its distance.
+    private var distanceMax: Double = .infinity
 
     init(_ plan: SearchPlan, _ meter: WorkMeter) {
         self.plan = plan
@@ -70,7 +72,7 @@ struct BestRows {
 
     /// False if the row need not be made.
     func mayTake(distance: Double?) -> Bool {
-        countMax > 0 && (plan.query.nearestCount == nil || distance ?? 0 <= last?.distance ?? .infinity)
+        countMax > 0 && distance ?? 0 <= distanceMax
     }
 
     private static func bytes(of row: Row) -> Int {
@@ -87,6 +89,7 @@ struct BestRows {
         if rows.count >= 2 * countMax + 16 {
             rows = finish()
             last = rows.last
+            if plan.query.nearestCount != nil { distanceMax = last?.distance ?? .infinity }
             bytes = rows.reduce(0) { $0 + BestRows.bytes(of: $1) }
         }
         if bytes > plan.bytesMax { throw plan.tooLarge }

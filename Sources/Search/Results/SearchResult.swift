@@ -36,7 +36,8 @@ struct Row: Equatable {
     /// For each probe. The last one is that of KNN.
     var distances: [Double?] = []
     var sortValue: SortValue = .missing
-    var content: [Value] = []
+    /// Nil until it is read.
+    var content: [Value]?
 
     var distance: Double { distances.last.flatMap { $0 } ?? .infinity }
 
@@ -130,8 +131,8 @@ package struct SearchResult: Equatable {
     }
 
     private func writeContent(of row: Row, to reply: ReplyWriter) {
-        reply.map(row.content.count)
-        for value in row.content {
+        reply.map(row.content?.count ?? 0)
+        for value in row.content ?? [] {
             reply.bulk(bytes: value.name)
             if let text = value.text { reply.bulk(bytes: text) } else { reply.null() }
         }

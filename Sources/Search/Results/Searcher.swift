@@ -1,10 +1,10 @@
 import Base
 
 /// Executes one command on the keys of one shard.
-package struct Searcher<Source: DocumentSource> {
+package struct Searcher {
     private let name: [UInt8]
     private let definition: IndexDefinition
-    private let source: Source
+    private let source: any DocumentSource
     private let meter: WorkMeter
     private let reader: DocumentReader
     private let mayHideKeys: Bool
@@ -13,7 +13,7 @@ package struct Searcher<Source: DocumentSource> {
     private var isOversized: Bool = false
 
     /// Scans the keys, so its results and its work are the same on every replica.
-    package init(scanning source: Source, name: [UInt8], _ definition: IndexDefinition, _ meter: WorkMeter) {
+    package init(scanning source: any DocumentSource, name: [UInt8], _ definition: IndexDefinition, _ meter: WorkMeter) {
         self.name = name
         self.definition = definition
         self.source = source
@@ -25,7 +25,9 @@ package struct Searcher<Source: DocumentSource> {
     /// Brings the index up to date if that is little work. Nil if there is no index of that name.
     ///
     /// - Parameter finishesIndex: whether to do so as far as the meter allows.
-    package init?(_ source: Source, name: [UInt8], in indexes: LocalIndexes, finishesIndex: Bool = true, _ meter: WorkMeter) {
+    package init?(
+        _ source: any DocumentSource, name: [UInt8], in indexes: LocalIndexes, finishesIndex: Bool = true, _ meter: WorkMeter
+    ) {
         guard let entry = indexes.entry(named: name) else { return nil }
         self.init(scanning: source, name: name, entry.definition, meter)
         entry.index?.noteExpiredFields(source)
@@ -107,7 +109,7 @@ package struct Searcher<Source: DocumentSource> {
         var report: IndexReport = IndexReport(name: name, definition: definition.encoded)
         report.isComplete = (try? count(into: &report.counts)) != nil
         if let index, !index.isCurrent, source.listHiddenKeys({ _ in false }) { report.counts = index.counts }
-        report.progress = index?.cursor.map(source.fraction) ?? 1
+        report.progress = index?.cursor.map { source.fraction(scannedBefore: $0) } ?? 1
         report.memoryBytes = index?.memoryBytes ?? 0
         report.oversizedShards = isOversized ? 1 : 0
         return report
@@ -129,22 +131,22 @@ package struct Searcher<Source: DocumentSource> {
         return result
     }
 
-    /// This shard's part. A ranked search first returns the statistics, and is then called again with those of all shards.
+    /// This shard's part. A ranked search first returns the statistics, and a deep page first has no content.
     ///
     /// - Parameter shared: empty, or the argument of `MergedParts.askAgain`.
     package func part(_ request: SearchRequest, shared: [UInt8], _ mathematics: SearchMathematics, bytesMax: Int)
         throws(SearchError) -> ShardPart
     {
         let plan: SearchPlan = try SearchPlan(request, definition, mathematics, meter, bytesMax: bytesMax)
-        let fingerprint: UInt64 = (name + definition.encoded).withView { hash($0, seed: UInt64(name.count)) }
+        let (fingerprint, facts): (UInt64, SharedFacts) = (definition.fingerprint(name: name), SharedFacts(shared))
         if plan.isRanked {
-            guard case .statistics(fingerprint, let all)? = shared.withView(ShardPart.init)?.content,
-                all.matchCounts.count == plan.query.terms.count
+            guard let all = facts.statistics, all.fingerprint == fingerprint, all.sums.matchCounts.count == plan.query.terms.count
             else { return ShardPart(content: .statistics(fingerprint, try statistics(plan))) }
-            plan.matcher.rank(by: all)
+            plan.matcher.rank(by: all.sums)
         }
         var result: SearchResult = try matches(plan)
-        try loadContent(of: &result, plan)
+        let isDeep: Bool = plan.page.offset > SharedFacts.spareRows && facts.loading != .all
+        try loadContent(of: &result, plan, only: isDeep ? Set(facts.keys) : nil)
         return ShardPart(content: .result(fingerprint, result))
     }
 
@@ -202,14 +204,17 @@ package struct Searcher<Source: DocumentSource> {
         }
     }
 
-    private func loadContent(of result: inout SearchResult, _ plan: SearchPlan) throws(SearchError) {
+    private func loadContent(of result: inout SearchResult, _ plan: SearchPlan, only keys: Set<[UInt8]>? = nil)
+        throws(SearchError)
+    {
         if !plan.page.hasContent { return }
         var loader: ContentLoader = try ContentLoader(plan, definition, meter)
-        for position in result.rows.indices {
+        for position in result.rows.indices where keys?.contains(result.rows[position].key) != false {
             guard let record = result.rows[position].key.withView({ source.record(at: $0, isJSON: definition.isJSON) }) else {
                 unreachable("a key that has matched is stored")
             }
-            result.rows[position].content = try loader.content(of: record, distances: result.rows[position].distances)
+            result.rows[position].content = try loader.content(
+                of: record, at: result.rows[position].key, distances: result.rows[position].distances)
         }
     }
 }

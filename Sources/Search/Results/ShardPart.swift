@@ -19,6 +19,9 @@ package struct ShardPart: Equatable {
     package init(_ report: IndexReport) { content = .report(report) }
     package init(names: [[UInt8]]) { content = .names(names) }
 
+    /// Nil unless it answers FT.SEARCH.
+    package var fingerprint: UInt64? { if case .result(let fingerprint, _) = content { fingerprint } else { nil } }
+
     /// Writes a complete answer as the client's reply.
     package func write(to reply: ReplyWriter) {
         switch content {
@@ -34,21 +37,35 @@ package struct ShardPart: Equatable {
 
 package enum MergedParts {
     case complete(ShardPart)
-    /// The shards need this argument to rank their matches.
+    /// The shards need this argument to rank their matches, or to read the content of the page.
     case askAgain([UInt8])
     /// The shards have used different definitions, because one was being changed.
     case mixed
 
-    /// - Parameter parts: in the order of the shards.
-    package init(_ parts: [ShardPart]) {
+    /// - Parameters:
+    ///   - parts: in the order of the shards.
+    ///   - asked: the argument that they were asked with. Each `askAgain` has more facts, so the rounds end.
+    package init(_ parts: [ShardPart], asked: [UInt8] = []) {
+        var facts: SharedFacts = SharedFacts(asked)
         var merged: ShardPart.Content? = parts.first?.content
         for part in parts.dropFirst() { merged = merged.flatMap { MergedParts.merge($0, part.content) } }
         switch merged {
         case nil: self = .mixed
-        case .statistics(let fingerprint, let sums): self = .askAgain(ShardPart(content: .statistics(fingerprint, sums)).encoded)
-        case .result(let fingerprint, var result):
+        case .statistics where facts.statistics != nil: self = .mixed
+        case .statistics(let fingerprint, let sums):
+            facts.statistics = (fingerprint, sums)
+            self = .askAgain(facts.encoded)
+        case .result(let fingerprint, let all):
+            var result: SearchResult = all
             result.cutPage()
-            self = .complete(ShardPart(content: .result(fingerprint, result)))
+            if !result.page.hasContent || result.rows.allSatisfy({ $0.content != nil }) {
+                self = .complete(ShardPart(content: .result(fingerprint, result)))
+            } else if facts.loading == .all {
+                self = .mixed
+            } else {
+                facts.loadMore(of: all)
+                self = .askAgain(facts.encoded)
+            }
         case let content?: self = .complete(ShardPart(content: content))
         }
     }
@@ -169,8 +186,9 @@ extension Row {
             output.append(byte: 2)
             output.append(sized: text)
         }
-        output.append(count: content.count)
-        for value in content {
+        output.append(byte: content == nil ? 0 : 1)
+        output.append(count: content?.count ?? 0)
+        for value in content ?? [] {
             output.append(sized: value.name)
             output.append(byte: value.text == nil ? 0 : 1)
             output.append(sized: value.text ?? [])
@@ -186,6 +204,7 @@ extension Row {
             case 2: reader.sized().map { .text($0.array) }
             default: nil
             }
+        let isRead: Bool = reader.integer(UInt8.self) == 1
         let content: [Value]? = reader.list { reader in
             guard let name = reader.sized(), let hasText = reader.integer(UInt8.self), let text = reader.sized() else {
                 return nil
@@ -193,6 +212,6 @@ extension Row {
             return Value(name: name.array, text: hasText == 0 ? nil : text.array)
         }
         guard let sortValue, let content else { return nil }
-        self.init(key: key.array, score: score, distances: [distance], sortValue: sortValue, content: content)
+        self.init(key: key.array, score: score, distances: [distance], sortValue: sortValue, content: isRead ? content : nil)
     }
 }

@@ -75,6 +75,8 @@ struct Field {
             indexesMissing = true
         } else if kind != .vector && reader.take("sortable") {
             isSortable = true
+            // As in Redis, JSON values always keep their case.
+            isUnnormalized = path != nil
         } else if isSortable && reader.take("unf") {
             isUnnormalized = true
         } else if kind != .vector && reader.take("noindex") {

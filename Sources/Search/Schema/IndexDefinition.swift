@@ -9,7 +9,7 @@ import Base
 package struct IndexDefinition {
     package private(set) var encoded: [UInt8] = []
     package private(set) var isJSON: Bool = false
-    private(set) var prefixes: [[UInt8]] = []
+    package private(set) var prefixes: [[UInt8]] = []
     /// A factor of every score.
     private(set) var score: Double = 1
     /// Nil for the default ones.
@@ -68,6 +68,9 @@ package struct IndexDefinition {
             if !isJSON && !reader.take("hash") { throw SearchError("ON takes HASH or JSON") }
         } else if reader.take("prefix") {
             prefixes += try reader.list()
+            if prefixes.count > SearchLimits.prefixesMax {
+                throw SearchError("an index has at most \(SearchLimits.prefixesMax) prefixes")
+            }
         } else if reader.take("score") {
             score = try reader.number(in: 0...1)
         } else if reader.take("language") {
@@ -93,6 +96,9 @@ package struct IndexDefinition {
             fields.append(field)
         }
     }
+
+    /// Tells the shards' answers about different indexes apart.
+    package func fingerprint(name: [UInt8]) -> UInt64 { (name + encoded).withView { hash($0, seed: UInt64(name.count)) } }
 
     func position(of name: [UInt8]) -> Int? { fields.firstIndex { $0.name == name } }
 

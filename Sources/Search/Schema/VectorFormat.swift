@@ -104,6 +104,18 @@ struct VectorFormat {
 
     private func append(to output: ByteBuffer, _ number: (Int) -> Double) -> Bool {
         let start: Int = output.count
+        if !store(to: output, number) { return false }
+        let norm: Double = Double(bitPattern: output.view.integer(at: start, as: UInt64.self))
+        if metric != .cosine || (1e-20...1e20).contains(norm) { return true }
+        // The sums would overflow or lose all digits. A power of two changes no angle.
+        let largest: Double = (0..<dimensions).reduce(0) { max($0, number($1).magnitude) }
+        if largest == 0 { return true }
+        output.truncate(to: start)
+        return store(to: output) { number($0) / largest.binade }
+    }
+
+    private func store(to output: ByteBuffer, _ number: (Int) -> Double) -> Bool {
+        let start: Int = output.count
         output.append(zeros: 8)
         for index in 0..<dimensions {
             let value: Double = number(index)

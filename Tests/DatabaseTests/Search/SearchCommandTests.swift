@@ -36,7 +36,9 @@ import Testing
             driver.run(command)
         }
         let expected = driver.read("ft.search t x withscores nocontent")
-        for command in ["hset t3 w x,z,z", "pexpire t3 5", "set other 1 px 5"] { driver.run(command) }
+        for command in ["hset t3 w x,z,z", "pexpire t3 5", "set other 1 px 5", "hsetex t4 px 5 fields 1 w x"] {
+            driver.run(command)
+        }
         #expect(driver.read("ft.search t x withscores nocontent") != expected)
         driver.advance(milliseconds: 10)
         #expect(driver.execution.mayHideKeysFromSearch)

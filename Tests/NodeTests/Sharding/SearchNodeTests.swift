@@ -41,10 +41,18 @@ import Testing
         let cluster = try filled(shards: shards)
         expectEqual(cluster.call("ACL SETUSER u on nopass +@all ~a %R~c"), "+OK")
         expectEqual(cluster.call("AUTH u x", "FT.SEARCH i * NOCONTENT"), "+OK *3 :2 a c")
-        expectLines([cluster.call("AUTH u x", "FT.DROPINDEX i DD")], "+OK -NOPERM …")
-        expectEqual(cluster.call("EXISTS b c", "ACL SETUSER u ~c"), ":2 +OK")
-        expectEqual(cluster.call("AUTH u x", "FT.DROPINDEX i DD", "FT._LIST"), "+OK +OK *0")
-        expectEqual(cluster.call("KEYS *"), "*1 b")
+        for command in [
+            "FT.DROPINDEX i DD", "FT.DROPINDEX i", "FT.ALTER i SCHEMA ADD t AS n NUMERIC", "FT.ALIASADD x i",
+            "FT.CREATE j PREFIX 1 a SCHEMA t TAG",
+        ] {
+            expectLines([cluster.call("AUTH u x", command)], "+OK -NOPERM …")
+        }
+        expectEqual(cluster.call("EXISTS a b c", "ACL SETUSER u ~a* %R~c*"), ":3 +OK")
+        expectEqual(
+            cluster.call("AUTH u x", "FT.CREATE j PREFIX 1 a SCHEMA t TAG", "FT.CREATE k PREFIX 1 c SCHEMA t TAG"), "+OK +OK +OK")
+        expectLines([cluster.call("AUTH u x", "FT.DROPINDEX k DD")], "+OK -NOPERM …")
+        expectEqual(cluster.call("AUTH u x", "FT.ALIASADD x j", "FT.DROPINDEX x DD"), "+OK +OK +OK")
+        expectEqual(cluster.call("FT._LIST", "EXISTS a", "EXISTS b c"), "*2 i k :0 :2")
     }
 
     @Test func anIndexIsBuiltWithoutAQuery() throws {

@@ -58,8 +58,7 @@ final class ClusterWideCommands: NodeComponent {
         } else if request.command.kind == .searchDefinition {
             changeDefinition(request, for: connection)
         } else if isSetting {
-            // Shard 0 refuses the change if it has shards that this node has not checked.
-            let checked: [[UInt8]] = request.command.containerKind == .changes ? [Array("\(links.slots.shardCount)".utf8)] : []
+            let checked: [[UInt8]] = request.command.containerKind == .changes ? [checkedShards] : []
             change(request.command, request.arguments.copies + checked, for: connection)
         } else {
             askAll(request, for: connection)
@@ -67,15 +66,22 @@ final class ClusterWideCommands: NodeComponent {
         return .taken
     }
 
+    /// Shard 0 refuses a change if it has shards whose versions this node has not checked.
+    private var checkedShards: [UInt8] { Array("\(links.slots.shardCount)".utf8) }
+
     private func changeDefinition(_ request: Request, for connection: ClientConnection) {
         let (command, words): (Command, [[UInt8]]) = (request.command, request.arguments.copies)
-        let checked: [UInt8] = Array("\(links.slots.shardCount)".utf8)
         // Of these commands only FT.DROPINDEX is dangerous.
         guard command.categories.contains(.dangerous), words.count == 3, request.arguments[2].equalsIgnoringCase("dd") else {
-            return change(command, words + [checked], for: connection)
+            return change(command, words + [checkedShards], for: connection)
         }
-        searches.deleteDocuments(of: words[1], item: request.item, for: connection) { [unowned self] in
-            change(command, [words[0], words[1], checked], for: $0)
+        searches.deleteDocuments(of: words[1], item: request.item, for: connection) { [unowned self] index, connection in
+            let failure: String = "the documents were deleted, but the index was not dropped: "
+            scratch.replace(with: [words[0], index])
+            if let error = refusal(of: command, scratch, in: [.first]) {
+                return responder.endShardWait(of: connection.id) { $0.error(text: "ERR " + failure + error) }
+            }
+            change(command, [words[0], index, checkedShards], for: connection, failure: failure)
         }
     }
 
@@ -181,8 +187,10 @@ final class ClusterWideCommands: NodeComponent {
 
     // MARK: settings
 
+    /// - Parameter failure: precedes an error, if the request has had other effects.
     private func change(
-        _ command: Command, _ words: [[UInt8]], for connection: ClientConnection, accepted: @escaping () -> Void = {}
+        _ command: Command, _ words: [[UInt8]], for connection: ClientConnection, failure: String? = nil,
+        accepted: @escaping () -> Void = {}
     ) {
         let id: ConnectionID = connection.id
         // A Cluster client sends FUNCTION LOAD and DELETE to every master, but the first one has changed all shards.
@@ -196,6 +204,7 @@ final class ClusterWideCommands: NodeComponent {
             else { return responder.giveUp(on: id) }
             var result: [UInt8] = reply.dropFirst(end + 1).array
             if result.first != UInt8(ascii: "-") { accepted() }
+            if let failure, result.first == UInt8(ascii: "-") { result = Array("-ERR \(failure)".utf8) + result.dropFirst() }
             if mayBeRepeated && command.fullName == "function|delete" && result == encodedError(ErrorText.libraryNotFound) {
                 result = Array("+OK\r\n".utf8)
             }

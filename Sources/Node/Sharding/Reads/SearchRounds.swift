@@ -4,19 +4,25 @@ import RESP
 
 /// Searches in all shards (docs/internals/search.md), and deletes the documents of FT.DROPINDEX DD.
 final class SearchRounds {
+    /// Gets the name of the index.
+    typealias Finish = ([UInt8], ClientConnection) -> Void
+
     private enum Outcome {
-        case reply((ReplyWriter) -> Void)
+        /// With one shard's part of it, unless it is an error.
+        case reply((ReplyWriter) -> Void, part: [UInt8]? = nil)
         /// The answers don't cover each slot exactly once, by the same rules and definitions.
         case mixed
     }
 
     /// FT.DROPINDEX DD.
     private struct Deletion {
-        let index: [UInt8]
+        var index: [UInt8]
+        /// Set by the first search. `index` is then no alias.
+        var definition: [UInt8]?
         let item: CommandBatch.Item
         /// It fails if no batch has been deleted by then.
         var deadline: Instant
-        let finish: (ClientConnection) -> Void
+        let finish: Finish
     }
 
     private static let deletedPerRound: Int = 5000
@@ -45,12 +51,12 @@ final class SearchRounds {
         let ranges: [Range<Int>]? = request.isBlock ? TransactionItem.Reader(request.arguments)?.ranges : nil
         let searches: [[[UInt8]]] = ranges?.map { Array(stored.words[$0]) } ?? [stored.words]
         ask(request.command, searches, item: stored.item, for: connection) { [unowned self] outcome, connection in
-            guard case .reply(let write) = outcome else { return bounced.retry(stored, of: connection.id) }
+            guard case .reply(let write, _) = outcome else { return bounced.retry(stored, of: connection.id) }
             responder.endShardWait(of: connection.id, isRead: true) { write($0) }
         }
     }
 
-    /// - Parameter added: for each search, what the first round has found; nil in the first round.
+    /// - Parameter added: for each search, what the earlier rounds have found; nil in the first one.
     private func ask(
         _ command: Command, _ searches: [[[UInt8]]], adding added: [[UInt8]]? = nil, item: CommandBatch.Item,
         for connection: ClientConnection, then finish: @escaping (Outcome, ClientConnection) -> Void
@@ -66,7 +72,7 @@ final class SearchRounds {
             if let error = answers.first(where: \.isError)?.reply {
                 let text: String = String(decoding: error.dropFirst().dropLast(2), as: UTF8.self)
                 let reply: [UInt8] = isBlock ? encodedError(TransactionNeeds.abortError(text)) : error
-                return finish(.reply { writer in reply.withView { writer.preformatted($0) } }, connection)
+                return finish(.reply({ writer in reply.withView { writer.preformatted($0) } }), connection)
             }
             // A shard that has not answered has lost its slots, but the others may have answered before they got them.
             if answers.contains(where: { $0.stamp == nil }) { return finish(.mixed, connection) }
@@ -74,28 +80,28 @@ final class SearchRounds {
             if replies.contains(where: { $0.count != searches.count }) { return finish(.mixed, connection) }
             var (writes, next): ([(ReplyWriter) -> Void], [[UInt8]]) = ([], [])
             for position in searches.indices {
-                switch merge(replies.map { $0[position] }) {
+                switch merge(replies.map { $0[position] }, asked: added?[position] ?? []) {
                 case .reply(let write):
                     writes.append(write)
-                    next.append([])
-                case .askAgain(let argument) where added == nil: next.append(argument)
-                case .askAgain, .mixed: return finish(.mixed, connection)
+                    next.append(added?[position] ?? [])
+                case .askAgain(let argument): next.append(argument)
+                case .mixed: return finish(.mixed, connection)
                 }
             }
             if writes.count < searches.count {
                 return ask(command, searches, adding: next, item: item, for: connection, then: finish)
             }
-            let outcome: Outcome = .reply { [writes] writer in
+            let writeAll: (ReplyWriter) -> Void = { [writes] writer in
                 if isBlock { writer.array(writes.count) }
                 for write in writes { write(writer) }
             }
-            finish(outcome, connection)
+            finish(.reply(writeAll, part: replies.first?.first), connection)
         }
     }
 
-    private func merge(_ parts: [[UInt8]]) -> SearchMerge {
+    private func merge(_ parts: [[UInt8]], asked: [UInt8]) -> SearchMerge {
         guard let error = parts.first(where: { $0.first == UInt8(ascii: "-") }) else {
-            return replica.machine.execution.searchEngine.merge(parts)
+            return replica.machine.execution.searchEngine.merge(parts, asked: asked)
         }
         return .reply { writer in error.withView { writer.preformatted($0) } }
     }
@@ -128,7 +134,7 @@ final class SearchRounds {
     /// `finish` afterwards, or ends the connection's wait with an error.
     func deleteDocuments(
         of index: [UInt8], item: CommandBatch.Item, for connection: ClientConnection,
-        then finish: @escaping (ClientConnection) -> Void
+        then finish: @escaping Finish
     ) {
         find(Deletion(index: index, item: item, deadline: nextDeadline, finish: finish), for: connection)
     }
@@ -150,7 +156,7 @@ final class SearchRounds {
         let options: [String] = ["*", "nocontent", "limit", "0", "\(SearchRounds.deletedPerRound)"]
         let words: [[UInt8]] = [Array("ft.search".utf8), deletion.index] + options.map { Array($0.utf8) }
         ask(command("ft.search"), [words], item: deletion.item, for: connection) { [unowned self] outcome, connection in
-            guard case .reply(let write) = outcome else { return find(deletion, for: connection) }
+            guard case .reply(let write, let part) = outcome else { return find(deletion, for: connection) }
             let buffer: ByteBuffer = ByteBuffer()
             write(ReplyWriter(buffer))
             var parser: ReplyParser = ReplyParser()
@@ -158,12 +164,34 @@ final class SearchRounds {
             guard case .reply(.array(let found), _) = encoded.withView({ parser.next(in: $0) }) else {
                 return fail(encoded, connection)
             }
-            delete(found.compactMap { if case .bulk(let key) = $0 { key } else { nil } }, deletion, for: connection)
+            guard let checked = check(deletion, foundBy: part ?? [], for: connection) else { return }
+            delete(found.compactMap { if case .bulk(let key) = $0 { key } else { nil } }, checked, for: connection)
         }
     }
 
+    /// Nil if the keys must not be deleted: another client may have moved the alias or replaced the index.
+    private func check(_ deletion: Deletion, foundBy part: [UInt8], for connection: ClientConnection) -> Deletion? {
+        let execution: Execution = replica.machine.execution
+        guard let index = execution.searchEngine.index(named: deletion.index, thatGave: part, execution) else {
+            // This node has yet to apply the definition, or the shards have.
+            find(deletion, for: connection)
+            return nil
+        }
+        var checked: Deletion = deletion
+        (checked.index, checked.definition) = (index, SearchCatalog(execution).value(.index, index))
+        let isReplaced: Bool =
+            deletion.definition != nil && (deletion.definition != checked.definition || deletion.index != index)
+        let error: String? =
+            isReplaced
+            ? "ERR the index was changed meanwhile; it and some of its documents remain"
+            : execution.searchEngine.denial(of: [Array("ft.dropindex".utf8), index], user: deletion.item.user, execution)
+        guard let error else { return checked }
+        fail(encodedError(error), connection)
+        return nil
+    }
+
     private func delete(_ keys: [[UInt8]], _ deletion: Deletion, for connection: ClientConnection) {
-        if keys.isEmpty { return deletion.finish(connection) }
+        if keys.isEmpty { return deletion.finish(deletion.index, connection) }
         // A part is not sent in fragments, so long keys take more rounds.
         var room: Int = 512 << 10
         var batch: [[UInt8]] = []
@@ -181,7 +209,9 @@ final class SearchRounds {
             connection.shardRouting.repeatsBouncedParts = false
             if let error = answers.first(where: \.isError) { return fail(error.reply, connection) }
             if answers.contains(where: \.isLocked) { return find(deletion, for: connection) }
-            if batch.count == keys.count && keys.count < SearchRounds.deletedPerRound { return deletion.finish(connection) }
+            if batch.count == keys.count && keys.count < SearchRounds.deletedPerRound {
+                return deletion.finish(deletion.index, connection)
+            }
             var rest: Deletion = deletion
             rest.deadline = nextDeadline
             find(rest, for: connection)
