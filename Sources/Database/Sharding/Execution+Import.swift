@@ -15,14 +15,22 @@ extension Execution {
         return "a live import is running; cut over or cancel it first"
     }
 
-    /// Call before a command of a batch executes. It passes a change of the functions on to the other shards.
+    /// Call before a command of a batch executes. It passes a change of the functions or indexes on to the other shards.
     ///
     /// - Returns: false if the command belongs to another shard.
     package func admitsImported(_ command: Command, _ arguments: Arguments) -> Bool {
         guard let shard, clusterVersion >= .shardedImport else { return true }
         if command.placement != .setting { return command.routingKeys(in: arguments).allSatisfy { owns(arguments[$0]) } }
-        if shard.record.shard != .first || command.kind == .searchDefinition { return false }
-        relaySetting(command: arguments)
+        if shard.record.shard != .first { return false }
+        if command.kind == .searchDefinition {
+            // The last argument stands for the number of checked shards. The importer has asked all of them for their indexes,
+            // which an older one refuses, and none can be added during an import.
+            let checked: Arguments = Arguments()
+            checked.replace(with: (0..<arguments.count).map { arguments[$0].array } + [[]])
+            relaySetting(command: checked)
+        } else {
+            relaySetting(command: arguments)
+        }
         return true
     }
 
