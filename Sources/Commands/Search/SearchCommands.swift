@@ -63,9 +63,7 @@ enum SearchCommands {
         }
     }
 
-    private static func searcher(_ execution: Execution, finishesIndex: Bool = true) throws(SearchError) -> Searcher<
-        KeyspaceSource
-    > {
+    private static func searcher(_ execution: Execution, finishesIndex: Bool = true) throws(SearchError) -> Searcher {
         let name: [UInt8] = execution.arguments[1].array
         if execution.database != 0 { throw SearchError("indexes exist only in database 0: no such index") }
         guard let index = resolve(name, execution), let engine = execution.searchEngine as? LocalSearch,
@@ -80,7 +78,10 @@ enum SearchCommands {
     }
 
     private static func info(_ execution: Execution) throws(SearchError) -> ShardPart? {
-        ShardPart(try searcher(execution, finishesIndex: false).describe())
+        var report: IndexReport = try searcher(execution, finishesIndex: false).describe()
+        let index: [UInt8]? = resolve(execution.arguments[1].array, execution)
+        report.aliases = SearchCatalog(execution).all(.alias).filter { $0.value == index }.map(\.name)
+        return ShardPart(report)
     }
 
     private static func search(_ execution: Execution) throws(SearchError) -> ShardPart? {

@@ -12,6 +12,8 @@ package struct IndexReport: Equatable {
     var memoryBytes: Int = 0
     /// The shards whose answering node has no memory for the index.
     var oversizedShards: Int = 0
+    /// Redis can't list them. `kvctl` needs them to copy an index.
+    package var aliases: [[UInt8]] = []
 
     mutating func add(_ other: IndexReport) {
         counts.valid += other.counts.valid
@@ -49,6 +51,7 @@ package struct IndexReport: Equatable {
         entries.append(("percent_indexed", .number(progress)))
         entries.append(("total_index_memory_sz_mb", .number(Double(memoryBytes) / 1_048_576)))
         entries.append(("oversized_shards", .integer(oversizedShards)))
+        entries.append(("aliases", .list(aliases.map { .bytes($0) })))
         if let words = index.customStopWords { entries.append(("stopwords_list", .list(words.map { .bytes($0) }))) }
         IndexReport.write(.map(entries), to: reply)
     }
@@ -67,6 +70,8 @@ package struct IndexReport: Equatable {
             entries += [("dim", .integer(format.dimensions)), ("distance_metric", .word(format.metric.rawValue))]
             if format.isHNSW {
                 entries += [("M", .integer(format.edges)), ("ef_construction", .integer(format.constructionCandidates))]
+                if let candidates = format.queryCandidates { entries.append(("ef_runtime", .number(candidates))) }
+                if let epsilon = format.epsilon { entries.append(("epsilon", .number(epsilon))) }
             }
         }
         let flags: [(String, Bool)] = [

@@ -36,6 +36,8 @@ struct VectorFormat {
     private(set) var isHNSW: Bool = false
     private(set) var edges: Int = 16
     private(set) var constructionCandidates: Int = 200
+    private(set) var queryCandidates: Double?
+    private(set) var epsilon: Double?
 
     init() {}
 
@@ -56,9 +58,11 @@ struct VectorFormat {
                 edges = try reader.integer(in: 0...Int(Int32.max))
             } else if isHNSW && reader.take("ef_construction") {
                 constructionCandidates = try reader.integer(in: 0...Int(Int32.max))
-            } else if reader.take("initial_cap") || reader.take("block_size")
-                || isHNSW && (reader.take("ef_runtime") || reader.take("epsilon"))
-            {
+            } else if isHNSW && reader.take("ef_runtime") {
+                queryCandidates = try reader.number(in: 0...Double.infinity)
+            } else if isHNSW && reader.take("epsilon") {
+                epsilon = try reader.number(in: 0...Double.infinity)
+            } else if reader.take("initial_cap") || reader.take("block_size") {
                 _ = try reader.number(in: 0...Double.infinity)
             } else {
                 throw reader.unknownArgument
