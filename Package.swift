@@ -220,7 +220,7 @@ let package = Package(
         compression(),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        library("Transfer", ["Base", "RESP", "JSON", "Structures", "Database", "Client"]),
+        library("Transfer", ["Base", "RESP", "JSON", "Search", "Structures", "Database", "Client"]),
         library(
             "Administration",
             [

@@ -216,7 +216,8 @@ package enum Tool {
     static let replaceDiagram: Flag = Flag("replace", help: "Overwrite an existing output file.")
     static let skipUnsupported = Flag(
         "skip-unsupported",
-        help: "Leave out and report unsupported data, such as vector sets and time series, instead of failing.")
+        help: "Leave out and report unsupported data, such as vector sets and time series, instead of failing. "
+            + "With --scan: only search indexes.")
     static let database = Option<Int>("database", help: "Transfer only the keys of this database.", problem: between(0, 1 << 30))
 
     // Options for benchmarks.

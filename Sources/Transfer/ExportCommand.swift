@@ -33,6 +33,7 @@ package enum ExportCommand {
             version: version, bar: ProgressBar("exporting", isWanted: !isJSON))
         defer { run.bar.clear() }
         if request.database == nil { try run.exportLibraries() }
+        if request.database ?? 0 == 0 { try run.listIndexes() }
         if let database = request.database {
             guard try run.export(database) else { throw Failure("there is no database \(database)") }
             try run.countKeys(besides: database)
@@ -68,6 +69,7 @@ struct ExportRun {
     /// Streams that lost their idempotent ids, or whose released entries got a consumer.
     private var downgradedStreams: Int = 0
     private var jsonDocuments: Int = 0
+    private var indexes: OmittedIndexes = OmittedIndexes(names: [])
     private var written = ExportDigest()
 
     /// If DBSIZE and SCAN repeat their numbers so often, no writer causes the difference.
@@ -107,6 +109,11 @@ struct ExportRun {
                 written.add(library: $0)
             }
         }
+    }
+
+    /// A user who may not list them gets no note.
+    mutating func listIndexes() throws(Failure) {
+        indexes = OmittedIndexes(names: try connection.ask(["FT._LIST"]).elements?.compactMap(\.text) ?? [])
     }
 
     /// Writes all keys of a database. Returns false if the database does not exist.
@@ -280,11 +287,12 @@ struct ExportRun {
         if jsonDocuments > 0 {
             text += "the file has \(counted(jsonDocuments, "JSON document")), so Redis needs its JSON module to load it\n"
         }
+        text += indexes.text
         let fields: Fields = [
             "file": file.path, "version": Int(version), "keys": keys, "libraries": libraries,
             "withoutFieldDeadlines": withoutFieldTTLs, "downgradedStreams": downgradedStreams, "jsonDocuments": jsonDocuments,
             "databases": databases, "bytes": file.bytesWritten, "seconds": decimal(seconds, 3),
         ]
-        return Report(fields + account.fields, text: text)
+        return Report(fields + indexes.fields + account.fields, text: text)
     }
 }

@@ -31,6 +31,13 @@ package enum ImportCommand {
             report = try scan(file, request.database, ChangedNumbers(), takesJSON: false)
         }
         do throws(Failure) { try report.numbers.requireConsent() } catch { throw error.beforeImport }
+        if !report.indexes.wanted.isEmpty {
+            let present: IndexList = try IndexList { (command: [[UInt8]]) throws(Failure) in try connection.ask(words: command) }
+            for label in report.admitIndexes(into: present) { Console.error("warning: can't import the \(label)\n") }
+            try report.indexes.create(beside: present, replaces: request.replaces) { (command: [[UInt8]]) throws(Failure) in
+                try connection.ask(words: command)
+            }
+        }
         var run = ImportRun(
             file: file, connection: connection, replaces: request.replaces, chosen: request.database, report: report,
             bar: ProgressBar("importing", isWanted: !request.isJSON))
@@ -79,6 +86,7 @@ package enum ImportCommand {
     {
         let end: Int = reader.offset + 4 << 20
         while reader.offset < end {
+            let start: Int = reader.offset
             switch try reader.next() {
             case .end:
                 if !isTransferMark(view.dropFirst(reader.offset)) {
@@ -100,6 +108,14 @@ package enum ImportCommand {
             case .function: if chosen == nil { report.libraries.count += 1 }
             // Redis Stack's search module writes its records even if it has no index.
             case .moduleData(_, isEmpty: true): break
+            case .moduleData(RDBIndexReader.moduleName, _):
+                // Indexes belong to database 0.
+                if chosen ?? 0 != 0 { continue }
+                if let indexes = RDBIndexReader.indexes(in: view.slice(start, reader.offset - start)) {
+                    report.indexes.wanted += indexes
+                } else {
+                    report.skip("data of module \(RDBIndexReader.moduleName)", label: "search indexes in an unknown format")
+                }
             case .moduleData(let module, _):
                 let name: String = "data of module \(module)"
                 report.skip(name, label: name == searchDictionaries ? "spell-check dictionaries of the search module" : nil)
@@ -181,4 +197,14 @@ package enum ImportCommand {
 
 extension Failure {
     fileprivate var beforeImport: Failure { Failure("\(message)\nNothing was imported.") }
+}
+
+extension Connection {
+    /// Like `ask`, for arguments that may not be text.
+    package func ask(words: [[UInt8]], deadline: Instant = .never) throws(Failure) -> Reply {
+        let writer: CommandWriter = CommandWriter(ByteBuffer())
+        writer.command(words)
+        try send(writer.buffer, deadline: deadline)
+        return try reply(deadline: deadline)
+    }
 }

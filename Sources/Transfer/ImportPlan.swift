@@ -12,8 +12,7 @@ package struct ImportPlan {
     package struct Sample {
         /// How many of the sampled keys have each type.
         package var types: [String: Int] = [:]
-        /// An RDB file has them as module data.
-        package var searchIndexes: Int = 0
+        package var indexes: [IndexDescription] = []
         /// The writes that an import by PSYNC can neither replay nor replace by a copy.
         fileprivate var writes: [(name: String, isSkipped: Bool)] = []
         fileprivate var shortened: [[UInt8]] = []
@@ -24,6 +23,7 @@ package struct ImportPlan {
         /// Takes a write command that the server has run.
         package mutating func add(write name: String, isOfModule: Bool) {
             Array(name.utf8).withView { (word: ByteView) in
+                if let change = ReplicatedIndexes.Change(command: word), change != .addSynonyms { return }
                 let isSkipped: Bool = UnsupportedTypes.areWritten(by: word)
                 if isSkipped || isOfModule && !StaleKeys.isJSONCommand(word) { writes.append((name, isSkipped)) }
             }
@@ -49,6 +49,8 @@ package struct ImportPlan {
     /// The flags that every `kvctl import` of the migration needs.
     package private(set) var flags: [String] = []
     package private(set) var problems: [Problem] = []
+    /// The search indexes that have no known problem.
+    package private(set) var indexes: [String] = []
 
     package var command: String {
         let words: String =
@@ -75,12 +77,12 @@ package struct ImportPlan {
         for (type, count) in unsupported {
             add("type", type, "can't be imported (\(grouped(Double(count))) of \(sampled)); \(remedy)")
         }
-        if sample.searchIndexes > 0 {
-            add(
-                "module", "search", "\(counted(sample.searchIndexes, "index", "indexes")) can't be imported; the indexed keys can"
-            )
+        for (index, problem) in zip(sample.indexes, IndexDescription.problems(of: sample.indexes)) {
+            let name: String = String(decoding: index.name.prefix(100), as: UTF8.self)
+            if let problem { add("index", name, "can't be imported, but its keys can: \(problem)") } else { indexes.append(name) }
         }
-        if method != .scan && (!unsupported.isEmpty || sample.searchIndexes > 0 || method == .psync && !sample.writes.isEmpty) {
+        let skipsKeys: Bool = method != .scan && (!unsupported.isEmpty || method == .psync && !sample.writes.isEmpty)
+        if skipsKeys || indexes.count < sample.indexes.count {
             flags.append("--skip-unsupported")
         }
         if let documents = ImportPlan.describe(sample.shortened) {

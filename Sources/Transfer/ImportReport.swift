@@ -85,6 +85,7 @@ struct ImportReport {
     var hasJSON: Bool = false
     var takesJSON: Bool = true
     var libraries = ImportedLibraries()
+    var indexes: ImportedIndexes = ImportedIndexes()
     var seconds = 0.0
 
     var account: KeyAccount {
@@ -121,7 +122,8 @@ struct ImportReport {
 
     /// The exit code: 0 if everything that the operator asked for was imported, otherwise 1.
     func exitCode(skipsUnsupported: Bool) -> Int32 {
-        refused == 0 && kept == 0 && libraries.kept + libraries.refused == 0 && (unsupported.isEmpty || skipsUnsupported) ? 0 : 1
+        let failures: Int = refused + kept + libraries.kept + libraries.refused + indexes.failures.count
+        return failures == 0 && (unsupported.isEmpty || skipsUnsupported) ? 0 : 1
     }
 
     var fields: Fields {
@@ -130,7 +132,7 @@ struct ImportReport {
             "file": path, "version": version, "facts": Fields(facts), "keys": keys, "databases": databases, "imported": imported,
             "kept": kept, "expired": expired, "empty": empty, "refused": refused, "firstRefusal": refusal,
             "libraries": libraries.fields, "unsupported": Fields(unsupported.map { ($0.name, $0.count) }),
-            "seconds": decimal(seconds, 3),
+            "seconds": decimal(seconds, 3), "searchIndexes": indexes.fields,
         ]
         return fields + account.fields + numbers.fields
     }
@@ -153,7 +155,7 @@ struct ImportReport {
         if let firstRefusal {
             lines.append("  \(refused) were refused; the first, \(ReplyText.quoted(firstRefusal.key)): \(firstRefusal.error)")
         }
-        lines += libraries.lines
+        lines += libraries.lines + indexes.lines.map { "  " + $0 }
         for part in unsupported { lines.append("  skipped \(part.count) as unsupported: \(part.label)") }
         lines += numbers.lines.map { "  " + $0 }
         lines.append(account.text)

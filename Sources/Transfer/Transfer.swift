@@ -4,6 +4,7 @@
 // parses a command line.
 //
 // `LiveImport/` follows a running Redis. `Documents/` compares JSON documents, and finds the numbers that a transfer changes.
+// `Indexes/` reads and copies the definitions of search indexes.
 //
 // Start with `ImportCommand` and `ExportCommand`. `KeyspaceDifference` is independent of them.
 // `MirrorCommand` copies changed keys, to a running Redis or from one that allows no replicas.

@@ -39,7 +39,7 @@ import Testing
             "Storage",
         ],
         "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
-        "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "JSON", "RESP"],
+        "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "JSON", "RESP", "Search"],
         "Simulator": [
             "Base", "RESP", "Commands", "Consensus", "Database", "Forms", "Structures", "DistributedSnapshot", "Storage", "Node",
             "Health", "JSON", "Restoring",

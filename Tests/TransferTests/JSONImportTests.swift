@@ -100,7 +100,10 @@ extension JSONComparison {
             "kvctl import --follow", "kvctl import --follow --skip-unsupported", "kvctl import --follow --scan"
         )
         expectEqual(plan { _ in }, [plain])
-        expectEqual(plan { $0.searchIndexes = 1 }, [skipping, "search"])
+        expectEqual(plan { $0.indexes = RecordedIndexes.fromInfo }, [skipping, "o"])
+        expectEqual(plan { $0.indexes = RecordedIndexes.fromInfo.dropLast() }, [plain])
+        expectEqual(plan { $0.add(write: "ft.create", isOfModule: true) }, [plain])
+        expectEqual(plan { $0.add(write: "ft.synupdate", isOfModule: true) }, [skipping])
         expectEqual(plan { $0.types["TSDB-TYPE"] = 1 }, [skipping, "TSDB-TYPE"])
         expectEqual(plan { $0.add(write: "bf.add", isOfModule: true) }, [skipping])
         expectEqual(plan { $0.add(write: "graph.query", isOfModule: true) }, [scan, "module"])

@@ -28,7 +28,7 @@ enum ImportOptions {
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "import", on: .server, abstract: "Imports a Redis RDB file or a running Redis, to migrate from Redis or Valkey.",
         discussion: """
-            Reads RDB files from Redis up to 8.12 and Valkey up to 9, including function libraries. The whole file is \
+            Reads RDB files from Redis up to 8.12 and Valkey up to 9, with function libraries and search indexes. The file is \
             validated before the first key is sent. Module values other than JSON are counted and skipped, and \
             the exit code is 1 unless you pass --skip-unsupported. Existing keys are kept unless you pass --replace.
 
@@ -83,9 +83,8 @@ enum ImportOptions {
         if values[compare] || values[skipComparison] {
             throw .usage("--scan always compares all keys at the cut-over, so it takes no --compare or --skip-comparison")
         }
-        if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil || values[Tool.skipUnsupported] {
-            throw .usage(
-                "--scan copies all keys, so it takes no file, --database or --skip-unsupported; --exclude leaves out keys")
+        if values[ifGiven: file] != nil || values[ifGiven: Tool.database] != nil {
+            throw .usage("--scan copies all keys, so it takes no file or --database; --exclude leaves out keys")
         }
         if values[allowUnfencedReplicas] { throw .usage("--scan fences no server, so it takes no --allow-unfenced-replicas") }
         return try ScanImportOptions.run(sources.addresses, cutsOver: values[cutOver], values)

@@ -22,6 +22,7 @@ enum ScanImportOptions {
         options.finishes = cutsOver
         options.checksCounter = !values[ignoreChangeCount]
         options.allowsShortenedNumbers = values[ImportOptions.allowShortenedNumbers]
+        options.skipsUnsupported = values[Tool.skipUnsupported]
         options.isJSON = values[Tool.json]
         return try ExportOptions.mirror(.import, options, redis: sources, values)
     }

@@ -47,6 +47,7 @@ package struct RedisAssessment {
         checkVersion(survey)
         for problem in plan.problems { add(isProblem: true, problem.topic, problem.name, problem.text) }
         checkData(survey)
+        checkIndexes()
         checkSettings(survey)
         if plan.method == .scan, let tracking = survey.methods.trackingRefusal {
             add("import", "CLIENT TRACKING", "is refused (\(tracking)), so --scan compares all keys again and again")
@@ -128,6 +129,15 @@ package struct RedisAssessment {
             add("server", "cluster", "one shard of a Redis Cluster: check every master, and add up their sizes")
         }
         if survey.info["role"] == "slave" { add("server", "replica", "check the master too, which runs other commands") }
+    }
+
+    private mutating func checkIndexes() {
+        for name in plan.indexes { add("index", name, "Coracle has every option that FT.INFO shows") }
+        if plan.indexes.isEmpty { return }
+        let effect: String =
+            plan.method == .scan
+            ? "--scan copies none of them" : "the import copies aliases, and names an index with one of the others"
+        add("not checked", "index options", "FT.INFO doesn't show \(IndexList.hiddenFeatures); \(effect)")
     }
 
     private mutating func checkWayBack(_ methods: ImportMethods) {

@@ -46,9 +46,11 @@ package struct RedisSurvey {
     }
 
     private mutating func readModules(_ connection: Connection) throws(Failure) {
-        // INFO ALL leaves out the sections of modules. FT._LIST would show up as an unsupported command in the next check.
-        let reply: Reply = try connection.ask(["INFO", "modules"], deadline: monotonicNow() + RedisSurvey.timeout)
-        sample.searchIndexes = ServerInfo(reply.text ?? "").number("search_number_of_indexes")
+        let list: IndexList = try IndexList { (command: [[UInt8]]) throws(Failure) in
+            try connection.ask(words: command, deadline: monotonicNow() + RedisSurvey.timeout)
+        }
+        sample.indexes = list.indexes
+        if let refusal = list.refusal, !list.lacksSearch { _ = accept(refusal, to: "FT._LIST or FT.INFO") }
         let used: [String] = info.fields.keys.filter { $0.hasPrefix("cmdstat_") && info.number("calls", in: $0) > 0 }
             .map { $0.dropFirst("cmdstat_".count).lowercased() }.sorted()
         if used.isEmpty { return }

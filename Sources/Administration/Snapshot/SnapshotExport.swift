@@ -58,7 +58,7 @@ enum SnapshotExport {
         var text: String = "exported \(counted(export.keys, "key")) and "
         text += "\(counted(export.libraries, "function library", "function libraries")) to '\(output.path)' "
         text += "(\(byteSize(Int64(output.bytesWritten))), RDB version \(export.version))\n"
-        text += export.account.text + "\n"
+        text += export.account.text + "\n" + export.indexes.text
         if dropped { text += "the TTLs of hash fields were dropped\n" }
         if values[dropFieldTTLs] && source.machine.rdbVersion > RDBFormat.versionWithFieldExpiries {
             text += "streams lost their idempotent ids, and released entries got a consumer with an empty name\n"
@@ -73,7 +73,7 @@ enum SnapshotExport {
         if !source.missing.isEmpty {
             text += "writes may be missing, because the snapshot lacks \(counted(source.missing.count, "part"))\n"
         }
-        Report(fields + export.account.fields, text: text).print(values)
+        Report(fields + export.indexes.fields + export.account.fields, text: text).print(values)
         return 0
     }
 

@@ -248,6 +248,11 @@ final class ImportTarget {
 
     // MARK: reading
 
+    /// Only a cluster whose shards all have search lists them. Shard 0 relies on that when it passes an imported index on.
+    func indexes() throws(Failure) -> IndexList {
+        try IndexList { (command: [[UInt8]]) throws(Failure) in try ask([[[UInt8]]("SELECT", "0"), command])[1] }
+    }
+
     func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }])[0] }
 
     /// Sends commands that are safe to repeat, after all batches, and returns their replies.

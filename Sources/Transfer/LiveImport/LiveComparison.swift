@@ -27,6 +27,7 @@ struct LiveComparison {
     private var stale: Int = 0
     private var total: Int = 0
     private var comparesLibraries: Bool = true
+    private var indexes: IndexComparison?
 
     private init(_ live: LiveImport) { self.live = live }
 
@@ -37,14 +38,17 @@ struct LiveComparison {
             comparison = LiveComparison(live)
             try live.catchUp()
         } while try !comparison.compareAll()
+        for note in comparison.indexes?.notes ?? [] { live.progress.note(note) }
         try require(noneOf: comparison.differences)
         try live.numbers.requireConsent()
         live.progress.report(live.numbers)
+        let indexCount: Int = comparison.indexes?.equalCount ?? 0
+        let indexes: String = indexCount == 0 ? "" : ", \(counted(indexCount, "search index", "search indexes"))"
         let libraries: String = comparison.comparesLibraries ? "and the function libraries" : "but no function libraries"
         let rest: String =
             comparison.stale == 0 ? "" : "; \(counted(comparison.stale, "key")) had just changed, and will be copied"
         live.progress.note(
-            "compared \(counted(comparison.compared, "key")) \(libraries): no differences"
+            "compared \(counted(comparison.compared, "key"))\(indexes) \(libraries): no differences"
                 + live.numbers.exception + rest, event: "compared",
             ["keys": comparison.compared, "staleKeys": comparison.stale] + live.numbers.fields)
     }
@@ -105,7 +109,9 @@ struct LiveComparison {
                 }
             }
         }
-        return true
+        indexes = try IndexComparison.run(live)
+        differences += indexes?.differences.prefix(LiveComparison.differencesMax) ?? []
+        return indexes != nil && live.fullSyncs == fullSyncs
     }
 
     /// Returns false if a connection broke. Then the page has to be repeated.

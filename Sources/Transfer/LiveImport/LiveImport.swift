@@ -13,6 +13,7 @@ final class LiveImport {
     let source: RedisSource
     let batch: ImportBatch
     let numbers: ChangedNumbers
+    let skipsUnsupported: Bool
     /// Counts the loaded RDB files.
     private(set) var fullSyncs: Int = 0
     /// Whether `step` shows the status. The comparison shows its own.
@@ -50,6 +51,7 @@ final class LiveImport {
         earlierImporters = importers
         batch = ImportBatch(shardCount: target.shardCount)
         self.numbers = numbers
+        skipsUnsupported = request.skipsUnsupported
         self.target = target
         (self.source, self.progress, self.stop) = (source, progress, stop)
         for link in links where request.skipsUnsupported { link.skipped = SkippedKeys() }
@@ -81,6 +83,7 @@ final class LiveImport {
             fullSyncs += 1
         }
         for link in links {
+            if link.needsIndexes { try readIndexes(for: link) }
             for _ in 0..<32 where link.hasWork {
                 if let pending = try link.apply(into: batch, target.layout) { try execute(pending, of: link) }
                 if batch.isFull { try send() }
@@ -94,6 +97,12 @@ final class LiveImport {
             link.checkForShutdown()
         }
         if showsStatus { showStatus() }
+    }
+
+    private func readIndexes(for link: SourceLink) throws(Failure) {
+        if !batch.isEmpty { try send() }
+        let list: IndexList = try target.indexes()
+        link.adopt(ReplicatedIndexes(list.indexes, obstacle: list.obstacle, skipsUnsupported: skipsUnsupported))
     }
 
     /// An earlier kvctl applies the stream until this one takes over, so a link may have to resume at a later position.

@@ -10,7 +10,7 @@ struct RDBLoad {
     private let link: SourceLink
     private let sync: SourceLink.FullSync
     private let file: MappedFile
-    private let report: ImportReport
+    private var report: ImportReport
     private let started: Instant = monotonicNow()
 
     /// Validates the file, and changes nothing.
@@ -26,16 +26,25 @@ struct RDBLoad {
         if let label = report.unskippableKeys {
             throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them")
         }
-        for part in report.unsupported {
-            let text: String = "\(link.address) has data that can't be imported: \(part.label) (\(part.count))"
-            // They only serve search indexes, which need the flag. No command lists them, so `check-redis` couldn't ask for it.
-            let needsFlag: Bool = part.name != ImportCommand.searchDictionaries
-            if link.skipped == nil && needsFlag {
-                throw Failure("\(text). Remove it, or pass --skip-unsupported to leave it out")
-            }
-            live.progress.note("\(text); it is left out")
+        if link.shard.providesFunctions { try admitIndexes() }
+        let texts: [String] = report.unsupported.map {
+            "\(link.address) has data that can't be imported: \($0.label) (\($0.count))"
         }
+        // No command lists the dictionaries, so `check-redis` couldn't ask for the flag.
+        if link.skipped == nil && report.unsupported.contains(where: { $0.name != ImportCommand.searchDictionaries }) {
+            throw Failure("\(texts.joined(separator: "\n")). Remove it, or pass --skip-unsupported to leave it out")
+        }
+        for text in texts { live.progress.note("\(text); it is left out") }
         try live.numbers.requireConsent()
+    }
+
+    private mutating func admitIndexes() throws(Failure) {
+        let present: IndexList = try live.target.indexes()
+        report.admitIndexes(into: present)
+        for index in present.indexes where report.indexes.wanted.allSatisfy({ !$0.hasDefinition(of: index) }) {
+            live.progress.note(
+                "warning: the load drops Coracle's search index \(index.label), because the source has no equal one")
+        }
     }
 
     func run() throws(Failure) {
@@ -53,15 +62,37 @@ struct RDBLoad {
             _ = try clusterKeyCount()
             try account.requireBalance("Check that nothing else writes to the cluster, and that it doesn't evict keys")
         }
+        let count: Int = try createIndexes()
         var position: SourcePosition = sync.position
         position.database = max(0, report.facts.first { $0.name == "repl-stream-db" }.flatMap { Int($0.value) } ?? 0)
         link.follow(from: position)
         try live.send()
         try live.target.drain()
         let seconds: Double = Double((monotonicNow() - started).rawValue) / 1e9
+        let indexes: String = count == 0 ? "" : " and \(counted(count, "search index", "search indexes"))"
+        let fields: Fields = ["keys": account.written, "seconds": decimal(seconds, 3), "searchIndexes": count]
         live.progress.note(
-            "\(link.address): loaded \(counted(account.written, "key")) in \(fixed(seconds, 1)) s (\(account.text))",
-            event: "loaded", ["keys": account.written, "seconds": decimal(seconds, 3)] + account.fields)
+            "\(link.address): loaded \(counted(account.written, "key"))\(indexes) in \(fixed(seconds, 1)) s (\(account.text))",
+            event: "loaded", fields + account.fields)
+    }
+
+    /// Returns their number.
+    private func createIndexes() throws(Failure) -> Int {
+        let indexes: [IndexDescription] = report.indexes.wanted
+        if link.shard.providesFunctions {
+            for command in indexes.flatMap({ $0.commands + $0.aliasCommands }) {
+                live.batch.writer(in: 0, of: 0).command(command)
+                try sendIfFull()
+            }
+            return indexes.count
+        }
+        let present: IndexList? = indexes.isEmpty ? nil : try live.target.indexes()
+        for index in indexes where present?[index.name]?.hasDefinition(of: index) != true {
+            live.progress.note(
+                "warning: Coracle lacks the search index \(index.label) of \(link.address); indexes come from the master of slot 0"
+            )
+        }
+        return 0
     }
 
     /// Sends the batch first. No key expires during an import, and no stream is applied during a load.
@@ -90,6 +121,12 @@ struct RDBLoad {
         if link.shard.slots == nil {
             for shard in live.batch.shards { live.batch.writer(in: 0, of: shard).command(["FLUSHALL"]) }
             return
+        }
+        if link.shard.providesFunctions {
+            try live.send()
+            for index in try live.target.indexes().indexes {
+                live.batch.writer(in: 0, of: 0).command(IndexDescription.drop(index.name))
+            }
         }
         if !link.mayHaveKeys { return }
         // The scan must see the keys that are still in the batch.

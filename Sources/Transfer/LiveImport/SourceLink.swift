@@ -258,6 +258,11 @@ final class SourceLink {
         )
     }
 
+    /// Whether `adopt` must precede `apply`. Each new stream needs it, because the last one may have ended inside a transaction.
+    var needsIndexes: Bool { shard.providesFunctions && isFollowing && translator?.indexes == nil }
+
+    func adopt(_ indexes: ReplicatedIndexes) { translator?.indexes = indexes }
+
     /// Reads the next values for `apply`, unless some are waiting.
     func readStaleKeys(for live: LiveImport) throws(Failure) {
         guard isConnected, isFollowing, !stale.isEmpty, copier.mayRead(deadline: live.target.deadline) else { return }
@@ -296,6 +301,7 @@ final class SourceLink {
         }
         self.translator = translator
         followTranslator()
+        for note in translator.indexes?.takeNotes() ?? [] { progress.note("\(address): \(note)", event: "skippedIndex") }
         for name in skipped?.takeDroppedCommands() ?? [] {
             progress.note(
                 "\(address): skipping \(name) of unsupported types", event: "skippedCommand", ["command": name])

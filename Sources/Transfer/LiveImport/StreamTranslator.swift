@@ -26,6 +26,8 @@ struct StreamTranslator {
 
     private(set) var position: SourcePosition
     var leads: ShardLeads
+    /// Nil for a master whose indexes are not imported. As with functions, one master of a Redis Cluster provides them.
+    var indexes: ReplicatedIndexes?
     /// The position after the last command, which may be inside a transaction.
     private var current: SourcePosition
     private var transaction: ImportBatch?
@@ -63,6 +65,12 @@ struct StreamTranslator {
         } else if shard.slots != nil && (name.equalsIgnoringCase("flushall") || name.equalsIgnoringCase("flushdb")) {
             // Here it would remove the keys of the other shards too.
             return .needsFullSync
+        } else if let change = ReplicatedIndexes.Change(command: name) {
+            let words: [[UInt8]] = (0..<arguments.count).map { arguments[$0].array }
+            if change == .drop && ReplicatedIndexes.deletesDocuments(words) { return .needsFullSync }
+            for command in try unappliedIndexes?.translate(change, words) ?? [] {
+                (transaction ?? batch).writer(in: 0, of: 0).command(command)
+            }
         } else if UnsupportedTypes.areWritten(by: arguments, layout.table) {
             try skip(arguments, transaction ?? batch, layout)
         } else if try stale.take(arguments, in: current.database, at: position, layout.table) {
@@ -71,6 +79,9 @@ struct StreamTranslator {
             }
         } else if changesData(name) && !StreamTranslator.isSentinelHello(arguments) && !StreamTranslator.isRepeat(arguments) {
             let target: ImportBatch = transaction ?? batch
+            if name.equalsIgnoringCase("flushall") || name.equalsIgnoringCase("flushdb") {
+                for command in unappliedIndexes?.flush() ?? [] { target.writer(in: 0, of: 0).command(command) }
+            }
             let mayLackSource: Bool = try prepareForSkippedKeys(arguments, target, layout)
             switch try layout.route(arguments) {
             case .one(let number) where mayLackSource:
@@ -93,6 +104,9 @@ struct StreamTranslator {
         settle()
         return .taken
     }
+
+    /// Nil if shard 0, which passes the indexes on, has the current command already.
+    private var unappliedIndexes: ReplicatedIndexes? { leads.has(commandAt: current.offset, in: 0) ? nil : indexes }
 
     /// Drops a command of an unsupported type.
     private func skip(_ arguments: Arguments, _ batch: ImportBatch, _ layout: TargetLayout) throws(Failure) {

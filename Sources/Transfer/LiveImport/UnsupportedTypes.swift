@@ -5,8 +5,8 @@ import Structures
 
 /// The types of Redis and Valkey that a live import can skip: arrays, and those of modules. Their commands write no other keys.
 enum UnsupportedTypes {
-    /// Search, time series, Bloom filters and other sketches. The commands of an unknown module may write any key, so they stop
-    /// the import.
+    /// Suggestions and dictionaries, time series, Bloom filters and other sketches. The commands of an unknown module may write
+    /// any key, so they stop the import.
     private static let commandPrefixes: [StaticString] = ["ft.", "_ft.", "ts.", "bf.", "cf.", "cms.", "tdigest.", "topk."]
     /// The writes of vector sets and arrays.
     private static let commands: [StaticString] = [
@@ -36,8 +36,7 @@ enum UnsupportedTypes {
     static func areWritten(by arguments: Arguments, _ table: CommandTable) -> Bool {
         let word: ByteView = arguments[0]
         if word.equalsIgnoringCase("restore") { return arguments.count > 3 && includes(payload: arguments[3]) }
-        // An import copies no indexes, so it can't replay FT.ALIASUPDATE and the like either.
-        return table.find(word).map { $0.definition.group == .search } ?? areWritten(by: word)
+        return table.find(word) == nil && areWritten(by: word)
     }
 
     /// The same by the name of a command that Coracle lacks.

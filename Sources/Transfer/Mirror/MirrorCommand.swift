@@ -25,6 +25,8 @@ package struct MirrorCommand {
         package var awaitsAllNodes: Bool = true
         /// Whether an import may change JSON numbers that Coracle can't keep.
         package var allowsShortenedNumbers: Bool = false
+        /// Whether an import may leave out search indexes that Coracle can't take. An export always does.
+        package var skipsUnsupported: Bool = false
         package var isJSON: Bool = false
         /// Glob patterns of keys to leave alone.
         package var excludes: [String] = []
@@ -48,6 +50,7 @@ package struct MirrorCommand {
     private let filter: KeyFilter
     private let failures: KeyFailures = KeyFailures()
     private let progress: MirrorProgress
+    private let indexes: IndexCopier
     private let stop: StopSignals = StopSignals()
     private let finishSignal: FinishSignal = FinishSignal()
     private var hasConnected: Bool = false
@@ -68,6 +71,7 @@ package struct MirrorCommand {
         progress = MirrorProgress(
             direction.rawValue, isJSON: options.isJSON, finishes: options.finishes,
             numbers: ChangedNumbers(allowsShortened: options.allowsShortenedNumbers))
+        indexes = IndexCopier(isStrict: direction == .import && !options.skipsUnsupported, progress)
         other = redis.asCoracle()
         // Every writer to a cluster has the name of an import.
         claim = MirrorClaim(other == nil ? direction : .import, progress, stop: stop)
@@ -130,7 +134,7 @@ package struct MirrorCommand {
         try take(target, of: to, source: source)
         connecting = nil
         let copier: KeyCopier = try copier(from: source, to: target)
-        return MirrorSession(try from.feed(of: source, filter), copier, progress, targetCluster: to)
+        return MirrorSession(try from.feed(of: source, filter), copier, indexes, progress, targetCluster: to)
     }
 
     private func connectExport() throws(MirrorError) -> MirrorSession {
@@ -139,7 +143,7 @@ package struct MirrorCommand {
         try MirrorTarget.checkRedis(target, mustBeEmpty: mustBeEmpty, progress)
         let copier: KeyCopier = try copier(from: source, to: target)
         for link in target.links { try claim.take(link) }
-        return MirrorSession(try coracle.feed(of: source, filter), copier, progress, targetCluster: nil)
+        return MirrorSession(try coracle.feed(of: source, filter), copier, indexes, progress, targetCluster: nil)
     }
 
     private func connectImport() throws(MirrorError) -> MirrorSession {
@@ -151,7 +155,7 @@ package struct MirrorCommand {
         try take(target, of: coracle, source: source)
         for link in source.links { try claim.share(link) }
         let copier: KeyCopier = try copier(from: source, to: target)
-        return MirrorSession(try redis.feed(of: source, filter, progress), copier, progress, targetCluster: coracle)
+        return MirrorSession(try redis.feed(of: source, filter, progress), copier, indexes, progress, targetCluster: coracle)
     }
 
     private func take(_ target: MirrorSide, of cluster: CoracleEnd, source: MirrorSide) throws(MirrorError) {
@@ -169,11 +173,9 @@ package struct MirrorCommand {
     }
 
     private func copier(from source: MirrorSide, to target: MirrorSide) throws(MirrorError) -> KeyCopier {
-        if sourceCluster != nil, case let count = try source.first.info("coracle").number("search_indexes"), count > 0 {
-            progress.warnOnce("search indexes (\(count)) are not copied; create them in \(targetName) with FT.CREATE afterwards")
-        }
         if !hasConnected, try source.probedSizes().isEmpty { try MirrorTarget.requireNoKeys(target, source: source, direction) }
         try MirrorTarget.checkWrites(target, unusedKey: claim.name)
+        if !hasConnected { try indexes.check(source, target, mayReplace: options.replaces) }
         return try KeyCopier(source: source, target: target, unusedKey: claim.name, failures: failures, progress: progress)
     }
 
@@ -190,6 +192,11 @@ package struct MirrorCommand {
         try targetCluster?.requireNoWritesInFlight(session.copier.target, claim, asksAll: options.awaitsAllNodes)
         if sourceCluster != nil { return try session.finish(compares: options.compares) }
         return try session.cutOver(checksCounter: options.checksCounter)
+    }
+
+    private var indexException: String {
+        indexes.leftOut.isEmpty
+            ? "" : ", but these search indexes were not copied: \(indexes.leftOut.sorted().joined(separator: ", "))"
     }
 
     private func report(_ outcome: MirrorSession.Outcome, _ session: MirrorSession) throws(MirrorError) -> Int32 {
@@ -222,9 +229,10 @@ package struct MirrorCommand {
             if progress.dropsFieldTTLs { text += ", except for the TTLs of hash fields" }
             text += progress.numbers.exception
             if !session.copier.copiesLibraries { text += ", but function libraries were not copied" }
+            text += indexException
             if direction == .import { text += "; point the applications at \(targetName) now" }
         } else {
-            text = "finished: \(targetName) has every write; the keys were not compared"
+            text = "finished: \(targetName) has every write; the keys were not compared" + indexException
         }
         progress.finished(text, session.account, differences: outcome.differences, compared: options.compares)
         return outcome.differences == 0 ? 0 : 1

@@ -35,6 +35,7 @@ final class MirrorSession {
     private let feed: ChangeFeed
     let copier: KeyCopier
     private let largeKeys: LargeKeyCopier
+    private let indexes: IndexCopier
     private let progress: MirrorProgress
     private var scan: ResyncScan?
     /// The databases in which either side has had keys. A changed name is copied in each of them.
@@ -54,7 +55,9 @@ final class MirrorSession {
     private var earlierEvictions: Int?
     private(set) var targetEvictions: TargetEvictions
 
-    init(_ feed: ChangeFeed, _ copier: KeyCopier, _ progress: MirrorProgress, targetCluster: CoracleEnd?) {
+    init(_ feed: ChangeFeed, _ copier: KeyCopier, _ indexes: IndexCopier, _ progress: MirrorProgress, targetCluster: CoracleEnd?)
+    {
+        self.indexes = indexes
         (self.feed, self.copier, self.progress) = (feed, copier, progress)
         targetEvictions = TargetEvictions(of: targetCluster)
         largeKeys = LargeKeyCopier(copier, progress)
@@ -62,7 +65,7 @@ final class MirrorSession {
     }
 
     /// Whether the target may have been sent writes that it has not answered.
-    var isWriting: Bool { copier.isWriting || largeKeys.isWriting }
+    var isWriting: Bool { copier.isWriting || largeKeys.isWriting || indexes.isWriting }
     var isResyncing: Bool { scan != nil || feed.changes.needsResync }
 
     /// Copies the keys that have changed, and continues a resync. Returns whether there was anything to do.
@@ -91,6 +94,7 @@ final class MirrorSession {
                 try side.checkMasters()
             }
             if try copier.copyLibraries(readsTarget: false) { noteDifference("the function libraries", isChange: true) }
+            if try indexes.copy(copier, readsTarget: false) { noteDifference("the search indexes", isChange: true) }
         }
         for database in names.isEmpty ? [] : databases.sorted() {
             try copier.select(database)
@@ -132,6 +136,7 @@ final class MirrorSession {
         for database in databases.sorted() { try copier.select(database) }
         scan = ResyncScan(copier, source: source, target: target)
         if try copier.copyLibraries(readsTarget: true) { noteDifference("the function libraries", isChange: false) }
+        if try indexes.copy(copier, readsTarget: true) { noteDifference("the search indexes", isChange: false) }
     }
 
     private func continueResync(until deadline: Instant) throws(MirrorError) {

@@ -177,6 +177,71 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
     }
 }
 
+@Suite struct ReplicatedIndexTests {
+    private func importer(stored: [SourcePosition] = [Importer.position(0)], skips: Bool = false, obstacle: String? = nil) throws
+        -> Importer
+    {
+        var importer: Importer = try Importer(stored: stored)
+        importer.translator.indexes = ReplicatedIndexes(
+            RecordedIndexes.fromFile.dropLast(), obstacle: obstacle, skipsUnsupported: skips)
+        return importer
+    }
+
+    @Test(arguments: [
+        ("FT._CREATEIFNX i SCHEMA t TEXT", "FT.CREATE i SCHEMA t TEXT"),
+        ("_FT._CREATEIFNX j SCHEMA t TEXT", "FT.DROPINDEX j FT.CREATE j SCHEMA t TEXT"),
+        ("FT._ALTERIFNX current SCHEMA ADD x TAG", "FT.ALTER h SCHEMA ADD x TAG"), ("FT._ALTERIFNX h SCHEMA ADD g TAG", ""),
+        ("FT._ALTERIFNX o SCHEMA ADD x TAG", ""), ("FT._DROPINDEXIFX current _FORCEKEEPDOCS", "FT.DROPINDEX h"),
+        ("FT._DROPINDEXIFX o _FORCEKEEPDOCS", ""), ("FT._ALIASADDIFNX a j", "FT.ALIASUPDATE a j"),
+        ("FT._ALIASDELIFX current", "FT.ALIASDEL current"), ("FT._ALIASDELIFX a", ""), ("FT.SYNUPDATE o g a b", ""),
+    ])
+    func shardZeroGetsOnlyCommandsThatSucceed(command: String, sent: String) throws {
+        var importer: Importer = try importer()
+        try importer.take(command)
+        expectEqual(importer.sent(), [sent, "", ""])
+    }
+
+    @Test(arguments: [
+        ("FT._CREATEIFNX i LANGUAGE german SCHEMA t TEXT", "german", ""),
+        ("FT._CREATEIFNX current SCHEMA t TEXT", "an alias has that name", ""),
+        ("FT._ALTERIFNX h SCHEMA ADD s GEOSHAPE", "GEOSHAPE", "FT.DROPINDEX h"),
+        ("FT._ALTERIFNX h SKIPINITIALSCAN SCHEMA ADD s TAG", "SKIPINITIALSCAN", "FT.DROPINDEX h"),
+        ("FT.SYNUPDATE j g a b", "synonyms", "FT.DROPINDEX j"), ("FT.ALIASUPDATE current o", "lacks", "FT.ALIASDEL current"),
+    ])
+    func anUnsupportedChangeStopsTheImportOrIsNamed(command: String, reason: String, sent: String) throws {
+        var strict: Importer = try importer()
+        let error: Failure? = #expect(throws: Failure.self) { try strict.take(command) }
+        #expect(error?.message.contains(reason) == true && strict.translator.position.offset == 0 && strict.batch.isEmpty)
+        var skipping: Importer = try importer(skips: true)
+        try skipping.take(command)
+        expectEqual(skipping.sent(), [sent, "", ""])
+        expectEqual(skipping.translator.indexes?.takeNotes().map { $0.contains(reason) }, [true])
+    }
+
+    @Test func aClusterThatListsNoIndexesMissesNoChangeSilently() throws {
+        var importer: Importer = try importer(obstacle: "no permission")
+        #expect(throws: Failure.self) { try importer.take("FT._DROPINDEXIFX x _FORCEKEEPDOCS") }
+    }
+
+    @Test func aFlushOfAnyDatabaseDropsTheIndexes() throws {
+        var importer: Importer = try importer()
+        try importer.take("SELECT 1", "FLUSHDB", "FT._ALIASDELIFX current")
+        expectEqual(importer.sent(), ["FT.DROPINDEX h FT.DROPINDEX j SELECT 1 FLUSHDB", "FLUSHDB", "FLUSHDB"])
+    }
+
+    @Test func commandsThatShardZeroHasAreNotRepeated() throws {
+        var importer: Importer = try importer(stored: [20, 0, 0].map { Importer.position($0) })
+        try importer.take("FLUSHALL", "FT._CREATEIFNX h SCHEMA t TEXT", "FT._ALIASDELIFX current")
+        expectEqual(importer.sent(), ["FT.ALIASDEL current", "FLUSHALL", "FLUSHALL"])
+    }
+
+    @Test(arguments: ["FT._DROPIFX h", "FT._DROPINDEXIFX h DD"]) func aDropThatDeletesKeysNeedsAFullSync(command: String) throws {
+        var importer: Importer = try importer()
+        try importer.take(command)
+        #expect(importer.needsFullSync && importer.batch.isEmpty)
+    }
+}
+
 /// `--skip-unsupported`. The source has the array `b`.
 @Suite struct SkippedKeyTests {
     private let skipped: SkippedKeys = SkippedKeys()
@@ -187,7 +252,7 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
     }
 
     @Test(arguments: [
-        "BF.ADD b x", "ts.add b 1 1", "FT._CREATEIFNX b", "FT.ALIASUPDATE b i", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x",
+        "BF.ADD b x", "ts.add b 1 1", "FT.SUGADD b x 1", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x",
     ])
     func onlyTheFlagLetsACommandOfAnUnsupportedTypePass(command: String) throws {
         var strict: Importer = try Importer()
