@@ -22,6 +22,8 @@ final class IndexCopier {
     private var wanted: [IndexDescription] = []
     private var copied: Set<[UInt8]> = []
     private var copiedAliases: Set<[UInt8]> = []
+    /// The definitions that each server of the target has accepted.
+    private var accepted: [Address: [[UInt8]: IndexDescription]] = [:]
     /// False for a Redis that has refused FT._LIST, until the next resync.
     private var polls: Bool = true
 
@@ -54,6 +56,7 @@ final class IndexCopier {
             for link in copier.target.links where try update(link, of: copier.target, to: indexes, &names) { differs = true }
             wanted = indexes
             copied = names
+            accepted = accepted.mapValues { $0.filter { names.contains($0.key) } }
             copiedAliases = Set(indexes.flatMap { $0.aliases ?? [] })
         }
         try copier.select(database)
@@ -149,7 +152,16 @@ final class IndexCopier {
         }
         for index in admitted {
             var error: String?
-            for command in index.commands(replacing: present[index.name]) where error == nil { error = try send(command) }
+            var commands: [Words] = index.commands(replacing: present[index.name])
+            // A newer Redis may show more than it was given. Rebuilding the index each time would keep the export from finishing.
+            if !target.isCoracle && !commands.isEmpty && present[index.name] != nil,
+                accepted[link.address]?[index.name]?.hasDefinition(of: index) == true
+            {
+                progress.warnOnce("\(link.name) shows another definition of the search index \(index.label) than it was given")
+                commands = []
+            }
+            for command in commands where error == nil { error = try send(command) }
+            accepted[link.address, default: [:]][index.name] = error == nil ? index : nil
             for command in index.aliasCommands where error == nil {
                 if try self.index(of: command[1], link) != index.name { error = try send(command) }
             }

@@ -79,6 +79,8 @@ extension IndexDescription {
         for option in info.value(named: "index_options")?.elements?.map({ $0.text ?? "?" }) ?? [] {
             if option == "NOHL" || option == "MAXTEXTFIELDS" { storageOptions.append(option) } else { refuse(option) }
         }
+        // Redis leaves out a score of 0.
+        score = 0
         for position in stride(from: 1, to: definition.count, by: 2) {
             take(definition[position - 1].text ?? "?", definition[position])
         }

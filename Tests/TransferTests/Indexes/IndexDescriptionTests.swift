@@ -51,6 +51,11 @@ private func list(of driver: LogDriver) -> IndexList {
             IndexDescription(name: [], info: RecordedIndexes.reply(newer)).unsupported, ["NOVELTY", "FANCY in the field \"t\""])
     }
 
+    @Test func aMissingScoreIsZero() {
+        let reply = RecordedIndexes.reply("( index_definition ( key_type HASH prefixes ( '' ) ) attributes ( ) )")
+        expectEqual(text(IndexDescription(name: [105], info: reply).commands), ["FT.CREATE i ON HASH SCORE 0 SCHEMA"])
+    }
+
     @Test func aRecordWithAnotherLayoutIsRefused() {
         let record = RecordedIndexes.record
         for count in 0..<record.count { #expect(Array(record.prefix(count)).withView(RDBIndexReader.indexes(in:)) == nil) }
