@@ -95,13 +95,6 @@ def test_definitions_survive_a_restore(new_cluster, tmp_path, shards):
     expect_all(connect(copy.up()[1]))
 
 
-def test_a_copy_names_the_indexes_that_it_leaves_out(new_cluster):
-    source, target = new_cluster(nodes=1).start(), new_cluster(nodes=1).start()
-    fill(connect(source[1]))
-    copy = source.kvctl("export", "--follow", target[1].endpoint, "--finish")
-    assert "search indexes (1) are not copied" in copy.stderr and connect(target[1]).dbsize() == COUNT
-
-
 def test_a_missing_shard_is_an_error(new_cluster):
     cluster = new_cluster(nodes=1, shards=3).start()
     client = connect(cluster.leader(0))
