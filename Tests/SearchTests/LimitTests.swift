@@ -54,7 +54,7 @@ import Testing
     }
 
     @Test func queriesHaveBoundedSize() throws {
-        let shard = try shard(keys: 1)
+        let shard = Shard(try IndexDefinition(arguments: words("SCHEMA g TAG t TEXT")))
         for dialect in ["1", "2"] {
             for piece in ["(", "-", "@t:"] {
                 expectLines(
