@@ -116,6 +116,8 @@ package struct FormBoundaries: Sendable {
                 ]
             case .set, .hash: packed + [{ $0 > KeyedLeaf.inlineBytesMax ? 1 : 0 }]
             case .sortedSet: packed + [{ $0 > OrderedTable.inlineMax ? 1 : 0 }]
+            // It stores no items.
+            case .filter: []
             // The document is one string.
             case .json:
                 [
@@ -147,7 +149,7 @@ package struct FormBoundaries: Sendable {
     private static func bytes(of type: ValueType, _ limits: CollectionLimits) -> [Int] {
         var own: [Int] =
             switch type {
-            case .string, .json: []
+            case .string, .json, .filter: []
             case .list: chunkBytes[min(max(limits.listSize, -5), 0) + 5]
             case .set: [limits.setValueBytes]
             case .sortedSet: [limits.sortedSetValueBytes]
@@ -167,7 +169,7 @@ package struct FormBoundaries: Sendable {
     private static func counts(of type: ValueType, _ limits: CollectionLimits) -> [Int] {
         var own: [Int]
         switch type {
-        case .string, .json: own = []
+        case .string, .json, .filter: own = []
         case .list:
             // If chunks are limited by element count: one full chunk, and one full node of chunks.
             own = limits.listSize < 0 ? [] : [max(limits.listSize, 1), max(limits.listSize, 1) * CountedNode.childrenMax]

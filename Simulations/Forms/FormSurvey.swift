@@ -66,6 +66,7 @@ package struct FormSurvey {
             note(hash.page, isRoot: true)
         case .stream(let stream): note(stream)
         case .json(let document): forms.insert(document.isBarePage ? .compactDocument : .largeDocument)
+        case .filter(let filter): forms.insert(filter.page.kind == .inner ? .largeFilter : .smallFilter)
         }
     }
 

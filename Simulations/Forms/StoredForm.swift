@@ -37,6 +37,9 @@ package enum StoredForm: UInt8, CaseIterable, Sendable {
     // JSON documents: in one page, and in a tree.
     case compactDocument, largeDocument
 
+    // Bloom filters: in one page, and in a tree.
+    case smallFilter, largeFilter
+
     // State other than keys.
     case severalDatabases, changedParameter, fragmentedCommand
 }

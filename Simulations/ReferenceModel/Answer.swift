@@ -4,6 +4,8 @@ package indirect enum Answer: Equatable, Sendable {
     /// An error that begins with this text.
     case error(String)
     case integer(Int)
+    /// An integer in RESP2.
+    case boolean(Bool)
     case text(String)
     /// A double in RESP3, a bulk string in RESP2.
     case double(String)

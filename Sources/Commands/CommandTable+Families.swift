@@ -38,5 +38,6 @@ extension CommandTable {
         AccessCommands.definitions,
         ChangeCommands.definitions,
         SearchCommands.definitions,
+        FilterCommands.definitions,
     ]
 }

@@ -54,28 +54,9 @@ import Base
 
     /// An element's register, and the value to raise it to: the position of the first 1 bit in the rest of its hash.
     package static func place(of element: ByteView) -> (register: Int, value: UInt8) {
-        let hash = murmur(element)
+        let hash = murmurHash(element, seed: 0xADC8_3B19)
         let rest = hash >> 14 | 1 << UInt64(hashBits)
         return (Int(hash & 0x3FFF), UInt8(rest.trailingZeroBitCount + 1))
-    }
-
-    /// MurmurHash64A (Austin Appleby, public domain) with Redis's seed.
-    private static func murmur(_ bytes: ByteView) -> UInt64 {
-        let factor: UInt64 = 0xC6A4_A793_5BD1_E995
-        var hash: UInt64 = 0xADC8_3B19 ^ (UInt64(bytes.count) &* factor)
-        let whole = bytes.count & ~7
-        for index in stride(from: 0, to: whole, by: 8) {
-            var word = bytes.integer(at: index, as: UInt64.self) &* factor
-            word ^= word >> 47
-            hash = (hash ^ (word &* factor)) &* factor
-        }
-        if whole < bytes.count {
-            var tail: UInt64 = 0
-            for index in whole..<bytes.count { tail |= UInt64(bytes[index]) << UInt64(8 * (index - whole)) }
-            hash = (hash ^ tail) &* factor
-        }
-        hash = (hash ^ hash >> 47) &* factor
-        return hash ^ hash >> 47
     }
 
     // MARK: dense registers

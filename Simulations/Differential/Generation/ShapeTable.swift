@@ -74,6 +74,7 @@ package enum ShapeTable {
             ($0, "no packaged peer has Redis's JSON module; redis-py's own suite tests it")
         }
         + dataCommands(.standard).filter { $0.hasPrefix("ft.") }.map { ($0, "no packaged peer has Redis's search module") }
+        + dataCommands(.standard).filter { $0.hasPrefix("bf.") }.map { ($0, "no packaged peer has Redis's Bloom module") }
 
     /// Every shape by its lower-case name: "get", "object encoding".
     static let byName: [String: CommandShape] = {

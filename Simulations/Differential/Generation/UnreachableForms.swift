@@ -6,6 +6,7 @@ package enum UnreachableForms {
     private static let always: [(form: StoredForm, reason: String)] = [
         (.fragmentedCommand, "no generated command is split into fragments"),
         (.compactDocument, "the peer has no JSON module"), (.largeDocument, "the peer has no JSON module"),
+        (.smallFilter, "the peer has no Bloom module"), (.largeFilter, "the peer has no Bloom module"),
     ]
     private static let withoutFieldDeadlines = [
         StoredForm.packedHashWithExpiries, .hashTableWithExpiries, .manyFieldExpiries,

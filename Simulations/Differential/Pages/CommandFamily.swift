@@ -203,6 +203,21 @@ package struct CommandFamily: Sendable {
                 "These commands need cluster version 7. [JSON](../json.md) describes paths, replies and the differences from Redis."
             ]),
         CommandFamily(
+            group: .bloom, title: "Bloom filters", file: "bloom.md",
+            example: """
+                > BF.RESERVE seen 0.001 10000
+                OK
+                > BF.MADD seen a b a
+                1) (integer) 1
+                2) (integer) 1
+                3) (integer) 0
+                > BF.EXISTS seen c
+                (integer) 0
+                """,
+            notes: [
+                "These commands need cluster version 8. [Bloom filters](../bloom.md) has the sizes, limits and differences from Redis."
+            ]),
+        CommandFamily(
             group: .search, title: "Search", file: "search.md",
             example: """
                 > FT.CREATE books PREFIX 1 book: SCHEMA title TEXT year NUMERIC

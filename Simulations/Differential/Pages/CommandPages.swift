@@ -40,7 +40,7 @@ package struct CommandPages {
             "", "## Unsupported commands", "",
             "These commands of Redis 8.8 and Valkey 9.1 return `ERR unknown command` or `ERR unknown subcommand`, and the options a syntax error.",
             "A few others, such as MIGRATE and REPLICAOF, appear above but are marked as not supported on their pages. The commands of",
-            "the modules for time series, Bloom filters and other sketches are missing too.", "",
+            "the modules for time series, cuckoo filters and other sketches are missing too.", "",
             "| Topic | Commands | Reason |", "|---|---|---|",
         ]
         for absent in AbsentCommands.all {

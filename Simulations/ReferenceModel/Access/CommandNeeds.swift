@@ -9,7 +9,7 @@ package struct CommandNeeds: Sendable {
 
     package static let categories: [String] = [
         "read", "write", "keyspace", "string", "list", "hash", "set", "sortedset", "stream", "blocking", "pubsub", "scripting",
-        "transaction", "connection", "admin", "json",
+        "transaction", "connection", "admin", "json", "bloom",
     ]
 
     /// Categories; then how the command uses each key (the last letter repeats); then the commands. The letters are `r` for reading,
@@ -46,6 +46,8 @@ package struct CommandNeeds: Sendable {
         ("write json", "w", "json.set json.mset json.merge json.del json.forget json.clear"),
         ("write json", "w", "json.strappend json.arrappend json.arrinsert json.arrtrim"),
         ("write json", "b", "json.numincrby json.nummultby json.numpowby json.toggle json.arrpop"),
+        ("read bloom", "r", "bf.mexists"), ("read bloom", "n", "bf.card"), ("write bloom", "w", "bf.reserve"),
+        ("write bloom", "b", "bf.add bf.madd bf.insert"),
         ("write list set sortedset", "rw", "sort"), ("write", "rw", "georadius georadiusbymember"),
         // MIGRATE only returns an error here, so it is not a write.
         ("keyspace", "b", "migrate"),

@@ -31,6 +31,7 @@ package struct DataCommand: Sendable {
             writes: "JSON.SET JSON.MSET JSON.MERGE JSON.DEL JSON.FORGET JSON.CLEAR JSON.TOGGLE JSON.STRAPPEND JSON.NUMINCRBY "
                 + "JSON.NUMMULTBY JSON.NUMPOWBY JSON.ARRAPPEND JSON.ARRINSERT JSON.ARRPOP JSON.ARRTRIM"
         ) { try $2 ? $0.writeDocument($1) : $0.readDocument($1) },
+        family(reads: "BF.MEXISTS BF.CARD", writes: "BF.RESERVE BF.ADD BF.MADD BF.INSERT") { try $0.filter($1, writes: $2) },
         family(
             reads: "EXISTS TYPE PTTL PEXPIRETIME DBSIZE KEYS SCAN RANDOMKEY",
             writes: "DEL UNLINK RENAME COPY MOVE PEXPIRE PEXPIREAT PERSIST FLUSHDB SWAPDB"

@@ -113,6 +113,7 @@ extension Databases {
                         [["HGETALL", key], ["HPEXPIRETIME", key, "FIELDS", "\(fields.count)"] + value.names]
                     case .set: [["SMEMBERS", key]]
                     case .json: [["JSON.GET", key]]
+                    case .filter: [["BF.CARD", key], ["BF.MEXISTS", key, "absent"] + value.names]
                     case .sortedSet: [["ZRANGE", key, "0", "-1", "WITHSCORES"]]
                     case .stream: [["XINFO", "STREAM", key, "FULL", "COUNT", "0"]]
                     }

@@ -20,6 +20,7 @@ package enum Value: Equatable, Sendable {
     case sortedSet([Member])
     case stream(Stream)
     case json(Document)
+    case filter(Filter)
 
     /// As TYPE names it.
     package var type: String {
@@ -31,13 +32,15 @@ package enum Value: Equatable, Sendable {
         case .sortedSet: "zset"
         case .stream: "stream"
         case .json: "ReJSON-RL"
+        case .filter: "MBbloom--"
         }
     }
 
-    /// The elements, field names, members or entry IDs.
+    /// The elements, field names, members, items or entry IDs.
     package var names: [String] {
         switch self {
         case .string, .json: []
+        case .filter(let filter): filter.items
         case .list(let names), .set(let names): names
         case .hash(let fields): fields.map(\.name)
         case .sortedSet(let members): members.map(\.name)
@@ -57,7 +60,7 @@ package enum Value: Equatable, Sendable {
         case .set: "s"
         case .sortedSet: "z"
         case .stream: "t"
-        case .json: "d"
+        case .json, .filter: "d"
         }
     }
 }

@@ -120,6 +120,7 @@ extension Answer {
     fileprivate var afterLua: Answer {
         switch self {
         case .nullArray: .null
+        case .boolean(let flag): .integer(flag ? 1 : 0)
         case .double(let text): .text(text)
         case .number(let number, _): .number(number, isText: true)
         case .integer(let number): .integer(Int(exactly: Double(number)) ?? .min)

@@ -116,6 +116,15 @@ extension CommandGenerator {
         "georadius_ro": ["$k $lon,$lat 900 km WITHCOORD|"],
         "georadiusbymember": ["$k $m 900 km", "$k $m 900 km STORE|STOREDIST $k"],
         "georadiusbymember_ro": ["$k $m 900 km|m"],
+        // Bloom filters.
+        "bf.reserve": ["$k 0.01|0.5|1e-9 1|5|3000 NONSCALING||", "$k 0.01 2 EXPANSION 0|1|3"],
+        "bf.add": ["$k $m"],
+        "bf.madd": ["$k $m+", "$k $m*"],
+        "bf.insert": ["$k CAPACITY 1|4|50 NONSCALING|NOCREATE|| ITEMS $m+", "$k ERROR 0.2|0.0001 EXPANSION 1|2 ITEMS $m*"],
+        "bf.exists": ["$k $m"],
+        "bf.mexists": ["$k $m+"],
+        "bf.scandump": ["$k 0|1|1|9"],
+        "bf.loadchunk": ["$k 1|5|9|100 a|abcd"],
         // JSON (`CommandGenerator+JSON`).
         "json.set": [
             "$k $root $doc", "$k $root $doc NX|XX|", "$k $path $json NX|XX||", "$k $root $doc FPHA FP16|BF16|FP32|FP64",

@@ -36,7 +36,7 @@ package struct CommandGenerator: Sendable {
     }
 
     private static let groups: [CommandGroup] = [
-        .string, .list, .set, .hash, .sortedSet, .bitmap, .hyperloglog, .geo, .stream, .json, .generic, .coracle, .server,
+        .string, .list, .set, .hash, .sortedSet, .bitmap, .hyperloglog, .geo, .stream, .json, .bloom, .generic, .coracle, .server,
     ]
 
     /// Whether a command is drawn: it must work on the data of one database and reply without help from another client.
@@ -83,7 +83,10 @@ package struct CommandGenerator: Sendable {
 
     /// Draws a command that has a poll function, with the given first key.
     mutating func drawPoll(of key: [UInt8], of type: ValueType) -> [[UInt8]] {
-        let polls: [Command] = commands(for: random.chance(1, in: 10) ? nil : type).filter { $0.pollArgumentsMin != .max }
+        // Filters have only the polls of all keys.
+        let polls: [Command] = commands(for: random.chance(1, in: 10) || type == .filter ? nil : type).filter {
+            $0.pollArgumentsMin != .max
+        }
         let command: Command = random.choice(of: polls)
         aimedKey = key
         defer { aimedKey = nil }
@@ -221,7 +224,7 @@ package struct CommandGenerator: Sendable {
         ValueType.allCases.first { "\($0.name)" == family } ?? .string
     }
 
-    static let keyFamilies = ["string", "list", "set", "hash", "zset", "stream", "hll", "ReJSON-RL"]
+    static let keyFamilies = ["string", "list", "set", "hash", "zset", "stream", "hll", "ReJSON-RL", "MBbloom--"]
     static let keyNames: Set<[UInt8]> = Set(
         keyFamilies.flatMap { (family: String) in (0..<3).map { Array("\(family):\($0)".utf8) } })
 
@@ -235,6 +238,7 @@ package struct CommandGenerator: Sendable {
         case .stream: "stream"
         case .hyperloglog: "hll"
         case .json: "ReJSON-RL"
+        case .bloom: "MBbloom--"
         case .string, .bitmap, .coracle: "string"
         default: ""
         }

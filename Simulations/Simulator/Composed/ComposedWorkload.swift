@@ -21,6 +21,7 @@ final class ComposedWorkload: Component {
             PollFeature.self,
             StreamFeature.self,
             DocumentFeature.self,
+            FilterFeature.self,
         ]
     }
 

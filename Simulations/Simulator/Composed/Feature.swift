@@ -38,6 +38,7 @@ protocol Drawing {
     var database: Int { get }
     /// Whether the cluster version has the JSON commands.
     var hasJSON: Bool { get }
+    var hasFilters: Bool { get }
 }
 
 extension Drawing {
@@ -61,6 +62,7 @@ struct Draw: Drawing {
 
     var database: Int { conversation.session.database }
     var hasJSON: Bool { conversation.conditions.clusterVersion >= .json }
+    var hasFilters: Bool { conversation.conditions.clusterVersion >= .filters }
 
     /// For a feature that nests commands but can't be nested in itself.
     func without(_ feature: any Feature) -> Draw {

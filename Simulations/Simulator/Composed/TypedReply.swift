@@ -36,6 +36,7 @@ private struct Matcher {
         case (.error(let prefix), _): return reply.isError(prefix)
         case (.status(let text), .simple(let bytes)): return bytes.elementsEqual(text.utf8)
         case (.integer(let number), .integer(let given)): return has(":", ":") && number == given
+        case (.boolean(let flag), .integer(let given)): return has(":", "#") && given == (flag ? 1 : 0)
         case (.between(let range), .integer(let given)): return has(":", ":") && range.contains(Int(given))
         case (.text(let text), .bulk(let bytes)): return has("$", "$") && bytes.elementsEqual(text.utf8)
         case (.double(let text), .bulk(let bytes)): return has("$", ",") && bytes.elementsEqual(text.utf8)

@@ -66,6 +66,7 @@ extension Visit {
         let hasJSON: Bool = node.machine.clusterVersion >= .json
         var module: String = hasJSON ? "module:name=ReJSON,ver=80800\r\n" : ""
         if node.machine.clusterVersion >= .search { module += "module:name=search,ver=80800\r\n" }
+        if node.machine.clusterVersion >= .filters { module += "module:name=bf,ver=80800\r\n" }
         converse(
             wire,
             [

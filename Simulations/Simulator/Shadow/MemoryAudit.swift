@@ -172,6 +172,7 @@ final class MemoryAudit: Component {
         case .sortedSet(let set): set.forEach { (member: PackedElement, _) in add(member) && add(member) }
         case .hash(let hash): hash.forEachStored { _ = add($0) && add($1) }
         case .json(let document): bytes = document.encodedBytes
+        case .filter(let filter): bytes = filter.byteCount
         case .stream(let stream):
             stream.forEachNode { bytes += $0.elements.count }
             stream.forEachGroup { bytes += 2 * Self.overheadBytes * $0.pendingCount }

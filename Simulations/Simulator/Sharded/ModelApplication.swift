@@ -32,7 +32,7 @@ final class ModelApplication: Application {
         guard !link.pipes[0].isUnused, let keys = keySets[client.index] else {
             let keys: PrivateKeys = PrivateKeys(
                 client, owner: link.number, tags: tags + otherTags, hasJSON: allShards(have: .json, link),
-                knowsVersion: allShards(have: .redisJSONReplies, link))
+                hasFilters: allShards(have: .filters, link), knowsVersion: allShards(have: .redisJSONReplies, link))
             if options.dropsOnceReplies { _ = keys.execute(.command(["KV.SET-PARAMETER", "once-max-replies", "1"])) }
             keySets[client.index] = keys
             client.send("HELLO \(keys.usesRESP3 ? 3 : 2)", .setup, to: buffer)

@@ -121,6 +121,7 @@ final class BoundaryWorkload: Component {
             case .set: ["SADD \(key) " + names.joined(separator: " ")]
             case .sortedSet: ["ZADD \(key) " + names.map { "\(client.random.index(below: 9)) \($0)" }.joined(separator: " ")]
             case .hash: ["HSET \(key) " + names.map { "\($0) 1" }.joined(separator: " "), "HPEXPIRE \(key) 30 FIELDS 1 a"]
+            case .filter: ["BF.INSERT \(key) CAPACITY 2 ITEMS " + names.joined(separator: " ")]
             case .json: ["JSON.SET \(key) $ " + #"{"a":[1],"n":1,"o":{"a":[],"n":2},"s":"s","f":true}"#]
             case .stream:
                 ["XGROUP CREATE \(key) g 0 MKSTREAM"] + names.indices.map { "XADD \(key) 5-\(3 * $0 + 1) f v" }

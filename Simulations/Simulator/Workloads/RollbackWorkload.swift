@@ -165,6 +165,9 @@ final class RollbackWorkload: Component {
             commands =
                 [words("XGROUP", "CREATE", key, "g", "0", "MKSTREAM")] + entries
                 + [words("XREADGROUP", "GROUP", "g", "c1", "COUNT", "7", "STREAMS", key, ">"), last]
+        case .filter:
+            let capacity: Int = isShort ? 3 : client.random.choice(of: [2, 30, 3_000])
+            commands = [words("BF.INSERT", key, "CAPACITY", "\(capacity)", "ITEMS") + members]
         case .json:
             let array: String = (0..<(isShort ? 5 : 4 * count)).map { "\($0 * 7)" }.joined(separator: ",")
             let object: String = (0..<(isShort ? 0 : 90)).map { #","member\#($0)":\#($0)"# }.joined()

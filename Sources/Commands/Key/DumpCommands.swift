@@ -51,7 +51,7 @@ enum DumpCommands {
         let hasSpareCapacity: Bool
         switch value.typed {
         case .list, .set, .sortedSet, .hash: hasSpareCapacity = entry.hasFieldExpiries || value.isBarePage
-        case .stream: hasSpareCapacity = true
+        case .stream, .filter: hasSpareCapacity = true
         case .json(let document): return document.textBytes
         }
         return hasSpareCapacity && execution.clusterVersion >= .historyIndependence ? value.estimatedBytes : value.memoryBytes
@@ -135,7 +135,8 @@ enum DumpCommands {
                     return
                 }
                 switch error {
-                case .invalidJSON, .unsupportedJSONVersion: execution.reply.error(text: "ERR Bad data format: " + error.text)
+                case .invalidJSON, .unsupportedJSONVersion, .invalidFilter:
+                    execution.reply.error(text: "ERR Bad data format: " + error.text)
                 default: execution.reply.error("ERR Bad data format")
                 }
             }

@@ -1,6 +1,7 @@
 import Base
 import Database
 import RESP
+import Structures
 
 // KEYS and SCAN. Both iterate in hash order, which is the same on every node.
 extension KeyCommands {
@@ -55,7 +56,7 @@ extension KeyCommands {
         ) { entry in
             if !execution.isListed(entry) { return }
             // The name of the JSON type is not in lower case.
-            if let type = options.type, !type.equalsIgnoringCase(entry.holds(.json) ? "rejson-rl" : entry.type.name) { return }
+            if let type = options.type, !type.equalsIgnoringCase(entry.type.lowercaseName) { return }
             if let pattern = options.pattern, !globMatch(pattern, entry.key) { return }
             writer.bulk(entry.key)
             count += 1
@@ -116,4 +117,8 @@ extension KeyCommands {
         }
         return options
     }
+}
+
+extension ValueType {
+    fileprivate var lowercaseName: StaticString { self == .json ? "rejson-rl" : self == .filter ? "mbbloom--" : name }
 }

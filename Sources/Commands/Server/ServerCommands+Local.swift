@@ -138,7 +138,7 @@ extension ServerCommands {
                     complexity: "O(1)", summary: "Lists the subcommands.", kind: .help),
                 CommandDefinition(
                     "list", arity: 2, [.admin, .noScript], group: .server, since: "4.0.0",
-                    complexity: "O(1)", summary: "Lists ReJSON, whose commands are built in.",
+                    complexity: "O(1)", summary: "Lists the modules of Redis whose commands are built in.",
                     tips: ["nondeterministic_output_order"]),
                 CommandDefinition(
                     "load", "path [arg...]",

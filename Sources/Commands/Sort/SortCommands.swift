@@ -230,7 +230,7 @@ enum SortCommands {
                 position += 1
                 return position < range.upperBound
             }
-        case .hash, .stream, .json:
+        case .hash, .stream, .json, .filter:
             unreachable("only lists, sets and sorted sets are sorted")
         }
         return elements

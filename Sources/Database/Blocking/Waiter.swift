@@ -107,7 +107,8 @@ struct WaiterHeader {
     init?(_ reader: inout ByteReader) {
         guard let client = ClientReference(&reader), let item = reader.integer(UInt64.self),
             let database = reader.integer(UInt8.self), database < Execution.databases, let version = reader.integer(UInt8.self),
-            let type = reader.integer(UInt8.self).flatMap(ValueType.init), type != .json, let flags = reader.integer(UInt8.self),
+            let type = reader.integer(UInt8.self).flatMap(ValueType.init), type != .json, type != .filter,
+            let flags = reader.integer(UInt8.self),
             let first = reader.variable(), let count = reader.variable(), first <= CommandBatch.argumentsMax,
             count <= CommandBatch.argumentsMax
         else { return nil }

@@ -27,7 +27,7 @@ struct ChangeDetails {
         switch keyspace.open(entry).typed {
         case .hash(let hash): appendAll(of: hash)
         case .json(let value): appendText(of: value)
-        case .list, .set, .sortedSet, .stream: append("omitted", ByteView("type"))
+        case .list, .set, .sortedSet, .stream, .filter: append("omitted", ByteView("type"))
         }
     }
 

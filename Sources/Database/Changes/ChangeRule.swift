@@ -14,7 +14,8 @@ package struct ChangeRule: Equatable {
 
     /// The events that EVENTS accepts. A misspelled one would otherwise capture nothing, silently.
     package static let eventNames: [[UInt8]] = """
-        append copy_to del evicted expire expired georadiusstore geosearchstore hdel hexpire hexpired hincrby hincrbyfloat \
+        append bf.add bf.loadchunk bf.reserve \
+        copy_to del evicted expire expired georadiusstore geosearchstore hdel hexpire hexpired hincrby hincrbyfloat \
         hpersist hset incrby incrbyfloat json.arrappend json.arrinsert json.arrpop json.arrtrim json.clear json.del json.merge \
         json.mset json.numincrby json.nummultby json.numpowby json.set json.strappend json.toggle linsert lpop lpush lrem lset \
         ltrim move_from move_to persist pfadd rename_from rename_to restore rpop rpush sadd sdiffstore set setbit setrange \

@@ -43,7 +43,7 @@ final class OpenValues {
         case .sortedSet: return SortedSetValue(page: .none)
         case .hash: return HashValue(page: .none)
         case .json: return DocumentValue(page: .none)
-        case .string, .stream:
+        case .string, .stream, .filter:
             unreachable("only a type that supports bare pages is wrapped in an object")
         }
     }

@@ -3,7 +3,7 @@ import Structures
 
 /// One key with its value: a reference to a single allocation that the keyspace owns.
 ///
-///     offset  0  UInt32  bits 0-2 type, 3 wide, 4-7 flags, 8-31 usage (`KeyUsage`, not replicated)
+///     offset  0  UInt32  bits 0-2 type or `escapeCode`, 3 wide, 4-7 flags, 8-31 usage (`KeyUsage`, not replicated)
 ///             4  UInt8   bytes of the key, UInt8 length, UInt8 capacity, and one byte of `KeySlabs`; if wide: UInt32 bytes of the key
 ///             8  UInt64  version: the state machine's change counter when this key last changed (WATCH)
 ///            16  only if wide: UInt32 length, UInt32 capacity
@@ -50,17 +50,23 @@ import Structures
 
     /// The value's type.
     package var type: ValueType {
-        guard let type = ValueType(rawValue: UInt8(truncatingIfNeeded: word & 7)) else {
-            unreachable("an entry has a known type")
-        }
+        let code: UInt8 = UInt8(truncatingIfNeeded: word & 7)
+        guard code < ValueType.escapeCode, let type = ValueType(rawValue: code) else { return escapedType }
         return type
+    }
+
+    /// A type from `ValueType.escapeCode` on always has an object, so its entry needs no further byte.
+    @inline(never)
+    private var escapedType: ValueType {
+        guard let object else { unreachable("a value with an escaped type has an object") }
+        return object._withUnsafeGuaranteedRef { $0.valueType }
     }
 
     /// Whether the value is a string; cheaper than `type`.
     @inlinable @inline(__always)
     package var isString: Bool { word & 7 == 0 }
 
-    /// Whether the value has the given type.
+    /// Whether the value has the given type. The three bits decide it, as long as only one type is escaped.
     @inline(__always)
     package func holds(_ type: ValueType) -> Bool { word & 7 == UInt32(type.rawValue) }
 

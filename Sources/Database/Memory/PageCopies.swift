@@ -1,5 +1,6 @@
 import Base
 import RESP
+import Structures
 
 /// Estimates the memory that a write takes when its collection shares its pages with a copy. The estimates depend only on content.
 enum PageCopies {
@@ -17,6 +18,12 @@ enum PageCopies {
             let count = parseInteger(arguments[arguments.count - 1])
         else { return 0 }
         return max(0, Int(count))
+    }
+
+    /// Each hash of an item may copy a leaf and its parent. The last argument may be a chunk of BF.LOADCHUNK.
+    static func bytes(ofWriteTo filter: FilterValue, _ arguments: Arguments.Views) -> Int {
+        let pages: Int = 2 * max(1, arguments.count - 2) * (filter.header.layers.last?.hashCount ?? 1)
+        return min(filter.memoryBytes, pages * pageBytes + arguments.byteCount(at: arguments.count - 1))
     }
 
     /// The bytes that have been copied from a collection after one more write, given those `before` it.

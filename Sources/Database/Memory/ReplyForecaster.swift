@@ -185,6 +185,11 @@ final class ReplyForecaster {
             if copiedBytes + bytes > execution.budget.workBytes { return false }
             copiedBytes += bytes
         }
+        if step.command.definition.group == .bloom,
+            let entry = keys[0].withView({ execution.keyspaces[step.database].find($0) }), entry.holds(.filter)
+        {
+            copiedBytes += PageCopies.bytes(ofWriteTo: unsafeDowncast(entry.collection, to: FilterValue.self), arguments.views)
+        }
         var elements: Int = 0
         // LREM and ZREMRANGEBYSCORE may change every page.
         if step.command.keyFlags == [.readWrite, .delete] && !step.command.flags.contains(.fast),

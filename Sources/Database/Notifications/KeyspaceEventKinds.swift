@@ -24,7 +24,7 @@ import Base
     @inlinable package static var stream: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 10) }
     /// Reads of keys that don't exist.
     @inlinable package static var missed: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 11) }
-    /// The events of the JSON commands, which are a module in Redis.
+    /// The events of the JSON and BF commands, which are modules in Redis.
     @inlinable package static var module: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 12) }
     /// Newly created keys.
     @inlinable package static var new: KeyspaceEventKinds { KeyspaceEventKinds(rawValue: 1 << 13) }

@@ -36,7 +36,8 @@ package struct RDBDecoder {
 
     /// Reads a value of this type.
     package func value(_ type: RDBType) throws(RDBError) -> RDBValue {
-        guard let valueType = type.valueType else { throw .unsupportedType(type.byte) }
+        let isFilter: Bool = type == .module2 && clusterVersion >= .filters && FilterModule.isNext(in: reader)
+        guard let valueType = isFilter ? .filter : type.valueType else { throw .unsupportedType(type.byte) }
         guard let value = try valueType.coding?.read(type, from: self) else { return .string(try reader.string()) }
         if value.count == 0 && !value.staysEmpty { throw .empty }
         return .collection(value)

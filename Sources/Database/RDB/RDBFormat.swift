@@ -71,6 +71,8 @@ package enum RDBError: Error, Equatable, Sendable {
     /// What is wrong with a JSON document, or which limit it exceeds.
     case invalidJSON(String)
     case unsupportedJSONVersion(Int)
+    /// What is wrong with a Bloom filter, or which limit it exceeds.
+    case invalidFilter(String)
 
     /// One line for the operator.
     package var text: String {
@@ -90,6 +92,7 @@ package enum RDBError: Error, Equatable, Sendable {
         case .invalidExpiryTime: "a hash field's expiry time is out of range"
         case .invalidTemplate: "a hash's field template is missing or does not match its values"
         case .invalidJSON(let problem): "a JSON document can't be read: \(problem)"
+        case .invalidFilter(let problem): "a Bloom filter can't be read: \(problem)"
         case .unsupportedJSONVersion(let version):
             "a JSON document has encoding version \(version), but only 3 and 4 are supported; save it with a newer JSON module"
         }

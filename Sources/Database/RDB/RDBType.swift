@@ -115,7 +115,7 @@ package enum RDBType: UInt16, Sendable, CaseIterable {
     /// Whether this is a module value.
     package var isModule: Bool { self == .modulePreRelease || self == .module2 }
 
-    /// The corresponding keyspace type; nil if there is none. Of the modules' values, only those of `JSONModule` can be read.
+    /// The corresponding keyspace type; nil if there is none. A module's value may also be a filter (`FilterModule.isNext`).
     package var valueType: ValueType? {
         switch self {
         case .string: .string

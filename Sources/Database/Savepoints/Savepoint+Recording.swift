@@ -6,7 +6,7 @@ import Structures
 // - A small value is copied at its first change, and its later changes need no record.
 // - A large list, hash, set or sorted set, and a long string, get a record for each change, with only what that change removes. Sharing
 //   their pages would make every script copy a path of them.
-// - A stream, a large document and a small hash with field TTLs are copied at their first change, and share their pages with the copy.
+// - A stream, a Bloom filter, a large document and a small hash with field TTLs are copied at their first change, and share their pages with the copy.
 //   Only an XADD that trims nothing has a record of its own instead.
 //
 // A key with a record that restores only a part of it must have records for all later changes, up to one that restores all of it.
@@ -24,7 +24,7 @@ extension Savepoint {
 
         @inline(__always)
         init(_ entry: StoredKey, _ value: ValueObject) {
-            if entry.holds(.stream) {
+            if entry.holds(.stream) || entry.holds(.filter) {
                 self = .shared
             } else if entry.holds(.json) {
                 self = unsafeDowncast(value, to: DocumentValue.self).isBarePage ? .page : .shared
@@ -107,6 +107,10 @@ extension Savepoint {
         if !isSaved(entry) {
             if isAppending && entry.holds(.stream) && saveAppend(to: entry, in: keyspace) { return }
             save(entry, in: keyspace)
+        }
+        if entry.holds(.filter) {
+            let filter: FilterValue = unsafeDowncast(entry.collection, to: FilterValue.self)
+            sizes.copiedBytes += PageCopies.bytes(ofWriteTo: filter, execution.arguments)
         }
         // XADD changes only the last pages. The IDs of XACK and the like may be anywhere.
         guard entry.type == .stream, !execution.command.addsData else { return }
@@ -192,6 +196,7 @@ extension Savepoint {
         let bytes: Int =
             switch value.typed {
             case .json(let document): 2 * document.encodedBytes
+            case .filter(let filter): filter.memoryBytes
             case .hash(let hash): (1 + hash.storedCount) * PageCopies.elementBytes
             case .list, .set, .sortedSet, .stream: (1 + collection.elementsToFree) * PageCopies.elementBytes
             }

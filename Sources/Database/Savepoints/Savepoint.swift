@@ -232,10 +232,11 @@ package final class Savepoint {
     }
 
     private func releaseHeld() {
-        // A replaced document may be large. Another removed collection is in the lazy-free queue, and shares its pages with its copy.
+        // A replaced document or filter may be large. Another removed collection is in the lazy-free queue, and shares its pages with its copy.
         while let copy = held.collections.popLast() {
             var budget: Int = 256
-            if copy.valueType == .json && !copy.discard(budget: &budget) { execution.lazyFreeQueue.enqueueForFreeing(copy) }
+            let isReplaced: Bool = copy.valueType == .json || copy.valueType == .filter
+            if isReplaced && !copy.discard(budget: &budget) { execution.lazyFreeQueue.enqueueForFreeing(copy) }
         }
         for chunk in held.chunks { chunk.page.release() }
         number += 1

@@ -16,8 +16,8 @@ import Structures
 //              keyspaces (the databases, then the system keys): count, each its number of keys
 //     piece    0x04, node, bytes: the next bytes of that node's partly applied command
 //     select   0x02, database of the entries that follow
-//     entry    0x80 + type + 8 if it has a TTL + form * 16, changes since its version, (signed expiry time - time in ms,) key,
-//              value
+//     entry    0x80 + type (at most 7) + 8 if it has a TTL + form * 16, (the type as a byte, if it is 7 or more,) changes since its
+//              version, (signed expiry time - time in ms,) key, value
 //     end      0x03, number of keys, digest (two UInt64)
 //
 // Each key has one entry, in no particular order. "Bytes" means a length followed by the data. Elements of collections are bytes
@@ -48,6 +48,15 @@ package enum StateFormat {
     static let fragmentItem: UInt8 = 0x04
     static let entryItem: UInt8 = 0x80
     static let expiryBit: UInt8 = 8
+
+    /// Appends the first byte of an entry, and its escaped type if it has one (since cluster version 8).
+    @inline(__always)
+    static func appendCode(_ type: ValueType, form: UInt8, hasExpiry: Bool, to output: ByteBuffer) {
+        let code: UInt8 = entryItem | form << 4 | (hasExpiry ? expiryBit : 0)
+        if type.rawValue < ValueType.escapeCode { return output.append(byte: code | type.rawValue) }
+        output.append(byte: code | ValueType.escapeCode)
+        output.append(byte: type.rawValue)
+    }
 
     /// The hash that follows a block.
     package static func hash(_ block: ByteView, number: UInt64) -> UInt64 { Base.hash(block, seed: number ^ 0x53_7461_7465) }

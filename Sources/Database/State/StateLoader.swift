@@ -308,7 +308,7 @@ package final class StateLoader {
     @inline(__always)
     private func entry(_ code: UInt8, _ reader: inout StateReader) throws(StateReadError) {
         if counts.isEmpty { throw .bad("data precedes the header") }
-        guard let type = ValueType(rawValue: code & 7) else { throw .bad("a value has an unknown type") }
+        let type: ValueType = try reader.type(ofEntry: code)
         let changes = try reader.number()
         if changes >= changeCount { throw .bad("a key's change number is out of range") }
         var head = Head(type: type, form: code >> 4 & 7, version: changeCount - changes)

@@ -77,6 +77,16 @@ struct StateReader {
     @inline(__always)
     mutating func bytes() throws(StateReadError) -> ByteView { try bytes(try count()) }
 
+    /// The type of an entry whose first byte has just been read (`StateFormat.appendCode`).
+    @inline(__always)
+    mutating func type(ofEntry code: UInt8) throws(StateReadError) -> ValueType {
+        if code & 7 < ValueType.escapeCode, let type = ValueType(rawValue: code & 7) { return type }
+        guard let type = ValueType(rawValue: try byte()), type.rawValue >= ValueType.escapeCode else {
+            throw .bad("a value has an unknown type")
+        }
+        return type
+    }
+
     mutating func id() throws(StateReadError) -> StreamID { StreamID(milliseconds: try number(), sequence: try number()) }
 
     /// Reads a collection element. An odd prefix encodes an integer; an even one is twice the length of the bytes that follow.

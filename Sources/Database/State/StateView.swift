@@ -436,15 +436,15 @@ package final class StateView {
     /// Appends an entry's header and returns the header's digest.
     @inline(__always)
     private func appendHead(_ entry: StoredKey, form: UInt8, _ output: ByteBuffer) -> Digest {
-        let type = entry.type.rawValue
+        let type = entry.type
         let expiryTime = entry.expiryTime
-        output.append(byte: StateFormat.entryItem | form << 4 | (expiryTime == nil ? 0 : StateFormat.expiryBit) | type)
+        StateFormat.appendCode(type, form: form, hasExpiry: expiryTime != nil, to: output)
         output.append(variable: version - entry.version)
         if let expiryTime { output.append(variable: StateFormat.zigzag(expiryTime &- time.milliseconds)) }
         output.append(variable: UInt64(entry.keyCount))
         output.append(entry.key)
         var digest = Digest(entry.key, seed: seed)
-        digest.append(UInt64(type))
+        digest.append(UInt64(type.rawValue))
         digest.append(UInt64(bitPattern: expiryTime ?? -1))
         digest.append(entry.version)
         return digest

@@ -2,6 +2,7 @@
 package struct BuiltInModule: Sendable {
     package static let all: [BuiltInModule] = [
         BuiltInModule(name: "ReJSON", group: .json, since: .json), BuiltInModule(name: "search", group: .search, since: .search),
+        BuiltInModule(name: "bf", group: .bloom, since: .filters),
     ]
     /// The version in Redis 8.8.
     package static let version: Int = 80800

@@ -205,6 +205,8 @@ extension ClusterVersion {
     @inlinable package static var settingsQueries: Self { eighth }
     /// A node sends its health report with its status to the other shards' nodes that have an HTTP port.
     @inlinable package static var unaskedHealthReports: Self { eighth }
+    /// Bloom filters and their commands, and the escaped type in stored formats.
+    @inlinable package static var filters: Self { eighth }
     /// The FT commands, and the definitions of their indexes (`SearchCatalog`).
     @inlinable package static var search: Self { eighth }
     /// The frame `leaderWish`, which says who should lead.

@@ -96,6 +96,7 @@ package struct CommandCategories: OptionSet, Sendable {
     @inlinable package static var scripting: Self { Self(rawValue: 1 << 20) }
     @inlinable package static var json: Self { Self(rawValue: 1 << 21) }
     @inlinable package static var search: Self { Self(rawValue: 1 << 22) }
+    @inlinable package static var bloom: Self { Self(rawValue: 1 << 23) }
 
     /// The category names, in the order in which Redis lists them.
     package static let names: [(CommandCategories, StaticString)] = [
@@ -103,7 +104,7 @@ package struct CommandCategories: OptionSet, Sendable {
         (.hash, "hash"), (.string, "string"), (.bitmap, "bitmap"), (.hyperloglog, "hyperloglog"), (.geo, "geo"),
         (.stream, "stream"), (.pubsub, "pubsub"), (.admin, "admin"), (.fast, "fast"), (.slow, "slow"),
         (.blocking, "blocking"), (.dangerous, "dangerous"), (.connection, "connection"), (.transaction, "transaction"),
-        (.scripting, "scripting"), (.json, "json"), (.search, "search"),
+        (.scripting, "scripting"), (.json, "json"), (.search, "search"), (.bloom, "bloom"),
     ]
 
     /// Looks up a category by name.
@@ -117,6 +118,7 @@ package struct CommandCategories: OptionSet, Sendable {
 package enum CommandGroup: String, Sendable {
     case string, list, set, hash, stream, bitmap, hyperloglog, geo, generic, connection, server, transactions, pubsub
     case scripting, cluster, sentinel, json, search
+    case bloom = "bf"
     case sortedSet = "sorted-set"
     /// Commands that Redis does not have.
     case coracle

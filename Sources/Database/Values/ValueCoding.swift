@@ -54,6 +54,7 @@ extension ValueType {
         case .hash: HashValue.self
         case .stream: StreamValue.self
         case .json: DocumentValue.self
+        case .filter: FilterValue.self
         }
     }
 
@@ -69,6 +70,7 @@ extension ValueObject {
         case .hash(let value): value
         case .stream(let value): value
         case .json(let value): value
+        case .filter(let value): value
         }
     }
 }

@@ -40,6 +40,7 @@ package enum TypedCollection {
     case hash(HashValue)
     case stream(StreamValue)
     case json(DocumentValue)
+    case filter(FilterValue)
 }
 
 /// The base class of every `CollectionValue`, so that a reference to one fits in a word. It has nothing to override.
@@ -79,6 +80,7 @@ package enum TypedCollection {
         case .hash: .hash(unsafeDowncast(self, to: HashValue.self))
         case .stream: .stream(unsafeDowncast(self, to: StreamValue.self))
         case .json: .json(unsafeDowncast(self, to: DocumentValue.self))
+        case .filter: .filter(unsafeDowncast(self, to: FilterValue.self))
         case .string: unreachable("a string has no object")
         }
     }
@@ -91,6 +93,7 @@ package enum TypedCollection {
         case .hash(let value): value
         case .stream(let value): value
         case .json(let value): value
+        case .filter(let value): value
         }
     }
 
@@ -104,6 +107,7 @@ package enum TypedCollection {
             case .hash(let value): value.isBarePage
             case .stream(let value): value.isBarePage
             case .json(let value): value.isBarePage
+            case .filter(let value): value.isBarePage
             }
         return isBare ? exchange(&page, with: .none) : nil
     }

@@ -24,6 +24,15 @@ import RESP
 
     func replaced(_ old: JSONDocument, by new: JSONDocument)
 
+    // MARK: Bloom filters
+
+    /// The filter has a new layer.
+    /// - Parameter header: an encoded `FilterHeader`.
+    func replaced(filterHeader header: ByteView)
+    func wrote(filterBytes bytes: ByteView, at offset: Int)
+    /// - Parameter count: the items of the last layer.
+    func counted(filterItems count: Int)
+
     // MARK: streams
 
     func appended(_ id: StreamID, _ arguments: Arguments.Views, from first: Int, to entries: StreamTree)

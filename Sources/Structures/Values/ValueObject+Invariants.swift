@@ -11,6 +11,7 @@ extension ValueObject {
         case .hash(let hash): hash._checkInvariants()
         case .stream(let stream): stream._checkInvariants()
         case .json(let document): document._checkInvariants()
+        case .filter(let filter): filter._checkInvariants()
         }
     }
 }

@@ -103,6 +103,15 @@ import Testing
 
     // MARK: values
 
+    @Test func aWriteToAFilterIsOneChangeIfItAddsAnItem() {
+        create()
+        expect("bf.madd k a b", "bf.add k type=MBbloom-- omitted=type.")
+        expect("bf.madd k b a", "")
+        expect("bf.insert k items a c", "bf.add k type=MBbloom-- omitted=type.")
+        expect("bf.reserve k2 0.1 9", "bf.reserve k2 type=MBbloom-- omitted=type.")
+        expect("bf.loadchunk k2 2 x", "bf.loadchunk k2 type=MBbloom-- omitted=type.")
+    }
+
     @Test func stringsAndDocuments() {
         create()
         expect("set k a px 50", "set k type=string expires=\(later(50)) value=a | expire k type=string expires=\(later(50)).")

@@ -29,6 +29,7 @@ import Testing
         case .sortedSet: [name("ZADD"), words[0], words[1], element]
         case .hash: [name("HSET"), words[0], words[2], element]
         case .stream: [name("XADD"), words[0], words[3], words[2], element]
+        case .filter: [name("BF.ADD"), words[0], element]
         case .json: Documents.restoring("k", "\"\(String(repeating: "m", count: element.count))\"")
         }
     }
@@ -70,7 +71,8 @@ import Testing
         return try changes(type, low, (middle, look)) + changes(type, (middle, look), high)
     }
 
-    @Test(.long, arguments: ValueType.allCases)
+    /// A filter stores no elements.
+    @Test(.long, arguments: ValueType.allCases.filter { $0 != .filter })
     func everyEncodingChangeIsAListedThreshold(type: ValueType) throws {
         let borders = FormBoundaries(CollectionLimits()).bytes(of: type)
         // Samples sizes, and bisects where neighbours differ. An encoding never reappears at a larger size.

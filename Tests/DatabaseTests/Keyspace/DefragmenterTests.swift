@@ -40,6 +40,7 @@ import Testing
         for call in calls {
             driver.run(["eval", "local long = string.rep('x', 300) for i = 1, 700 do redis.call(\(call)) end", "0"])
         }
+        for count in [3, 300_000] { driver.call("bf.insert filter\(count) capacity \(count) items a b c d") }
         for count in [3, 3000] { driver.call(bytes: Documents.restoring("json\(count)", Documents.records(count))) }
         for command in ["setrange long 20000 x", "move 5 3", "del 7 300 301 650", "hexpire hash 999 fields 1 9"] {
             driver.run(command)

@@ -32,6 +32,7 @@ import Testing
         for command in [
             "setrange long 30000 x", "set short v px 100000", "hpexpire hash 100000 fields 1 f1", "xgroup create stream g 0",
             "xreadgroup group g c count 30 streams stream >", "hsetex fields px 100000 fields 1 f v", "expire sorted 100",
+            "bf.insert filter capacity 200000 items a", "bf.insert tiny capacity 1 items a",
         ] {
             #expect(!driver.run(command).hasPrefix("-"))
         }
@@ -69,6 +70,8 @@ import Testing
         "xadd stream maxlen 5 * f v; xack stream g 1-0; xgroup destroy stream g",
         "xreadgroup group g d streams stream >; rename stream s; xdel s 9-0",
         "json.numincrby document $..n 1; json.set document $ 1",
+        "bf.add filter a; bf.madd filter b c; expire filter 9; bf.loadchunk filter 9 abcd; rename filter f; bf.add f d",
+        "bf.madd tiny b c d e; copy tiny filter replace; bf.add filter f; del tiny; bf.reserve tiny 0.1 9; bf.add tiny a",
         "xadd stream 61 f v; xadd stream maxlen ~ 10 62 g w; expire stream 9; xadd stream 63 f v; xdel stream 61; xadd stream 64 f v",
         "xadd stream 61 f v; xadd stream minid 3 62 f v; xadd stream 63 f v", "xadd stream 61 f v; set stream a",
         "lpop list; flushdb; rpush list a", "set a b; swapdb 0 1; set a c; flushall; swapdb 1 2; sadd list a",

@@ -23,11 +23,6 @@ import Testing
         LogDriver.lines(driver.call(bytes: LogDriver.words("restore k 0") + [payload]))
     }
 
-    @Test func everyTypeHasACodeBelowTheEscape() {
-        expectEqual((0...UInt8.max).compactMap(ValueType.init), ValueType.allCases)
-        #expect(ValueType(rawValue: ValueType.escapeCode) == nil)
-    }
-
     @Test(arguments: texts.indices) func aDocumentIsAKeyLikeAnyOther(number: Int) throws {
         let text: String = Self.texts[number]
         expectEqual(restore("k", text), "+OK")

@@ -243,6 +243,7 @@ import Testing
         # Modules
         module:name=ReJSON,ver=0
         module:name=search,ver=0
+        module:name=bf,ver=0
 
         # Errorstats
         errorstat_ERR:count=0

@@ -79,7 +79,7 @@ final class LogDriver {
                 case .sortedSet(let set): set._checkInvariants(seed: execution.seed)
                 case .hash(let hash): hash._checkInvariants()
                 case .stream(let stream): stream._checkInvariants()
-                case .json: break
+                case .json, .filter: break
                 }
             }
         }

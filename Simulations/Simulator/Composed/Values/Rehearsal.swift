@@ -6,6 +6,7 @@ struct Rehearsal: Drawing {
     let client: Client
     let database: Int
     let hasJSON: Bool
+    let hasFilters: Bool
     private(set) var model: Model
 
     /// Limits the rehearsals that a feature adds to a run, whatever its weight.
@@ -24,7 +25,7 @@ struct Rehearsal: Drawing {
 
     static func transaction(_ draw: any Drawing, of command: (any Drawing) -> Words) -> [Words] {
         var rehearsal: Rehearsal = Rehearsal(
-            client: draw.client, database: draw.database, hasJSON: draw.hasJSON, model: draw.model)
+            client: draw.client, database: draw.database, hasJSON: draw.hasJSON, hasFilters: draw.hasFilters, model: draw.model)
         var (commands, bytes): ([Words], Int) = ([], 0)
         for _ in 0..<draw.number(5...60) where bytes < (draw.client.sendsLargeValues ? 8_000 : 300) {
             let words: Words = command(rehearsal)

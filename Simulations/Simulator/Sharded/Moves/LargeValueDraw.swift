@@ -35,6 +35,10 @@ struct LargeValueDraw {
         case .sortedSet: commands.append(["ZADD", key] + elements.flatMap { ["\(random.index(below: 12))", $0] })
         case .hash: commands += hash(elements, &random)
         case .stream: commands += stream(&random)
+        case .filter:
+            // It is either nearly full, so that it grows while it moves, or has several pages.
+            let capacity: Int = count > 10 && random.chance(1, in: 2) ? 400 : count + 2
+            commands.append(["BF.INSERT", key, "ERROR", "1e-30", "CAPACITY", "\(capacity)", "ITEMS"] + elements)
         case .json: commands.append(["JSON.SET", key, "$", document(&random)])
         }
         if random.chance(1, in: 3) { commands.append(["PEXPIRE", key, random.choice(of: ["400", "1000000", "1000000"])]) }

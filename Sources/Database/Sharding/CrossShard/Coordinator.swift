@@ -293,6 +293,7 @@ final class Coordinator {
             execution, home: shard, keys: transaction.gatheredKeys, votes: votes, limit: limit,
             ownLimit: request.options.map { TransactionLimit(execution, announced: request.limit, bytesMax: $0.bytesMax) }, mail)
         gathering.largeValuesName = transaction.allowsFragments ? transaction.name : nil
+        gathering.allowsFilters = request.options?.allowsFilters == true
         gathering.isUndone = mayStartAgain(transaction) && execution.takesRareBranch("gatheredCommandsUndone")
         gathering.include(transaction.fetchedKeys(execution), standIns: transaction.standIns)
         let random: RandomGenerator? = replaceRandomGenerator(for: transaction, execution)

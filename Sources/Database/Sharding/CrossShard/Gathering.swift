@@ -80,6 +80,7 @@ final class Gathering {
     private var messages: [(channel: [UInt8], text: [UInt8], isEvent: Bool)] = []
     /// The name for the transaction's `ValueTransfers`; nil unless `TransactionOptions.allowsFragments`.
     var largeValuesName: Participant.Name?
+    var allowsFilters: Bool = false
     /// The changed keys of other shards whose values must travel in fragments.
     private var large: [(key: KeyName, owner: ShardID)] = []
     private var transfers: ValueTransfers { execution.shardState.transactions.transfers }
@@ -275,6 +276,10 @@ final class Gathering {
             return .refused(
                 ErrorText.needsOneShard("this value can go to another shard only once its shards have cluster version 7"))
         }
+        if !allowsFilters && hasFilterForOtherShard {
+            return .refused(
+                ErrorText.needsOneShard("a Bloom filter can go to another shard only once its shards have cluster version 8"))
+        }
         var changes: [ShardID: [UInt8]] = [:]
         var (room, totalGrowth): (Int, Int) = (limit.bytes, 0)
         var packer: ValuePacker? = largeValuesName == nil ? nil : ValuePacker(wholeBytesMax: room)
@@ -350,6 +355,18 @@ final class Gathering {
             forEachSlot(of: vote.shard) { _, key, keyspace in
                 guard let entry = keyspace.find(key), !entry.isString, entry.hasChanged(since: before.changes) else { return }
                 if entry.type.clusterVersion(ofForm: entry.collection.coding.stateForm) >= .fragmentedValues { isFound = true }
+            }
+        }
+        return isFound
+    }
+
+    private var hasFilterForOtherShard: Bool {
+        var isFound: Bool = false
+        for vote in votes where vote.shard != home {
+            forEachSlot(of: vote.shard) { _, key, keyspace in
+                if let entry = keyspace.find(key), entry.holds(.filter), entry.hasChanged(since: before.changes) {
+                    isFound = true
+                }
             }
         }
         return isFound

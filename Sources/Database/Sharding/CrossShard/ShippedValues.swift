@@ -51,7 +51,7 @@ extension Execution {
 
 /// The encoding of keys that travel between shards. Values are encoded as in a state file, so they keep their encoding.
 ///
-///     UInt8 database | varint length, key | UInt8 0 for a removed key, or an entry's code (`StateFormat`) | Int64 expiry time, if any | value
+///     UInt8 database | varint length, key | UInt8 0 for a removed key, or `StateFormat.appendCode` | Int64 expiry time, if any | value
 enum ShippedValues {
     typealias Record = Decoded<[UInt8]>
 
@@ -82,8 +82,7 @@ enum ShippedValues {
         let form: UInt8 =
             collection?.coding.stateForm
             ?? (entry.integer != nil ? StateForm.integer : entry.flags.contains(.raw) ? StateForm.raw : StateForm.plain)
-        buffer.append(
-            byte: StateFormat.entryItem | form << 4 | (entry.hasExpiry ? StateFormat.expiryBit : 0) | entry.type.rawValue)
+        StateFormat.appendCode(entry.type, form: form, hasExpiry: entry.hasExpiry, to: buffer)
         if let expiryTime = entry.expiryTime { buffer.append(integer: expiryTime) }
         if let collection {
             var encoder: ValueEncoder = ValueEncoder(seed: seed, form: form)
@@ -147,8 +146,9 @@ enum ShippedValues {
     private static func value(_ code: UInt8, _ reader: inout StateReader, seed: UInt64, _ version: ClusterVersion)
         throws(StateReadError) -> DetachedValue
     {
+        let type: ValueType = try reader.type(ofEntry: code)
         let expiryTime: Int64? = code & StateFormat.expiryBit == 0 ? nil : try reader.integer(Int64.self)
-        guard let type = ValueType(rawValue: code & 7), expiryTime ?? 0 >= 0 else { throw .bad("a value's header is invalid") }
+        if expiryTime ?? 0 < 0 { throw .bad("a value's header is invalid") }
         let form: UInt8 = code >> 4 & 7
         if type == .string {
             let content: DetachedValue.Content =

@@ -6,12 +6,13 @@ import Base
 ///     UInt8 home, or 255 | UInt32 `bytesMax`, plus `runFlag` if `isRun` and `groupFlag` if `isGroup`
 ///
 /// No request is both a run and a group. Since cluster version 7, both flags together stand for `allowsFragments`, and a first byte
-/// of 254 before the home for `copiesElements`.
+/// of 254 before the home for `copiesElements`. Since cluster version 8, a byte of 253 before all that stands for `allowsFilters`.
 package struct TransactionOptions {
     /// The size of the largest MULTI block.
     private static let bytesLimit: Int = 576 << 20
     private static let noHome: UInt8 = 255
     private static let copiesElementsMark: UInt8 = 254
+    private static let allowsFiltersMark: UInt8 = 253
     static let runFlag: UInt32 = 1 << 31
     private static let groupFlag: UInt32 = 1 << 30
 
@@ -30,6 +31,8 @@ package struct TransactionOptions {
     let allowsFragments: Bool
     /// Its elements have been too large for a vote, so it has no element commands, and their values travel like any others.
     package var copiesElements: Bool = false
+    /// All its shards can store Bloom filters.
+    package var allowsFilters: Bool = false
 
     /// - Parameter workBytes: the least `MemoryBudget.workBytes` of the origin and the transaction's shards.
     package init(workBytes: Int, home: ShardID? = nil, isRun: Bool = false, isGroup: Bool = false, allowsFragments: Bool = false)
@@ -42,7 +45,9 @@ package struct TransactionOptions {
     }
 
     init?(_ reader: inout ByteReader) {
-        let first: UInt8? = reader.integer(UInt8.self)
+        var first: UInt8? = reader.integer(UInt8.self)
+        allowsFilters = first == TransactionOptions.allowsFiltersMark
+        if allowsFilters { first = reader.integer(UInt8.self) }
         copiesElements = first == TransactionOptions.copiesElementsMark
         guard let shard = copiesElements ? reader.integer(UInt8.self) : first, let bytes = reader.integer(UInt32.self) else {
             return nil
@@ -56,6 +61,7 @@ package struct TransactionOptions {
     }
 
     func append(to buffer: ByteBuffer) {
+        if allowsFilters { buffer.append(byte: TransactionOptions.allowsFiltersMark) }
         if copiesElements { buffer.append(byte: TransactionOptions.copiesElementsMark) }
         buffer.append(byte: home.map { UInt8($0.rawValue) } ?? TransactionOptions.noHome)
         let flags: UInt32 =

@@ -162,6 +162,7 @@ final class CrossShardCommands {
             let bytes: Int = sender.workBytes(of: plan.shards)
             options = TransactionOptions(workBytes: bytes, home: home, allowsFragments: allowsFragments)
             options.copiesElements = request.copiesElements
+            options.allowsFilters = plan.hasGatheredCommands && commonVersion(of: plan.shards) >= .filters
             sender.encode(request, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard), options: options, into: arguments)
         }
         context.statistics.crossShardTransactions += 1

@@ -269,6 +269,40 @@ import Testing
         expectEqual(move.keyCount == 2, version == 8, "whether each key is sent once")
     }
 
+    @Test(arguments: 0..<4 as Range<UInt64>) mutating func aFilterFollowsItsWritesAndNewLayers(seed: UInt64) throws {
+        (source, target) = (Replicas(1, version: 8), Replicas(0, version: 8))
+        var random: RandomGenerator = RandomGenerator(seed: seed)
+        source.run("bf.reserve f 1e-100 100 expansion 1", "pexpire f 9000000", "bf.add small a")
+        source.apply([Self.item(.command, LogDriver.words("setrange ballast 9000 x"), database: 1)])
+        begin()
+        var steps: Int = 0
+        while move.phase == .copying || move.phase == .catchingUp {
+            steps += 1
+            try #require(steps < 900, "the move ends")
+            source.run("bf.madd f " + (0..<8).map { _ in "\(random.next())" }.joined(separator: " "))
+            if random.chance(1, in: 4) { source.run("bf.loadchunk f \(900 + random.index(below: 4000)) \(filler(800))") }
+            source.apply([step(bytes: random.pick([300, 1500]), whole: 1000)])
+            if random.chance(1, in: 3) { target.receive(from: source) }
+            if random.chance(1, in: 10) { for shard in [source, target] { try shard.reload() } }
+        }
+        try #require(steps > 13, "the filter has grown")
+        try finish()
+        expectEqual(move.keyCount, 3, "no key is sent twice")
+
+        func filler(_ count: Int) -> String { String(repeating: "@", count: count) }
+    }
+
+    @Test(arguments: [60, 1 << 20]) mutating func aShardOfVersion7TakesNoFilter(whole: Int) throws {
+        source = Replicas(1, version: 8)
+        source.run("bf.add f a")
+        begin()
+        source.apply([step(whole: whole)])
+        target.receive(from: source)
+        #expect(target.keys.isEmpty)
+        try cleanUp()
+        #expect(target.keys.isEmpty && !source.keys.isEmpty)
+    }
+
     @Test(arguments: [60, 1 << 20]) mutating func aShardOfVersion6TakesNoDocument(whole: Int) throws {
         target = Replicas(0, version: 6)
         source.apply([Self.item(.command, Documents.restoring("j", Documents.records(20)))])

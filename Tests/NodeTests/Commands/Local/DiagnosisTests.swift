@@ -241,7 +241,7 @@ import Testing
         #expect(answer("AUTH x").hasPrefix("-ERR AUTH <password> called without any password configured"))
         #expect(answer("AUTH you x").hasPrefix("-WRONGPASS"))
         expectEqual(answer("AUTH a b c"), "-ERR syntax error\r\n")
-        #expect(answer("MODULE LIST").hasPrefix("*2\r\n*8\r\n$4\r\nname\r\n$6\r\nReJSON\r\n"))
+        #expect(answer("MODULE LIST").hasPrefix("*3\r\n*8\r\n$4\r\nname\r\n$6\r\nReJSON\r\n"))
         #expect(answer("MODULE LOAD x").hasPrefix("-ERR MODULE is not supported"))
         #expect(answer("MIGRATE 127.0.0.1 1 k 0 10").hasPrefix("-ERR MIGRATE is not supported"))
     }

@@ -154,6 +154,18 @@ final class EditJournal: ValueJournal {
         if !isComplete { giveUp() }
     }
 
+    // MARK: Bloom filters
+
+    // The header travels with the first bytes, so the target has it as soon as `record` admits an edit.
+
+    func replaced(filterHeader header: ByteView) { record(ValueEdit(.filterHeader, header)) }
+    func counted(filterItems count: Int) { record(ValueEdit(.filterItems, at: count)) }
+
+    func wrote(filterBytes bytes: ByteView, at offset: Int) {
+        let sent: Int = isDone ? bytes.count : min(bytes.count, Int(clamping: cursor.position) - offset)
+        if sent > 0 { record(ValueEdit(.filterBytes, at: offset, bytes.slice(0, sent))) } else { noteChange() }
+    }
+
     // MARK: streams
 
     /// Whether the target has this node. If it is the next one, its slices begin again.

@@ -63,12 +63,21 @@ struct ValueEdit {
         case idempotentID = 24
         case dropIdempotentID = 25
 
+        // A Bloom filter. Since cluster version 8.
+
+        /// `first` is a `FilterHeader`. New layers are empty.
+        case filterHeader = 26
+        /// The number is the offset.
+        case filterBytes = 27
+        /// The number is that of the items in the last layer.
+        case filterItems = 28
+
         var isCheck: Bool { self == .checkPart || self == .checkFields || self == .checkSize }
 
         fileprivate var numberCount: Int {
             switch self {
-            case .end, .clear, .drop, .push, .dropGroup, .dropConsumer, .dropIdempotentID: 0
-            case .put, .insert, .replace, .checkSize: 1
+            case .end, .clear, .drop, .push, .dropGroup, .dropConsumer, .dropIdempotentID, .filterHeader: 0
+            case .put, .insert, .replace, .checkSize, .filterBytes, .filterItems: 1
             case .slice, .bytes, .cut, .dropEntry, .dropPending, .idempotentID: 2
             case .entry, .consumer, .checkPart: 3
             case .group: 4
