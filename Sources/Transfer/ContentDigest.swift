@@ -95,6 +95,22 @@ struct ContentDigest {
             if case .restored = copy { addCounters(of: stream) }
             add(stream: stream)
         case .json: unreachable("a document has no content digest")
+        case .filter(let filter): add(filter: filter)
+        }
+    }
+
+    /// It leaves out a layer's bits per item, which are not used, and whose last digit depends on the server's C library.
+    private mutating func add(filter: FilterValue) {
+        add(filter.header.options)
+        add(UInt64(filter.header.expansion))
+        for layer in filter.header.layers {
+            for number in [layer.capacity, layer.hashCount, layer.byteCount, layer.itemCount] { add(UInt64(number)) }
+            add(layer.errorRate.bitPattern)
+        }
+        let chunk: ByteBuffer = ByteBuffer()
+        for offset in stride(from: 0, to: filter.byteCount, by: Digest.chunkBytes) {
+            add(filter.appendBytes(at: offset, to: chunk))
+            chunk.truncate(to: 0)
         }
     }
 

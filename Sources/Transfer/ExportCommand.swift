@@ -69,6 +69,7 @@ struct ExportRun {
     /// Streams that lost their idempotent ids, or whose released entries got a consumer.
     private var downgradedStreams: Int = 0
     private var jsonDocuments: Int = 0
+    private var bloomFilters: Int = 0
     private var indexes: OmittedIndexes = OmittedIndexes(names: [])
     private var written = ExportDigest()
 
@@ -239,6 +240,7 @@ struct ExportRun {
             if value[0] == RDBType.module2.byte && RDBFileReader.moduleName(of: value.dropFirst(1)) == "\(ValueType.json.name)" {
                 jsonDocuments += 1
             }
+            if FilterModule.isFilter(value) { bloomFilters += 1 }
             return nil
         }
         if let problem { throw Failure("can't export key '\(String(decoding: name, as: UTF8.self))': \(problem)") }
@@ -287,10 +289,14 @@ struct ExportRun {
         if jsonDocuments > 0 {
             text += "the file has \(counted(jsonDocuments, "JSON document")), so Redis needs its JSON module to load it\n"
         }
+        if bloomFilters > 0 {
+            text += "the file has \(counted(bloomFilters, "Bloom filter")), so Redis needs its Bloom module to load it\n"
+        }
         text += indexes.text
         let fields: Fields = [
             "file": file.path, "version": Int(version), "keys": keys, "libraries": libraries,
             "withoutFieldDeadlines": withoutFieldTTLs, "downgradedStreams": downgradedStreams, "jsonDocuments": jsonDocuments,
+            "bloomFilters": bloomFilters,
             "databases": databases, "bytes": file.bytesWritten, "seconds": decimal(seconds, 3),
         ]
         return Report(fields + indexes.fields + account.fields, text: text)

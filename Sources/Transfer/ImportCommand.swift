@@ -27,8 +27,11 @@ package enum ImportCommand {
         let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
         do throws(Failure) { report = try scan(file, request.database, numbers) } catch { throw error.beforeImport }
         let connection: Connection = try request.connect()
-        if report.hasJSON, !takesJSON(status: try connection.ask(["KV.STATUS"])) {
-            report = try scan(file, request.database, ChangedNumbers(), takesJSON: false)
+        if report.neededVersion > .first, case let version = clusterVersion(status: try connection.ask(["KV.STATUS"])),
+            version < report.neededVersion
+        {
+            let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
+            report = try scan(file, request.database, numbers, for: version)
         }
         do throws(Failure) { try report.numbers.requireConsent() } catch { throw error.beforeImport }
         if !report.indexes.wanted.isEmpty {
@@ -52,15 +55,15 @@ package enum ImportCommand {
     }
 
     /// A user who may not read the status learns the answer from the first RESTORE.
-    static func takesJSON(status: Reply) -> Bool {
-        status.number(named: "cluster-version") ?? .max >= Int(ClusterVersion.json.rawValue)
+    static func clusterVersion(status: Reply) -> ClusterVersion {
+        status.number(named: "cluster-version").map { ClusterVersion(rawValue: UInt8(clamping: $0)) } ?? .newest
     }
 
     /// The first pass: validates the file and counts its keys and unsupported items.
     ///
     /// - Parameter keepAlive: is called every few MiB.
     static func scan(
-        _ file: MappedFile, _ chosen: Int?, _ numbers: ChangedNumbers, takesJSON: Bool = true,
+        _ file: MappedFile, _ chosen: Int?, _ numbers: ChangedNumbers, for version: ClusterVersion = .newest,
         keepAlive: () throws(Failure) -> Void = {}
     )
         throws(Failure)
@@ -75,7 +78,7 @@ package enum ImportCommand {
         var report: ImportReport = ImportReport(path: file.path, numbers: numbers)
         var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view) }
         report.version = reader.version
-        report.takesJSON = takesJSON
+        report.clusterVersion = version
         while try reading({ () throws(RDBFileError) in try scanStep(&reader, file.view, chosen, &report) }) { try keepAlive() }
         return report
     }
@@ -128,8 +131,9 @@ package enum ImportCommand {
                 }
                 report.keys += 1
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
-                if key.jsonVersion != nil { report.hasJSON = true }
-                if let name = unsupported(key, takesJSON: report.takesJSON) {
+                if key.jsonVersion != nil { report.neededVersion = max(report.neededVersion, .json) }
+                if key.isFilter { report.neededVersion = max(report.neededVersion, .filters) }
+                if let name = unsupported(key, in: report.clusterVersion) {
                     report.skip(name)
                     if key.database >= databases || UnsupportedTypes.name(of: key.type, value: key.value) == nil {
                         report.unskippableKeys = name
@@ -177,10 +181,21 @@ package enum ImportCommand {
         }
     }
 
+    private static func unreadableFilter(_ value: ByteView) -> String? {
+        let reader: RDBReader = RDBReader(value)
+        do throws(RDBError) {
+            _ = try FilterModule.read(reader) { (_: Int) throws(RDBError) in try reader.skipString() }
+            return nil
+        } catch {
+            return "Bloom filters that Coracle can't read (\(error.filterProblem))"
+        }
+    }
+
     /// The report's name for an unsupported key; nil if the key can be imported.
-    static func unsupported(_ key: RDBFileReader.Key, takesJSON: Bool) -> String? {
+    static func unsupported(_ key: RDBFileReader.Key, in clusterVersion: ClusterVersion) -> String? {
         if key.database >= databases { return "keys of database \(key.database) (a cluster has 0 to \(databases - 1))" }
-        if takesJSON, let version = key.jsonVersion {
+        if clusterVersion >= .filters && key.isFilter { return unreadableFilter(key.value) }
+        if clusterVersion >= .json, let version = key.jsonVersion {
             return JSONModule.versionsRead.contains(version) ? nil : "JSON documents of encoding version \(version)"
         }
         if key.type.valueType != nil && !key.type.isModule { return nil }
@@ -207,4 +222,19 @@ extension Connection {
         try send(writer.buffer, deadline: deadline)
         return try reply(deadline: deadline)
     }
+}
+
+extension RDBFileReader.Key {
+    var isFilter: Bool { type == .module2 && FilterModule.isNext(in: RDBReader(value)) }
+}
+
+extension FilterModule {
+    /// Whether a DUMP payload holds a Bloom filter.
+    static func isFilter(_ payload: ByteView) -> Bool {
+        !payload.isEmpty && payload[0] == RDBType.module2.byte && isNext(in: RDBReader(payload.dropFirst(1)))
+    }
+}
+
+extension RDBError {
+    fileprivate var filterProblem: String { if case .invalidFilter(let problem) = self { problem } else { text } }
 }

@@ -25,7 +25,8 @@ package struct ImportPlan {
             Array(name.utf8).withView { (word: ByteView) in
                 if let change = ReplicatedIndexes.Change(command: word), change != .addSynonyms { return }
                 let isSkipped: Bool = UnsupportedTypes.areWritten(by: word)
-                if isSkipped || isOfModule && !StaleKeys.isJSONCommand(word) { writes.append((name, isSkipped)) }
+                let isImported: Bool = StaleKeys.isJSONCommand(word) || ExactFilters.isFilterCommand(word)
+                if isSkipped || isOfModule && !isImported { writes.append((name, isSkipped)) }
             }
         }
 

@@ -131,7 +131,8 @@ package struct KeyspaceDifference: Equatable, Sendable {
     }
 
     private static func value(_ entry: StoredKey) -> Value {
-        let size: Int = entry.isString || entry.holds(.json) ? entry.estimatedBytes : entry.collection.count
+        let size: Int =
+            entry.isString || entry.holds(.json) || entry.holds(.filter) ? entry.estimatedBytes : entry.collection.count
         return Value(type: "\(entry.type.name)", size: size, version: entry.version, deadline: entry.expiryTime)
     }
 }
@@ -163,7 +164,7 @@ extension KeyspaceDifference {
     private func describe(_ value: Value, comparesVersions: Bool) -> String {
         let unit =
             switch value.type {
-            case "string", "ReJSON-RL": value.size == 1 ? "byte" : "bytes"
+            case "string", "ReJSON-RL", "MBbloom--": value.size == 1 ? "byte" : "bytes"
             case "hash": value.size == 1 ? "field" : "fields"
             case "set", "zset": value.size == 1 ? "member" : "members"
             case "stream": value.size == 1 ? "entry" : "entries"

@@ -62,6 +62,7 @@ struct PagedValue {
         case .hash: return try readHash(into: writer)
         case .stream: return try readStream(into: writer)
         case .json: return try readJSON(into: writer)
+        case .filter: return try readFilter(into: writer)
         case nil: throw malformed("TYPE")
         }
         if count == 0 && type != .string { return nil }
@@ -184,6 +185,29 @@ struct PagedValue {
             writer.buffer.append(body.buffer.view.slice(field.bytes.lowerBound, field.bytes.count))
         }
         return type
+    }
+
+    /// Bits are only ever set, so the result has all items that the filter had at the start.
+    private func readFilter(into writer: RDBWriter) throws(MirrorError) -> RDBType? {
+        func chunk(at iterator: Int) throws(MirrorError) -> [UInt8]? {
+            let words: [[UInt8]] = command("BF.SCANDUMP", "\(iterator)")
+            let reply: Reply = try send(words)
+            return reply.text == "ERR not found" ? nil : try accept(reply, to: words).elements?.last?.content
+        }
+        guard let encoded = try chunk(at: 0) else { return nil }
+        guard let header = encoded.withView({ try? FilterHeader(encoded: $0) }) else { throw malformed("BF.SCANDUMP") }
+        let filter: FilterValue = FilterValue(header)
+        var offset: Int = 0
+        while offset < filter.byteCount {
+            // Otherwise the key was deleted or replaced meanwhile.
+            guard let bytes = try chunk(at: offset + 1), !bytes.isEmpty, bytes.count <= filter.byteCount - offset else {
+                return nil
+            }
+            bytes.withView { filter.write($0, at: offset) }
+            offset += bytes.count
+        }
+        RDBEncoder(writer.buffer).append(filter as CollectionValue)
+        return .module2
     }
 
     private func readJSON(into writer: RDBWriter) throws(MirrorError) -> RDBType? {

@@ -90,7 +90,28 @@ package enum RDBRebuild {
                 writeExpiries(hash, key: key, to: writer, commandWritten)
             case .stream(let stream): write(stream, key: key, to: writer, commandWritten)
             case .json(let value): write(value.document, key: key, to: writer, commandWritten)
+            case .filter(let filter): write(filter, key: key, to: writer, commandWritten)
             }
+        }
+    }
+
+    private static func write(_ filter: FilterValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
+        func load(_ bytes: ByteView, endingAt offset: Int) {
+            writer.begin(4)
+            writer.argument("BF.LOADCHUNK")
+            writer.argument(key)
+            writer.argument(text: "\(offset + 1)")
+            writer.argument(bytes)
+            commandWritten()
+        }
+        filter.header.encoded.withView { load($0, endingAt: 0) }
+        let chunk: ByteBuffer = ByteBuffer()
+        var offset: Int = 0
+        while let layer = filter.header.range(ofLayerAt: offset) {
+            let count: Int = min(commandBytes, layer.upperBound - offset)
+            load(filter.appendBytes(at: offset, count: count, to: chunk), endingAt: offset + count)
+            chunk.truncate(to: 0)
+            offset += count
         }
     }
 

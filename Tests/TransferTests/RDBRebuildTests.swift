@@ -64,12 +64,36 @@ import Testing
         writer.finish { file = $0.array }
         let reasons: [String?] = try file.withView { view in
             var (reader, reasons): (RDBFileReader, [String?]) = (try RDBFileReader(view), [])
-            while case .key(let key) = try reader.next() { reasons.append(ImportCommand.unsupported(key, takesJSON: takesJSON)) }
+            while case .key(let key) = try reader.next() {
+                reasons.append(ImportCommand.unsupported(key, in: takesJSON ? .json : .sixth))
+            }
             return reasons
         }
         let old: [String?] = Array(repeating: "values of module ReJSON-RL", count: 3)
         expectEqual(
             reasons, (takesJSON ? ["JSON documents of encoding version 2", nil, nil] : old) + ["values of module ReJSON-RM"])
+    }
+
+    @Test func aFilterIsReadInChunksAndRebuilt() throws {
+        let driver = LogDriver()
+        driver.call("bf.insert k capacity 2 expansion 3 items a b c d e f g h i j")
+        let read = try PagedValue.payload(of: Array("k".utf8), on: "Coracle", warn: { Issue.record("\($0)") }) { words in
+            var parser = ReplyParser()
+            guard case .reply(let reply, _) = driver.call(bytes: words).withView({ parser.next(in: $0) }) else { return .null }
+            return reply
+        }
+        let payload = try #require(read)
+        let name = try payload.withView { payload in
+            let staged = try #require(StagedValue(ByteView("k"), payload: payload, rules: PlacementRules()))
+            staged.build { (command: ByteView) in
+                var parser = RequestParser()
+                let arguments = Arguments()
+                _ = parser.next(in: command, arguments: arguments)
+                return driver.call(bytes: (0..<arguments.count).map { arguments[$0].array }).first == UInt8(ascii: "+")
+            }
+            return staged.name
+        }
+        expectEqual(driver.call(bytes: LogDriver.words("dump") + [name]), driver.call(bytes: LogDriver.words("dump k")))
     }
 
     /// The server refuses replies above 300 bytes.

@@ -29,7 +29,7 @@ enum ImportOptions {
         "import", on: .server, abstract: "Imports a Redis RDB file or a running Redis, to migrate from Redis or Valkey.",
         discussion: """
             Reads RDB files from Redis up to 8.12 and Valkey up to 9, with function libraries and search indexes. The file is \
-            validated before the first key is sent. Module values other than JSON are counted and skipped, and \
+            validated before the first key is sent. Module values other than JSON and Bloom filters are counted and skipped, and \
             the exit code is 1 unless you pass --skip-unsupported. Existing keys are kept unless you pass --replace.
 
                 redis-cli --rdb - | kvctl import -

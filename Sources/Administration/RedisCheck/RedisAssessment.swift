@@ -119,6 +119,12 @@ package struct RedisAssessment {
                 add("module", module, "Coracle has FT.SEARCH but not all of its options, and no FT.AGGREGATE")
                 continue
             }
+            if module == "bf" {
+                add(
+                    "module", module,
+                    "Coracle has Redis's Bloom filters, but not Valkey's, and no cuckoo filters or other sketches")
+                continue
+            }
             if module == "json" {
                 add("module", module, "Coracle's JSON commands follow Redis, whose results differ from Valkey's in some cases")
                 continue

@@ -11,7 +11,7 @@ enum RedisDirectives {
     /// The first entry with a matching prefix applies.
     private static let reasons: [(prefixes: [String], reason: String)] = [
         (["include"], "included files are not read; convert that file too"),
-        (["loadmodule", "enable-module-command"], "Coracle can't load modules, and has JSON built in"),
+        (["loadmodule", "enable-module-command"], "Coracle can't load modules, and has JSON, search and Bloom filters built in"),
         (["rename-command"], "commands can't be renamed; deny the command with ACL rules instead"),
         (["enable-debug-command", "enable-protected-configs"], "ACL rules decide who may run DEBUG and CONFIG SET"),
         (["dir"], "Coracle can't use Redis's files; set 'data' to a new directory"),

@@ -19,8 +19,8 @@ struct RDBLoad {
         self.link = link
         self.sync = sync
         file = try sync.file.mapped(as: "the RDB file of \(link.address)")
-        let takesJSON: Bool = ImportCommand.takesJSON(status: try live.target.ask(["KV.STATUS"]))
-        report = try ImportCommand.scan(file, nil, live.numbers, takesJSON: takesJSON) { () throws(Failure) in
+        let version: ClusterVersion = ImportCommand.clusterVersion(status: try live.target.ask(["KV.STATUS"]))
+        report = try ImportCommand.scan(file, nil, live.numbers, for: version) { () throws(Failure) in
             try live.keepAlive()
         }
         if let label = report.unskippableKeys {
@@ -178,6 +178,7 @@ struct RDBLoad {
         if let type = UnsupportedTypes.name(of: key.type, value: key.value), let skipped = link.skipped {
             return try skipped.add(key.name.array, type: type, in: key.database)
         }
+        if key.isFilter { link.stale.filters.insert(StaleKeys.Name(database: key.database, key: key.name.array)) }
         if key.decompressedBytes <= ImportCommand.restoreBytesMax {
             return ImportCommand.writeRestore(key, replaces: false, to: writer(for: key.name, in: key.database))
         }

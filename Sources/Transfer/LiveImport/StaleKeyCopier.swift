@@ -75,7 +75,7 @@ struct StaleKeyCopier {
         guard let payload = copy.value?.payload else { return }
         if payload.count > StreamTranslator.transactionBytesMax {
             throw Failure(
-                "can't import \(ReplyText.quoted(Array(copy.name.key.prefix(100)))) of \(link.address): a changed JSON document is "
+                "can't import \(ReplyText.quoted(Array(copy.name.key.prefix(100)))) of \(link.address): a changed JSON document or new Bloom filter is "
                     + "copied whole, and it exceeds the limit of \(byteSize(Int64(StreamTranslator.transactionBytesMax)))")
         }
         numbers.note(JSONComparison(storing: payload), key: copy.name.key, database: copy.name.database)
@@ -110,7 +110,7 @@ struct StaleKeyCopier {
         for (group, request) in zip(groups, requests) {
             let results: [Reply] = replies.prefix(request.count).last?.elements ?? []
             if let error = (replies.prefix(request.count) + results).first(where: \.isError)?.text {
-                let message: String = "can't copy the changed JSON documents of \(link.address): \(error)"
+                let message: String = "can't copy the changed JSON documents and new Bloom filters of \(link.address): \(error)"
                 guard temporaryErrors.contains(where: error.hasPrefix) else {
                     throw Failure("\(message). kvctl needs SELECT, MULTI, EXEC, DUMP and PEXPIRETIME for that")
                 }
@@ -156,5 +156,6 @@ struct StaleKeyCopier {
             writer.command([Array("UNLINK".utf8), key])
         }
         stale.remove(copy.name)
+        if value?.payload.withView(FilterModule.isFilter) == true { stale.filters.insert(copy.name) }
     }
 }

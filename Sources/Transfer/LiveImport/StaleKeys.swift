@@ -7,7 +7,7 @@ import RESP
 ///
 /// The effect of a JSON write depends on the source's module and its settings, so the import leaves it out, and its key becomes
 /// *stale*. It also leaves out any other write that names a stale key, and all keys of that write become stale. A name too many
-/// only costs a copy, so it is safe to read a part of the stream twice.
+/// only costs a copy, so it is safe to read a part of the stream twice. A write that may create a Bloom filter is left out too.
 final class StaleKeys {
     struct Name: Hashable {
         let database: Int
@@ -28,6 +28,7 @@ final class StaleKeys {
     private(set) var earliest: Origin?
     /// Counts the rounds that have begun. A round copies the keys that were stale at its start.
     private(set) var rounds: Int = 0
+    var filters: ExactFilters = ExactFilters()
     private var origins: [Name: Origin] = [:]
     private var round: ArraySlice<Name> = []
     private var byteCount: Int = 0
@@ -53,21 +54,24 @@ final class StaleKeys {
         func name(_ index: Int) -> Name { Name(database: database, key: arguments[index].array) }
         let word: ByteView = arguments[0]
         let isRestore: Bool = word.equalsIgnoringCase("restore") && arguments.count > 3 && JSONComparison.isDocument(arguments[3])
-        if isRestore || StaleKeys.isJSONCommand(word) {
+        let isFilterWrite: Bool = ExactFilters.isFilterCommand(word) && arguments.count > 1
+        if isFilterWrite && filters.contains(name(1)) { return false }
+        if isRestore || isFilterWrite || StaleKeys.isJSONCommand(word) {
             let step: Int = word.equalsIgnoringCase("json.mset") ? 3 : arguments.count
             for index in stride(from: 1, to: arguments.count, by: step) {
                 try add(name(index), Origin(offset: position.offset, database: position.database))
             }
             return true
         }
-        guard let earliest, case .command(let command) = table.resolve(arguments), command.flags.contains(.write) else {
-            return false
-        }
+        guard earliest != nil || !filters.isEmpty, case .command(let command) = table.resolve(arguments),
+            command.flags.contains(.write)
+        else { return false }
         if command.name == "swapdb" { try swap([1, 2].compactMap { parseInteger(arguments[$0]).map { Int($0) } }) }
         var names: [Name] = command.routingKeys(in: arguments).map(name)
         if let transfer = KeyTransfer(command, arguments, in: database) {
             names.append(Name(database: transfer.database, key: transfer.destination))
         }
+        filters.note(command, naming: names)
         // The patterns of SORT may read any key.
         let readsAny: Bool = command.name == "sort" && (2..<arguments.count).contains { arguments[$0].array.contains(0x2A) }
         guard let origin = readsAny ? earliest : names.lazy.compactMap({ self.origins[$0] }).first else { return false }
@@ -77,12 +81,13 @@ final class StaleKeys {
 
     private func add(_ name: Name, _ origin: Origin) throws(Failure) {
         if origins[name] != nil { return }
+        filters.remove(name)
         origins[name] = origin
         earliest = earliest ?? origin
         byteCount += name.key.count + StaleKeys.overheadBytes
         if byteCount > StaleKeys.bytesMax {
             throw Failure(
-                "the names of the JSON documents that wait to be copied exceed the limit of "
+                "the names of the JSON documents and Bloom filters that wait to be copied exceed the limit of "
                     + "\(byteSize(Int64(StaleKeys.bytesMax))). Cancel the import, and use --scan")
         }
     }

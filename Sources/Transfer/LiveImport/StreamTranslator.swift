@@ -221,6 +221,13 @@ struct StreamTranslator {
             for index in [0, 1, 2, arguments.count - 1] + Array(3..<arguments.count - 1) { writer.argument(arguments[index]) }
             return
         }
+        // Redis also replicates an add that a full filter has refused. BF.MADD has that error inside its reply, where it fails no batch.
+        if let first = ExactFilters.firstItem(in: arguments) {
+            writer.begin(2 + arguments.count - first)
+            writer.argument("BF.MADD")
+            for index in [1] + Array(first..<arguments.count) { writer.argument(arguments[index]) }
+            return
+        }
         guard let limit = streamOptions(arguments).limit else { return writer.command(arguments) }
         writer.begin(arguments.count - 2)
         for index in 0..<arguments.count where index != limit && index != limit + 1 { writer.argument(arguments[index]) }

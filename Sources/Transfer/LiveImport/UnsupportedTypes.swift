@@ -5,9 +5,9 @@ import Structures
 
 /// The types of Redis and Valkey that a live import can skip: arrays, and those of modules. Their commands write no other keys.
 enum UnsupportedTypes {
-    /// Suggestions and dictionaries, time series, Bloom filters and other sketches. The commands of an unknown module may write
+    /// Suggestions and dictionaries, time series, cuckoo filters and other sketches. The commands of an unknown module may write
     /// any key, so they stop the import.
-    private static let commandPrefixes: [StaticString] = ["ft.", "_ft.", "ts.", "bf.", "cf.", "cms.", "tdigest.", "topk."]
+    private static let commandPrefixes: [StaticString] = ["ft.", "_ft.", "ts.", "cf.", "cms.", "tdigest.", "topk."]
     /// The writes of vector sets and arrays.
     private static let commands: [StaticString] = [
         "vadd", "vrem", "vsetattr", "ardel", "ardelrange", "arinsert", "armset", "arring", "arseek", "arset",

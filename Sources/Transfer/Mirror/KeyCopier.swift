@@ -357,7 +357,8 @@ final class KeyCopier {
                 if error.text == "ERR Bad data format" {
                     throw .fatal(
                         "\(link.name) refused RESTORE of \(describe(name)): ERR Bad data format. It may lack the key's type: Redis "
-                            + "needs its JSON module for JSON documents, and Coracle has no other module's types. Add the module, or "
+                            + "needs its modules for JSON documents and Bloom filters, and Coracle has no other module's types. "
+                            + "Add the module, or "
                             + "leave such keys out with --exclude. Then run the command again with --replace")
                 }
                 throw link.refusal(of: "\(isDeletion ? "UNLINK" : "RESTORE") of \(describe(name))", error)

@@ -95,6 +95,22 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
         expectEqual(importer.sent().joined(separator: " ").split(separator: " ").sorted(), sent.split(separator: " ").sorted())
     }
 
+    /// The cluster has the filter `b`.
+    @Test(arguments: [
+        (["BF.ADD b x"], "", "BF.MADD b x"), (["bf.insert b cap 5 ERROR 0.9 it items y"], "", "BF.MADD b items y"),
+        (["PEXPIREAT b 9", "BF.LOADCHUNK b 2 x"], "", "PEXPIREAT b 9 BF.LOADCHUNK b 2 x"),
+        (["BF.ADD f x"], "f", ""), (["BF.RESERVE f 0.1 9"], "f", ""), (["DEL b", "BF.MADD b x"], "b", "DEL b"),
+        (["RENAME b f", "BF.ADD b x"], "b", "RENAME b f"), (["MOVE b 1", "BF.ADD b x"], "b", "MOVE b 1"),
+        (["FLUSHDB", "BF.ADD b x"], "b", "FLUSHDB"), (["BF.ADD f x", "COPY f b REPLACE", "BF.ADD b y"], "b f", ""),
+    ])
+    func aWriteThatMayCreateAFilterMakesItStale(commands: [String], stale: String, sent: String) throws {
+        var importer: Importer = try Importer()
+        importer.stale.filters.insert(StaleKeys.Name(database: 0, key: Array("b".utf8)))
+        for command in commands { try importer.take(command) }
+        expectEqual(importer.stale.names.map { String(decoding: $0.key, as: UTF8.self) }.sorted().joined(separator: " "), stale)
+        expectEqual(importer.sent()[0], sent)
+    }
+
     @Test func aResumedImportFindsTheStaleKeysAgainAndRepeatsNoWrite() throws {
         var importer: Importer = try Importer()
         try importer.take("INCR c", "JSON.SET a . 1", "INCR c", "RENAME a b")
@@ -252,7 +268,7 @@ private func text(_ commands: [[[UInt8]]]) -> [String] {
     }
 
     @Test(arguments: [
-        "BF.ADD b x", "ts.add b 1 1", "FT.SUGADD b x 1", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x",
+        "CF.ADD b x", "ts.add b 1 1", "FT.SUGADD b x 1", "VADD b", "arset b 0 x", "RESTORE b 0 \u{1C}x",
     ])
     func onlyTheFlagLetsACommandOfAnUnsupportedTypePass(command: String) throws {
         var strict: Importer = try Importer()
