@@ -7,6 +7,8 @@ import Structures
 // Bloom filters, with the commands of RedisBloom.
 enum FilterCommands {
     private static let perItem: String = "O(K) for each item, with K hashes in all layers"
+    /// The bits that one command may have to test. Only a filter with an absurd error rate or many layers gets near that.
+    private static let probesMax: Int = 500_000_000
 
     static let definitions: [CommandDefinition] = [
         CommandDefinition(
@@ -103,7 +105,8 @@ enum FilterCommands {
         case .absent: return notFound(execution)
         case .wrongType: return
         }
-        guard let header = old?.header ?? options.header(reply), var layers = reserveLayers(for: items, old, header, execution)
+        guard let header = old?.header ?? options.header(reply), admits(items: items.count, to: header, execution),
+            var layers = reserveLayers(for: items, old, header, execution)
         else { return }
         let filter: FilterValue = old ?? FilterValue(header)
         var (results, isChanged): ([Bool], Bool) = ([], false)
@@ -134,9 +137,16 @@ enum FilterCommands {
         -> [FilterHeader.Layer]?
     {
         if old != nil && (items.count <= header.room || !header.scales) { return [] }
-        let newItems: Int = items.count { old?.contains(FilterValue.Item(execution.arguments[$0])) != true }
+        let unknown: [Int] = items.filter { old?.contains(FilterValue.Item(execution.arguments[$0])) != true }
+        let newItems: Int =
+            unknown.count <= header.room ? unknown.count : Set(unknown.map { execution.arguments[$0].array }).count
         do {
             let layers: [FilterHeader.Layer] = try header.layers(forNewItems: newItems, log: ElementaryFunctions.log)
+            if !layers.isEmpty
+                && !admits(items: items.count, to: FilterHeader(layers: layers, expansion: 1, scales: true), execution)
+            {
+                return nil
+            }
             let all: [FilterHeader.Layer] = (old == nil ? header.layers : []) + layers
             let bytes: Int = FilterValue.memoryBytes(for: all.reduce(0) { $0 + $1.byteCount }, layers: all.count)
             return all.isEmpty || execution.reserve(bytes) ? layers : nil
@@ -146,19 +156,31 @@ enum FilterCommands {
         }
     }
 
-    // MARK: reading
-
-    private static func existsMany(_ execution: Execution) {
-        execution.reply.array(execution.arguments.count - 2)
-        exists(execution)
+    /// Charges a script for testing the items in all layers. Returns false after replying with an error.
+    private static func admits(items: Int, to header: FilterHeader, _ execution: Execution) -> Bool {
+        let probes: Int = items * header.layers.reduce(0) { $0 + $1.hashCount }
+        if probes > probesMax {
+            execution.reply.error(text: "ERR a command may test at most \(probesMax) bits of a filter; send fewer items at once")
+            return false
+        }
+        execution.scriptMeter.work += 2 * probes
+        return true
     }
 
+    // MARK: reading
+
+    private static func exists(_ execution: Execution) { exists(repliesWithArray: false, execution) }
+
+    private static func existsMany(_ execution: Execution) { exists(repliesWithArray: true, execution) }
+
     /// As in Redis, a key of another type has no items.
-    private static func exists(_ execution: Execution) {
+    private static func exists(repliesWithArray: Bool, _ execution: Execution) {
         let arguments: Arguments.Views = execution.arguments
         let filter: FilterValue? = execution.lookupRead(arguments[1]).flatMap {
             $0.holds(.filter) ? unsafeDowncast($0.collection, to: FilterValue.self) : nil
         }
+        if let filter, !admits(items: arguments.count - 2, to: filter.header, execution) { return }
+        if repliesWithArray { execution.reply.array(arguments.count - 2) }
         for index in 2..<arguments.count { execution.reply.boolean(filter?.contains(FilterValue.Item(arguments[index])) == true) }
     }
 

@@ -24,7 +24,8 @@ struct RDBLoad {
             try live.keepAlive()
         }
         if let label = report.unskippableKeys {
-            throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them")
+            let advice: String = report.neededVersion > version ? ", or finalize the cluster's upgrade" : ""
+            throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them" + advice)
         }
         if link.shard.providesFunctions { try admitIndexes() }
         let texts: [String] = report.unsupported.map {

@@ -29,6 +29,19 @@ import Testing
             """)
     }
 
+    @Test func aRepeatedItemNeedsNoLayer() {
+        let reply = machine.run("bf.insert k CAPACITY 1 EXPANSION 1 ITEMS" + String(repeating: " a", count: 1_200))
+        #expect(reply.hasPrefix("*1200|:1|:0"))
+    }
+
+    @Test func theBitsThatACommandTestsAreLimited() {
+        let items = (0..<1_000).map { " \($0)" }.joined()
+        #expect(
+            machine.run("bf.insert k CAPACITY 1 EXPANSION 1 ITEMS" + items).hasPrefix(
+                "-ERR a command may test at most 500000000 bits"))
+        expectEqual(machine.run("exists k"), ":0")
+    }
+
     @Test func aFullFilterGrowsOrRefuses() {
         machine.expect(
             """

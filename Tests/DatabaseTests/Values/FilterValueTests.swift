@@ -234,6 +234,17 @@ import Testing
         #expect(cluster.isIdle)
     }
 
+    @Test(arguments: [10, 3000]) func aHomeOfVersion7FetchesNoFilter(capacity: Int) throws {
+        let cluster = ThreeShards(reloads: false)
+        for (shard, version) in zip(cluster.shards, [8, 8, 7] as [UInt64]) { shard.tell(.clusterVersion, version) }
+        cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited, home: ShardID(2), allowsFragments: true)
+        cluster.set("cross-shard-max-bytes", 1000)
+        _ = cluster[0].send(.command, LogDriver.words("bf.insert {b}k capacity \(capacity) items a"), from: nil, connection: 1)
+        #expect(cluster.call("rename {b}k {a}k").contains("-"))
+        expectEqual(try filter("{b}k", in: cluster[0].machine).header.itemCount, 1)
+        #expect(cluster[2].machine.entry(of: ByteView("{a}k"), 0) == nil && cluster.isIdle)
+    }
+
     @Test func noFilterIsSentToAShardThatMayHaveVersion7() throws {
         let cluster = ThreeShards.upgraded(reloads: false)
         cluster.options = TransactionOptions(workBytes: MemoryBudget.unlimited, home: ShardID(0), allowsFragments: true)

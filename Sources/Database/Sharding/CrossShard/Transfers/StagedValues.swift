@@ -97,7 +97,10 @@ final class StagedValues {
         }
         var reader: ByteReader = ByteReader(edits)
         while reader.remaining > 0 {
-            guard let head = EditedKey(&reader) else { throw .malformed }
+            // A replica of an older release can't read the head of a newer type, and all replicas must fail alike.
+            guard let head = EditedKey(&reader), head.type.clusterVersion(ofForm: head.form) <= execution.clusterVersion else {
+                throw .malformed
+            }
             var failure: Failure?
             change(KeyName(head.key, in: head.database), of: transaction, execution) { name in
                 let editor: ValueEditor = ValueEditor(EditedKey(head, as: name, in: Execution.databases), execution)
