@@ -175,6 +175,10 @@ package struct RedisAssessment {
         if let appends = value("appendonly"), appends != "yes" || value("appendfsync") != "always" {
             add("setting", "appendfsync", "Coracle fsyncs every write on a quorum, so writes have a higher latency")
         }
+        for (name, usual) in [("bf-error-rate", 0.01), ("bf-initial-size", 100), ("bf-expansion-factor", 2)] {
+            guard let text = value(name), Double(text) != usual else { continue }
+            add("setting", name, "imported filters keep it, but Coracle lacks it; create new ones with BF.RESERVE or BF.INSERT")
+        }
         for line in survey.users {
             let name: String = String(decoding: line.split(separator: 0x20).dropFirst().first ?? [], as: UTF8.self)
             if let problem = RedisConfiguration.problem(withUser: line) {

@@ -146,6 +146,7 @@ import Transfer
         survey.modules = ["ReJSON", "timeseries"]
         survey.sample.types = ["string": 7, "ReJSON-RL": 3, "TSDB-TYPE": 2]
         survey.parameters = [("maxmemory", "0"), ("maxmemory-policy", "allkeys-lrm"), ("requirepass", "x"), ("timeout", "5")]
+        survey.parameters += [("bf-error-rate", "0.01"), ("bf-initial-size", "5000")]
         survey.users = ["user default on nopass ~* &* alldbs +@all", "user app on +nosuch"].map { Array($0.utf8) }
         survey.refusals = [("SCAN", "NOPERM")]
         let assessment = RedisAssessment(survey)
@@ -154,7 +155,9 @@ import Transfer
             [
                 "ts.add", "client|nosuch", "TSDB-TYPE", "16", "maxmemory-policy", "app",
             ])
-        expectEqual(assessment.findings.filter { !$0.isProblem }.map(\.name), ["psync", "timeseries", "timeout", "SCAN"])
+        expectEqual(
+            assessment.findings.filter { !$0.isProblem }.map(\.name),
+            ["psync", "timeseries", "timeout", "bf-initial-size", "SCAN"])
         #expect(assessment.supportedCommands == 3 && assessment.memoryBytes == 2304 << 20)
     }
 }
