@@ -120,7 +120,7 @@ extension CommandGenerator {
         "bf.reserve": ["$k 0.01|0.5|1e-9 1|5|3000 NONSCALING||", "$k 0.01 2 EXPANSION 0|1|3"],
         "bf.add": ["$k $m"],
         "bf.madd": ["$k $m+", "$k $m*"],
-        "bf.insert": ["$k CAPACITY 1|4|50 NONSCALING|NOCREATE|| ITEMS $m+", "$k ERROR 0.2|0.0001 EXPANSION 1|2 ITEMS $m*"],
+        "bf.insert": ["$k CAPACITY 1|4|2000 NONSCALING|NOCREATE|| ITEMS $m+", "$k ERROR 0.2|1e-40 EXPANSION 1|2 ITEMS $m*"],
         "bf.exists": ["$k $m"],
         "bf.mexists": ["$k $m+"],
         "bf.scandump": ["$k 0|1|1|9"],

@@ -54,6 +54,8 @@ package struct CommandGenerator: Sendable {
         "flushall",
         // Needs a DUMP payload. `kvfuzz rdb` generates those.
         "restore",
+        // Indexes exist only in database 0, where `SearchApplication` sends them.
+        "ft.create", "ft.alter", "ft.dropindex", "ft.aliasadd", "ft.aliasdel", "ft.aliasupdate",
         // A subscribed client cannot send other commands.
         "kv.subscribe", "psubscribe", "ssubscribe", "subscribe", "punsubscribe", "sunsubscribe", "unsubscribe",
         // These involve several connections. The stateful clients send them.

@@ -12,6 +12,12 @@ final class SearchApplication: Application {
     ]
     private static let definitions: [String] =
         IndexAudit.definitions + ["kept PREFIX 1 kept: SCHEMA t TEXT"]
+    private static let spareChanges: [String] = [
+        "FT.CREATE spare PREFIX 1 doc:1 SCHEMA g TEXT", "FT.CREATE spare PREFIX 1 doc:1 SCHEMA n NUMERIC",
+        "FT.ALTER spare SCHEMA ADD t TAG",
+        "FT.DROPINDEX spare", "FT.DROPINDEX alias DD", "FT.ALIASADD alias spare", "FT.ALIASUPDATE alias spare",
+        "FT.ALIASDEL alias",
+    ]
 
     private lazy var keys: [String] = (tags + otherTags).flatMap { ["doc:0" + $0, "doc:1" + $0] }
     private lazy var audit: IndexAudit = IndexAudit(world, keys: keys)
@@ -38,7 +44,7 @@ final class SearchApplication: Application {
         case 2, 3: search(from: client, to: buffer)
         case 4:
             // The other indexes must stay as they are.
-            let words: String = client.random.choice(of: ["FT.CREATE spare PREFIX 1 doc: SCHEMA g TEXT", "FT.DROPINDEX spare"])
+            let words: String = client.random.choice(of: Self.spareChanges)
             send(Self.words(words), from: client, to: buffer) { [unowned self] in if $0 == .ok { isInAllShards = true } }
         case 5 where options.wrapsGenerated && options.memoryLimit == nil && options.availabilityCheck == nil:
             let key: String = client.random.choice(of: keys)
