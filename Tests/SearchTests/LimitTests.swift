@@ -45,12 +45,13 @@ import Testing
     @Test func writesLeaveLittleWorkToAQuery() throws {
         let (shard, meter) = (try shard(keys: 10), WorkMeter())
         expectEqual(shard.search(selective), "[2 k7 k8]")
-        for number in 0..<4_000 {
-            try shard.set("k\(number)-with-a-name-that-is-about-as-long-as-that-of-a-checkpoint", "n -1")
-            if number % 100 == 0 { shard.indexes.keepUp(shard) }
+        let tags = (0..<500).map(String.init).joined(separator: ",")
+        for number in 0..<300 {
+            try shard.set("large\(number)", "g \(tags)")
+            if number % 10 == 0 { shard.indexes.keepUp(shard) }
         }
         expectEqual(shard.search(selective, meter), "[2 k7 k8]")
-        #expect(meter.steps < 200_000)
+        #expect(meter.steps < 2_500_000)
     }
 
     @Test func queriesHaveBoundedSize() throws {

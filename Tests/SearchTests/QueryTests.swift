@@ -232,6 +232,16 @@ import Testing
         )
     }
 
+    @Test func theReportNamesAKeyThatIsLeftOut() throws {
+        let shard = try Cluster("SCHEMA t TAG n NUMERIC", ["a": "t x n one", "b": "n two", "c": "n 3"]).whole
+        func report() -> [String] { [reply(.two, shard.searcher().describe().write)] }
+        shard.hidden = [bytes("a")]
+        expectLines(
+            report(), "…[indexing failures 1 last indexing error unsuitable value in the field n last indexing error key b]…")
+        try shard.set("b", "n 2")
+        expectLines(report(), "…[indexing failures 0 last indexing error N/A last indexing error key N/A]…")
+    }
+
     @Test func definitions() throws {
         let refused: KeyValuePairs<String, String> = [
             "PREFIX 1 a": "No schema found", "SCHEMA": "Fields arguments are missing", "SCHEMA a TAG a TEXT": "Duplicate field…",

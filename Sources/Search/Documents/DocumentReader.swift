@@ -11,6 +11,8 @@ final class DocumentReader {
     private let fieldValue: ByteBuffer = ByteBuffer()
     private let word: ByteBuffer = ByteBuffer()
     private let json: JSONContext = JSONContext(seed: 0)
+    /// If the last document was invalid, the position of the field that made it so.
+    private(set) var lastField: Int = 0
     private var wordCount: Int = 0
     /// The size of the values that were taken from the key.
     private var inputBytes: Int = 0
@@ -31,6 +33,7 @@ final class DocumentReader {
         json.limits.stepsMax = pathSteps + SearchLimits.pathStepsMax
         let isValid: Bool = definition.fields.indices.allSatisfy { position in
             output.overwrite(at: table + 4 * position, integer: UInt32(output.count))
+            lastField = position
             return append(definition.fields[position], of: record)
         }
         meter.add(40 + 30 * definition.fields.count + 30 * wordCount + output.count / 8 + json.steps - pathSteps)

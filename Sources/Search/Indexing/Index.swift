@@ -13,8 +13,6 @@ final class Index {
 
     /// Beyond this and the size of the documents, the notes are not worth keeping.
     private static let noteBytesMax: Int = 16 << 20
-    /// A few thousand keys.
-    private static let waitingNoteBytesMax: Int = 32 << 10
 
     private let reader: DocumentReader
     private let keys: PostingKeys
@@ -23,6 +21,9 @@ final class Index {
     private var scanSteps: Int = 0
     /// The keys that may have changed (varint length, bytes).
     private let notes: ByteBuffer = ByteBuffer()
+    private var noteCount: Int = 0
+    /// A moving average of the work for a changed document.
+    private var stepsPerDocument: Int?
     /// The keys whose documents depend on the time.
     private var unsettled: Set<[UInt8]> = []
 
@@ -35,6 +36,8 @@ final class Index {
     /// By the hash of the key.
     private let numbers: Postings = Postings()
     private let postings: [Postings]
+    /// All have the key 0.
+    private let invalid: Postings = Postings()
     private let indexedFields: [(position: Int, kind: Field.Kind)]
     /// The old and the new keys of the field that is being changed.
     private var removed: [UInt64] = []
@@ -53,15 +56,18 @@ final class Index {
     deinit { for document in documents { document?.start.deallocate() } }
 
     var memoryBytes: Int {
-        documentBytes + postingBytes + numbers.memoryBytes + notes.capacity + 16 * documents.capacity + 4 * freeNumbers.capacity
+        documentBytes + postingBytes + numbers.memoryBytes + invalid.memoryBytes + notes.capacity + 16 * documents.capacity + 4
+            * freeNumbers.capacity
     }
 
     // MARK: following the keys
 
     var isCurrent: Bool { if case .complete = build { notes.isEmpty } else { false } }
 
+    var hasNotes: Bool { noteCount > 0 }
+
     /// Whether reading the noted keys would hold up a query noticeably.
-    var isBehind: Bool { notes.count > Index.waitingNoteBytesMax }
+    var isBehind: Bool { noteCount > 0 && (stepsPerDocument ?? .max) > SearchLimits.briefStepsMax / noteCount }
 
     /// Nil once all keys have been read.
     var cursor: UInt64? {
@@ -82,6 +88,7 @@ final class Index {
     func note(_ key: ByteView) -> Bool {
         if case .waiting = build { return true }
         notes.append(sized: key)
+        noteCount += 1
         return notes.count <= max(Index.noteBytesMax, documentBytes)
     }
 
@@ -100,6 +107,7 @@ final class Index {
         if let key = pending.sized() {
             refresh(key, source, meter)
             notes.consume(pending.offset)
+            noteCount -= 1
             if notes.isEmpty { notes.removeAll() }
         } else if let cursor {
             let before: Int = meter.steps
@@ -119,7 +127,10 @@ final class Index {
         if old?.version == 0 { unsettled.remove(key.array) }
         if let record, record.version == nil { unsettled.insert(key.array) }
         guard let number = found ?? (record == nil ? nil : addNumber(hash)) else { return }
+        let before: Int = meter.steps
         replace(number, with: record.map { reader.read($0, at: key, meter) }, meter)
+        let steps: Int = 40 + meter.steps - before
+        stepsPerDocument = stepsPerDocument.map { (7 * $0 + steps) / 8 } ?? steps
         if record != nil { return }
         numbers.remove(hash, number)
         freeNumbers.append(number)
@@ -164,6 +175,8 @@ final class Index {
             postingBytes += set.memoryBytes
             meter.add(30 * (removed.count + added.count))
         }
+        if old?.isValid == false { invalid.remove(0, number) }
+        if new?.isValid == false { invalid.insert(0, number) }
         if let old { free(old) }
         documents[Int(number)] = new.map { document in
             let copy: UnsafeMutableRawPointer = .allocate(byteCount: document.bytes.count, alignment: 8)
@@ -201,10 +214,16 @@ final class Index {
             if let last { free(last) }
             return true
         }
-        return numbers.discardLeaf() || postings.contains { $0.discardLeaf() }
+        return numbers.discardLeaf() || invalid.discardLeaf() || postings.contains { $0.discardLeaf() }
     }
 
     // MARK: reading
+
+    func forEachInvalidDocument(_ body: (Document) throws(SearchError) -> Void) throws(SearchError) {
+        try invalid.forEach(in: 0...0) { (number: UInt32) throws(SearchError) in
+            if let document = documents[Int(number)] { try body(document) }
+        }
+    }
 
     func document(at key: ByteView) -> Document? { number(of: key, hash: keys.hasher.hash(key)).flatMap { documents[Int($0)] } }
 

@@ -78,8 +78,12 @@ package final class LocalIndexes {
 
     /// Makes writes wait for the indexes if they outpace the background work. Otherwise the first query after a bulk load would fail.
     package func keepUp(_ source: some DocumentSource) {
-        let meter: WorkMeter = WorkMeter(stepsMax: 5 * SearchLimits.briefStepsMax)
-        for entry in entries { catchUp(entry, source, meter, while: \.isBehind) }
+        let meter: WorkMeter = WorkMeter(stepsMax: 15 * SearchLimits.briefStepsMax)
+        for entry in entries where entry.index?.hasNotes == true {
+            // One key in any case, to learn what the current documents cost.
+            catchUp(entry, source, WorkMeter(stepsMax: 0))
+            catchUp(entry, source, meter, while: \.isBehind)
+        }
     }
 
     /// Continues until the index is current, it is given up, or the meter is exhausted.

@@ -44,15 +44,15 @@ struct QueryParser {
         scope = textFields(definition.fields.map(\.name))
     }
 
-    /// Nil unless the schema has such a field. As in Redis, a condition on any other matches nothing in dialect 1, and is an error
-    /// in the later ones.
+    /// Nil if the condition matches nothing. As in Redis, that is so for a field with NOINDEX, and in dialect 1 also for one that
+    /// the schema lacks.
     func field(_ name: [UInt8], _ kind: Field.Kind) throws(SearchError) -> Int? {
         let position: Int? = definition.position(of: name)
-        if let position, definition.fields[position].kind == kind && definition.fields[position].isIndexed { return position }
+        if let position, definition.fields[position].kind == kind {
+            return definition.fields[position].isIndexed ? position : nil
+        }
         if request.dialect == 1 { return nil }
-        let problem: String =
-            position.map { definition.fields[$0].isIndexed ? "Expected a \(kind.rawValue) field" : "Field has NOINDEX" }
-            ?? "Unknown field"
+        let problem: String = position == nil ? "Unknown field" : "Expected a \(kind.rawValue) field"
         throw SearchError("\(problem) at offset \(fieldOffset) near \(name.shown)")
     }
 
@@ -149,7 +149,10 @@ struct QueryParser {
             names.append(try fieldName())
         } while scanner.take("|")
         if names.count == 1, request.dialect > 1, let node = try comparison(names[0]) { return node }
-        try scanner.expect(":")
+        if !scanner.take(":") {
+            throw scanner.error(
+                request.dialect == 1 ? "expected `:`; comparisons and `ismissing` need DIALECT 2" : "expected `:`")
+        }
         if names.count == 1 && scanner.take("{") { return try tags(field(names[0], .tag)) }
         if names.count == 1 && scanner.take("[") { return try range(names[0]) }
         try count(parts: definition.fields.count / 16)

@@ -14,6 +14,8 @@ package struct IndexReport: Equatable {
     var oversizedShards: Int = 0
     /// Redis can't list them. `kvctl` needs them to copy an index.
     package var aliases: [[UInt8]] = []
+    /// Empty, or a key that is left out and the field that is to blame.
+    var failure: [[UInt8]] = []
 
     mutating func add(_ other: IndexReport) {
         counts.valid += other.counts.valid
@@ -22,6 +24,7 @@ package struct IndexReport: Equatable {
         progress = min(progress, other.progress)
         memoryBytes += other.memoryBytes
         oversizedShards += other.oversizedShards
+        if failure.isEmpty { failure = other.failure }
     }
 
     private enum Value {
@@ -51,6 +54,16 @@ package struct IndexReport: Equatable {
         entries.append(("percent_indexed", .number(progress)))
         entries.append(("total_index_memory_sz_mb", .number(Double(memoryBytes) / 1_048_576)))
         entries.append(("oversized_shards", .integer(oversizedShards)))
+        let none: Value = .word("N/A")
+        let errors: [(String, Value)] = [
+            ("indexing failures", .integer(counts.invalid)),
+            (
+                "last indexing error",
+                failure.count == 2 ? .bytes(Array("unsuitable value in the field ".utf8) + failure[1]) : none
+            ),
+            ("last indexing error key", failure.first.map { .bytes($0) } ?? none),
+        ]
+        entries.append(("Index Errors", .map(errors)))
         entries.append(("aliases", .list(aliases.map { .bytes($0) })))
         if let words = index.customStopWords { entries.append(("stopwords_list", .list(words.map { .bytes($0) }))) }
         IndexReport.write(.map(entries), to: reply)

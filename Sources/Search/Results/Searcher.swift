@@ -35,7 +35,8 @@ package struct Searcher {
         indexes.catchUp(entry, source, brief)
         meter.add(brief.steps)
         // Other clients would wait for a query that then fails all the same.
-        if finishesIndex, let index = entry.index, index.stepsToBuild(source) < Double(meter.stepsMax - meter.steps) {
+        let stepsMax: Int = min(meter.stepsMax - meter.steps, finishesIndex ? .max : 10 * SearchLimits.briefStepsMax)
+        if let index = entry.index, index.stepsToBuild(source) < Double(stepsMax) {
             indexes.catchUp(entry, source, meter)
         }
         index = entry.index
@@ -111,8 +112,24 @@ package struct Searcher {
         if let index, !index.isCurrent, source.listHiddenKeys({ _ in false }) { report.counts = index.counts }
         report.progress = index?.cursor.map { source.fraction(scannedBefore: $0) } ?? 1
         report.memoryBytes = index?.memoryBytes ?? 0
+        report.failure = failure()
         report.oversizedShards = isOversized ? 1 : 0
         return report
+    }
+
+    /// A key that is left out, and its first unsuitable field. Only a short look is taken, since the user may not see any.
+    private func failure() -> [[UInt8]] {
+        guard let index, index.isCurrent else { return [] }
+        let looks: WorkMeter = WorkMeter(stepsMax: 1000)
+        var found: [[UInt8]] = []
+        try? index.forEachInvalidDocument { (document: Document) throws(SearchError) in
+            try looks.charge(1)
+            guard found.isEmpty, isVisible(document), let record = source.record(at: document.key, isJSON: definition.isJSON)
+            else { return }
+            _ = reader.read(record, at: document.key, meter)
+            found = [document.key.array, definition.fields[reader.lastField].name]
+        }
+        return found
     }
 
     // MARK: searching

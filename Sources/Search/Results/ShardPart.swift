@@ -124,8 +124,10 @@ extension ShardPart {
                     report.counts.valid, report.counts.invalid, report.isComplete ? 1 : 0, report.memoryBytes,
                     report.oversizedShards,
                 ])
-                output.append(count: report.aliases.count)
-                for alias in report.aliases { output.append(sized: alias) }
+                for words in [report.aliases, report.failure] {
+                    output.append(count: words.count)
+                    for word in words { output.append(sized: word) }
+                }
             case .names(let names):
                 output.append(byte: 4)
                 output.append(count: names.count)
@@ -162,13 +164,14 @@ extension ShardPart {
                 SearchResult(page: page, nearestCount: counts[3] == 0 ? nil : counts[3] - 1, total: counts[2], rows: rows))
         case 3:
             guard let name = reader.sized(), let definition = reader.sized(), let progress = reader.double(),
-                let counts = reader.list({ $0.count() }), counts.count == 5, let aliases = reader.list({ $0.sized()?.array })
+                let counts = reader.list({ $0.count() }), counts.count == 5, let aliases = reader.list({ $0.sized()?.array }),
+                let failure = reader.list({ $0.sized()?.array })
             else { return nil }
             return .report(
                 IndexReport(
                     name: name.array, definition: definition.array, counts: DocumentCounts(valid: counts[0], invalid: counts[1]),
                     isComplete: counts[2] == 1, progress: progress, memoryBytes: counts[3], oversizedShards: counts[4],
-                    aliases: aliases))
+                    aliases: aliases, failure: failure))
         case 4: return reader.list { $0.sized()?.array }.map { .names($0) }
         default: return nil
         }
