@@ -19,7 +19,7 @@ from statistics import median
 from harness import Connection, require, run, until
 from support import BENCHMARKS, cpu_seconds, directory_on_disk, pages, running_cluster
 
-SCHEMA: list[str] = "SCHEMA user TAG state TAG price NUMERIC time NUMERIC title TEXT".split()
+SCHEMA: list[str] = ["SCHEMA", "user", "TAG", "state", "TAG", "price", "NUMERIC", "time", "NUMERIC", "title", "TEXT"]
 DIMENSIONS: int = 768
 ROUNDS: int = 5
 DRAW: random.Random = random.Random(1)
@@ -115,7 +115,7 @@ def writes(options: argparse.Namespace) -> Iterator[dict]:
         create(connection, "doc", SCHEMA)
 
         def microseconds(node, prefix: str, pipeline: int) -> float:
-            fields = "user u# state s# price # time #".split() + ["title", "order # shipped to customers"]
+            fields = ["user", "u#", "state", "s#", "price", "#", "time", "#", "title", "order # shipped to customers"]
             words = [word.replace("#", "__rand_int__") for word in [f"{prefix}:#", *fields]]
             count = options.requests * (4 if pipeline > 1 else 1)
 
