@@ -30,6 +30,7 @@ QUEUE = """local job = redis.call('LPOP', 'jobs')
 if job then redis.call('RPUSH', 'active', job) else for i = 1, 20000 do redis.call('RPUSH', 'jobs', string.rep('j', 200)) end end
 return 1"""
 RULE = "KV.CHANGES CREATE changes PREFIX key: VALUES MAXLEN 1000"
+INDEX = "FT.CREATE documents PREFIX 1 document: SCHEMA title TEXT"
 # The same entry as the rule makes.
 XADD = "XADD changes MAXLEN 1000 * key key:000000001000 event set previous 1800000000000-0 last 1 type string value VALUE"
 LOADS = {
@@ -41,6 +42,7 @@ LOADS = {
     "limiter script, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + LIMITER, "1", "KEY"]),
     "queue script, pipeline 16": (16, ["EVALSHA", "SCRIPT:" + QUEUE, "0"]),
     "SET with a change stream, pipeline 16": (16, f"{RULE} THEN SET KEY VALUE".split()),
+    "SET outside an index, pipeline 16": (16, f"{INDEX} THEN SET KEY VALUE".split()),
     "SET and XADD in MULTI, pipeline 16": (16, f"MULTI AND SET KEY VALUE AND {XADD} AND EXEC".split()),
 }
 

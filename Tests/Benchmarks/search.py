@@ -126,14 +126,12 @@ def writes(options: argparse.Namespace) -> Iterator[dict]:
 
             return seconds(node.pid, load) * 1e6 / count
 
-        for pipeline in (16, 1):
-            sides = [(indexed, "doc"), (indexed, "out"), (plain, "doc"), (plain, "out")]
+        # The documents come last, because their indexing on the followers would disturb the next load.
+        for (name, prefix), pipeline in itertools.product([("another key", "out"), ("a document", "doc")], (16, 1)):
             # The first round creates the keys.
-            rounds = [[microseconds(*side, pipeline) for side in sides] for _ in range(ROUNDS + 1)][1:]
-            medians = list(map(median, zip(*rounds, strict=True)))
-            load = f", pipeline {pipeline}" * (pipeline > 1)
-            yield line(f"HSET of a document{load}", "µs", medians[0], "without an index", medians[2])
-            yield line(f"HSET of another key{load}", "µs", medians[1], "without an index", medians[3])
+            rounds = [[microseconds(node, prefix, pipeline) for node in (indexed, plain)] for _ in range(ROUNDS + 1)][1:]
+            own, reference = map(median, zip(*rounds, strict=True))
+            yield line(f"HSET of {name}" + f", pipeline {pipeline}" * (pipeline > 1), "µs", own, "without an index", reference)
 
 
 def main() -> None:
