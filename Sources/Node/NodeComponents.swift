@@ -23,7 +23,6 @@ final class NodeComponents {
     let logWriter: LogWriter
     let rounds: ProposalRounds
     let idleFreeing: IdleFreeing
-    let searchIndexing: SearchIndexing
 
     init(_ context: NodeContext, _ recovered: RecoveredNode, marker: ApplyMarker?) {
         replication = ReplicaComponents(context, recovered)
@@ -47,7 +46,6 @@ final class NodeComponents {
         logWriter = LogWriter(context, replication, clients, peers)
         rounds = ProposalRounds(context, replication, clients, commands, applier: applier, raft: raft)
         idleFreeing = IdleFreeing(replication)
-        searchIndexing = SearchIndexing(replication)
         replication.replica.sink = commands.replies
         replication.transport.delegate = peers.router
         sharding.frames.health = health
@@ -99,7 +97,6 @@ final class NodeComponents {
         visitor.visit(commands.rdbDownloads)
         visitor.visit(shutdown)
         visitor.visit(idleFreeing)
-        visitor.visit(searchIndexing)
         visitor.visit(clients.tracker)
         visitor.visit(memory)
         visitor.visit(replication.expiry)

@@ -60,6 +60,7 @@ final class BackgroundScheduler: NodeComponent {
     private let saver: StateFileSaver
     private let parts: SnapshotPartWriter
     private let memory: MemoryManager
+    private let indexing: SearchIndexing
     /// The amount of client work that was counted by the end of the last turn.
     private var workCount: UInt64 = 0
     /// The part of it that is not from internal commands.
@@ -78,6 +79,7 @@ final class BackgroundScheduler: NodeComponent {
         saver = files.saver
         parts = snapshots.parts
         self.memory = memory
+        indexing = SearchIndexing(replication)
     }
 
     /// The number of jobs that could do work now.
@@ -86,8 +88,9 @@ final class BackgroundScheduler: NodeComponent {
         if saver.canAdvance { count += 1 }
         if digests.isComputing { count += 1 }
         if parts.canAdvance { count += 1 }
-        if replica.machine.hasPendingFrees { count += 1 }
-        if replica.machine.hasSearchWork { count += 1 }
+        let machine: StateMachine = replica.machine
+        if machine.hasPendingFrees { count += 1 }
+        if machine.hasSearchWork { count += 1 }
         return count
     }
 
@@ -114,6 +117,7 @@ final class BackgroundScheduler: NodeComponent {
         budget.urgentBytes = replica.machine.openViews > 0 || store.writing != nil ? memory.catchUpBytes : 0
         budget.slice = max(slice.bytes, budget.urgentBytes)
         budget.time = slice.time.map { Nanoseconds($0.rawValue / jobs) }
+        indexing.work()
     }
 
     var activeDeadline: Instant { jobCount > 0 ? budget.pace.nextSlice : .never }

@@ -1,7 +1,9 @@
 import Database
 
 /// Builds the search indexes, and reads the keys that have changed into them. A query does what is left of that itself.
-final class SearchIndexing: NodeComponent {
+///
+/// `BackgroundScheduler` runs it, so that a turn without background work doesn't pay for another component.
+final class SearchIndexing {
     private let replica: Replica
     private let budget: BackgroundBudget
     private let busy: BusyKeepalive
@@ -12,7 +14,7 @@ final class SearchIndexing: NodeComponent {
         busy = replication.busyKeepalive
     }
 
-    func afterProposing() {
+    func work() {
         guard replica.machine.hasSearchWork else { return }
         let execution: Execution = replica.machine.execution
         // A large document is read in one step.
