@@ -87,6 +87,19 @@ import Testing
         expectEqual(shard.indexes.oversizedCount, 1)
     }
 
+    /// Each size of a free block is offered to the allocator, which passes the excess on as an array's capacity.
+    @Test func theSizeOfAnIndexDoesNotDependOnTheAllocator() throws {
+        let sizes = try stride(from: 0, to: 12_000, by: 400).map { start in
+            let blocks = (0..<50).map { UnsafeMutableRawPointer.allocate(byteCount: 1 + start + $0 / 2 * 16, alignment: 8) }
+            let shard = try shard(keys: 300)
+            for position in stride(from: 0, to: 50, by: 2) { blocks[position].deallocate() }
+            defer { for position in stride(from: 1, to: 50, by: 2) { blocks[position].deallocate() } }
+            expectEqual(shard.search(selective), "[2 k7 k8]")
+            return shard.indexes.memoryBytes
+        }
+        expectEqual(Set(sizes).count, 1)
+    }
+
     /// A field that expires, or returns because a live import suspends expiry, changes no version.
     @Test func expiredFieldsAreReadAgain() throws {
         let shard = try shard(keys: 10)

@@ -56,9 +56,12 @@ final class Index {
     deinit { for document in documents { document?.start.deallocate() } }
 
     var memoryBytes: Int {
-        documentBytes + postingBytes + numbers.memoryBytes + invalid.memoryBytes + notes.capacity + 16 * documents.capacity + 4
-            * freeNumbers.capacity
+        documentBytes + postingBytes + numbers.memoryBytes + invalid.memoryBytes + notes.capacity
+            + 16 * Index.capacity(for: documents.count) + 4 * Index.capacity(for: freeNumbers.count)
     }
+
+    /// An array's own `capacity` depends on which block the allocator had free, and so differs between equal runs.
+    private static func capacity(for count: Int) -> Int { count == 0 ? 0 : 1 << (Int.bitWidth - (count - 1).leadingZeroBitCount) }
 
     // MARK: following the keys
 

@@ -88,7 +88,8 @@ final class CommandRun {
         if !isRead { self.isRead = false }
         entries.append(
             Entry(command: command, shard: shard, isRead: isRead, inputBytes: inputBytes, range: start..<commands.count))
-        if entries.count % 64 == 0 { charge.bytes = entries.capacity * MemoryLayout<Entry>.stride }
+        // The array doubles. Its `capacity` depends on the allocator, and so differs between equal runs.
+        if entries.count % 64 == 0 { charge.bytes = 2 * entries.count * MemoryLayout<Entry>.stride }
     }
 
     /// Valid until the next `append`.
