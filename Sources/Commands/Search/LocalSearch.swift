@@ -22,6 +22,7 @@ final class LocalSearch: SearchEngine {
     let indexes: LocalIndexes = LocalIndexes()
 
     func definitionsChanged(_ execution: Execution) { indexes.define(SearchCatalog(execution).all(.index), seed: execution.seed) }
+    var prefixes: [[UInt8]] { indexes.allPrefixes }
     func willChange(_ key: ByteView) { indexes.willChange(key) }
     func willChangeAllKeys() { indexes.willChangeAllKeys() }
 

@@ -20,10 +20,10 @@
     /// Swaps two keyspaces (SWAPDB). The selected number is unchanged, so it may refer to the other keyspace afterwards.
     mutating func swap(_ first: Int, _ second: Int) {
         // The indexes belong to the number 0.
-        let engine: (any SearchEngine)? = exchange(&keyspaces[0].searchEngine, with: nil)
+        let feed: SearchFeed? = exchange(&keyspaces[0].searchFeed, with: nil)
         keyspaces.swapAt(first, second)
-        keyspaces[0].searchEngine = engine
-        if first == 0 || second == 0 { engine?.willChangeAllKeys() }
+        keyspaces[0].searchFeed = feed
+        if first == 0 || second == 0 { feed?.engine.willChangeAllKeys() }
         for number in [first, second] { keyspaces[number].removals.noteRemovalOfAllKeys() }
         select(selectedNumber)
     }

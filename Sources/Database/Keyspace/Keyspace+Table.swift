@@ -34,7 +34,7 @@ extension Keyspace {
     private func reportInsert(_ key: ByteView, hash: UInt64) {
         if countsBySlot { countBySlot(key, hash: hash, change: 1) }
         savepoint?._withUnsafeGuaranteedRef { $0.didInsert(key, in: self) }
-        searchEngine?.willChange(key)
+        searchFeed?.willChange(key)
     }
 
     @inline(never)
@@ -195,7 +195,7 @@ extension Keyspace {
     func removeAll() {
         if count == 0 { return }
         removals.noteRemovalOfAllKeys()
-        searchEngine?.willChangeAllKeys()
+        searchFeed?.engine.willChangeAllKeys()
         let dropped = DroppedTable(
             directory: directory, depth: directoryDepth, bytes: entryBytes + tableBytes, lazyFreeQueue: lazyFreeQueue)
         if viewVersion > 0 { openViews.takeOver(dropped, of: self) }

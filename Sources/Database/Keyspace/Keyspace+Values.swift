@@ -387,7 +387,7 @@ extension Keyspace {
 
     @inline(never)
     private func prepareGuarded(_ entry: StoredKey, _ value: ValueObject) {
-        searchEngine?.willChange(entry.key)
+        searchFeed?.willChange(entry.key)
         savepoint?._withUnsafeGuaranteedRef { $0.willEdit(entry, value, in: self) }
         if entry.version <= viewVersion { openViews.prepareForInPlaceChange(entry, value, in: self) }
     }
@@ -403,7 +403,7 @@ extension Keyspace {
 
     @inline(never)
     private func preserveGuarded(_ entry: StoredKey, before change: Savepoint.Change) -> Bool {
-        searchEngine?.willChange(entry.key)
+        searchFeed?.willChange(entry.key)
         let pinned: PinnedString? = savepoint?._withUnsafeGuaranteedRef { $0.will(change, entry, in: self) }
         return entry.version <= viewVersion ? openViews.preserve(entry, in: self, pinned: pinned) : pinned != nil
     }

@@ -50,7 +50,7 @@ package final class Keyspace {
     private(set) var savepoint: Unmanaged<Savepoint>?
     /// Set for database 0 while there are search indexes. Unlike `Execution.noteChange`, it also hears of the keys that moves and
     /// transactions across shards store.
-    var searchEngine: (any SearchEngine)? { didSet { followGuards() } }
+    var searchFeed: SearchFeed? { didSet { followGuards() } }
     /// A view, the savepoint or the search engine must hear of a change to a key with this version or older. Otherwise they cost
     /// one test.
     private(set) var guardedVersion: UInt64 = 0
@@ -108,7 +108,7 @@ package final class Keyspace {
 
     @inline(__always)
     private func followGuards() {
-        let reportsAll: Bool = savepoint != nil || searchEngine != nil
+        let reportsAll: Bool = savepoint != nil || searchFeed != nil
         guardedVersion = reportsAll ? .max : viewVersion
         reportsInserts = countsBySlot || reportsAll
     }

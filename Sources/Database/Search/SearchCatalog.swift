@@ -55,8 +55,8 @@ package struct SearchCatalog {
     fileprivate func follow() {
         let hasIndexes: Bool = !all(.index).isEmpty
         if !hasIndexes && execution.search.engine == nil { return }
-        execution.keyspaces[0].searchEngine = hasIndexes ? execution.searchEngine : nil
         execution.searchEngine.definitionsChanged(execution)
+        execution.keyspaces[0].searchFeed = hasIndexes ? SearchFeed(execution.searchEngine) : nil
     }
 
     /// As in Redis, a flush of database 0 drops all indexes. Shard 0 alone decides, and sends the drops in order with the other

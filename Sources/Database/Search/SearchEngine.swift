@@ -6,7 +6,9 @@ import RESP
 package protocol SearchEngine: AnyObject {
     /// Called after the `SearchCatalog` has changed or was loaded.
     func definitionsChanged(_ execution: Execution)
-    /// Called when a key of database 0 is created, changed or removed. Its value must not be read yet.
+    /// Those of all indexes. An index on all keys has the empty one.
+    var prefixes: [[UInt8]] { get }
+    /// Called when a key of database 0 that may have one of them is created, changed or removed. Its value must not be read yet.
     func willChange(_ key: ByteView)
     func willChangeAllKeys()
 

@@ -58,6 +58,8 @@ package final class LocalIndexes {
 
     // MARK: changes
 
+    package var allPrefixes: [[UInt8]] { entries.flatMap(\.definition.prefixes) }
+
     package func willChange(_ key: ByteView) {
         prefixes.forEachOwner(of: key) { if entries[$0].index?.note(key) == false { restart(entries[$0]) } }
     }

@@ -70,6 +70,22 @@ import Testing
         expectEqual(driver.read("exists k1 k2") + driver.read("exists kbad kstring other"), ":0:3")
     }
 
+    /// `SearchFeed` looks at as many bytes as the shortest prefix has.
+    @Test(arguments: ["a", "ab", "abcdefgh", "abcdefghij", "é"]) func writesReachIndexesWithPrefixesOfAnyLength(prefix: String) {
+        driver.run("ft.dropindex i")
+        driver.run("ft.create long prefix 2 abcdefghijk zyxwvutsrq schema g tag")
+        driver.run("ft.create other prefix 1 \(prefix) schema g tag")
+        func counts() -> [String] { ["long", "other"].map { driver.read("ft.search \($0) @g:{x} limit 0 0") } }
+        expectEqual(counts(), ["*1|:0", "*1|:0"])
+        let keys = ["a", "ab", "abcdefg", "abcdefgh", "abcdefghij", "abcdefghijkl", "zyxwvutsrq", "é", "éa", "b"]
+        for key in keys { driver.run("hset \(key) g x") }
+        expectEqual(counts(), ["*1|:2", "*1|:\(keys.count { $0.utf8.starts(with: prefix.utf8) })"])
+        driver.run("ft.create all schema g tag")
+        expectEqual(driver.read("ft.search all @g:{x} limit 0 0"), "*1|:10")
+        for key in keys { driver.run("hset \(key) g y") }
+        expectEqual(counts() + [driver.read("ft.search all @g:{x} limit 0 0")], ["*1|:0", "*1|:0", "*1|:0"])
+    }
+
     /// The copy is loaded from a state file and has no memory for an index.
     @Test(arguments: 1...3) func theIndexFollowsEveryKindOfChange(seed: Int) throws {
         var random = RandomGenerator(seed: UInt64(seed))
