@@ -104,7 +104,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "the ... are limited to ...", executed: .no,
                 cause: "That [kind of state](../guides/memory.md#state-other-than-keys), such as blocked commands, has used up "
-                    + "its share of memory.",
+                    + "its memory quota.",
                 advice: "Retry after some of it has expired or ended, or add RAM.")
         case .largeRequest:
             Facts(
