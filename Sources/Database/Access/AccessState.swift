@@ -16,7 +16,10 @@ package struct AccessParameters: Equatable, Sendable {
             if let value { values.access.isProtected = value == 1 }
             return values.access.isProtected ? 1 : 0
         },
-        ClusterParameter(name: "acl-pubsub-default", range: 0...1, words: ["resetchannels", "allchannels"], version: .third) {
+        ClusterParameter(
+            name: "acl-pubsub-default", range: 0...1, syntax: .sortedWords, words: ["resetchannels", "allchannels"],
+            version: .third
+        ) {
             values, value in
             if let value { values.access.grantsChannels = value == 1 }
             return values.access.grantsChannels ? 1 : 0

@@ -44,7 +44,7 @@ package struct MemoryParameters: Equatable, Sendable {
     package var evicts: Bool { limit > 0 && policy != .noEviction }
 
     static let parameters: [ClusterParameter] = [
-        number("maxmemory", 0...Int64.max, \.limit),
+        number("maxmemory", 0...Int64.max, .size, \.limit),
         ClusterParameter(
             name: "maxmemory-policy", range: 0...Int64(EvictionPolicy.allCases.count - 1),
             words: EvictionPolicy.allCases.map(\.name), version: .fourth
@@ -52,15 +52,16 @@ package struct MemoryParameters: Equatable, Sendable {
             if let policy = value.flatMap(EvictionPolicy.init) { values.memory.policy = policy }
             return values.memory.policy.rawValue
         },
-        number("maxmemory-samples", 0...Int64(Int32.max), \.samples),
-        number("lfu-log-factor", 0...Int64(Int32.max), \.logFactor),
-        number("lfu-decay-time", 0...Int64(Int32.max), \.decayMinutes),
+        number("maxmemory-samples", 0...Int64(Int32.max), .plain, \.samples),
+        number("lfu-log-factor", 0...Int64(Int32.max), .plain, \.logFactor),
+        number("lfu-decay-time", 0...Int64(Int32.max), .plain, \.decayMinutes),
     ]
 
     private static func number(
-        _ name: StaticString, _ range: ClosedRange<Int64>, _ field: WritableKeyPath<MemoryParameters, Int> & Sendable
+        _ name: StaticString, _ range: ClosedRange<Int64>, _ syntax: ClusterParameter.Syntax,
+        _ field: WritableKeyPath<MemoryParameters, Int> & Sendable
     ) -> ClusterParameter {
-        ClusterParameter(name: name, range: range, version: .fourth) { values, value in
+        ClusterParameter(name: name, range: range, syntax: syntax, version: .fourth) { values, value in
             if let value { values.memory[keyPath: field] = value }
             return values.memory[keyPath: field]
         }

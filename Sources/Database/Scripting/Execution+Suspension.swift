@@ -2,13 +2,6 @@ import Base
 
 /// Resource limits for scripts. They are replicated, because with different limits a script could fail on only some nodes.
 package struct ScriptLimits: Equatable {
-    /// The replicated parameters and their ranges.
-    static let parameters: [(name: StaticString, path: @Sendable (inout ScriptLimits, Int?) -> Int, range: ClosedRange<Int64>)] =
-        [
-            ("script-max-instructions", { access(&$0.instructions, $1) }, 10_000...1_000_000_000_000),
-            ("script-max-bytes", { access(&$0.bytes, $1) }, 1 << 20...4 << 30),
-        ]
-
     /// The defaults for a state that stores no other values.
     package var instructions = 20_000_000
     package var bytes = 256 << 20
@@ -17,11 +10,6 @@ package struct ScriptLimits: Equatable {
     /// limit becomes a last resort.
     mutating func raiseDefaultLimit() {
         if instructions >= ScriptLimits().instructions { instructions = max(instructions, 2_000_000_000) }
-    }
-
-    private static func access(_ field: inout Int, _ value: Int?) -> Int {
-        if let value { field = value }
-        return field
     }
 }
 

@@ -2,8 +2,8 @@ import Base
 import RESP
 import Structures
 
-/// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a field to `Values`, a line with its
-/// `version:` to `all`, and a row to `ParameterTable`.
+/// A replicated parameter: a CONFIG SET setting that affects replies. To add one, add a field with its default to `Values`,
+/// and a line with its `version:` to `all`.
 package struct ClusterParameter: Sendable {
     /// The values of all parameters.
     package struct Values: Equatable {
@@ -31,14 +31,31 @@ package struct ClusterParameter: Sendable {
 
     package typealias Serialized = (name: StaticString, value: Int)
 
+    /// What CONFIG SET takes.
+    package enum Syntax: Sendable {
+        /// One of `words`, or else a number in `range`.
+        case plain
+        /// The same, but an error lists the words in alphabetical order, as Redis does.
+        case sortedWords
+        /// A number in `range` that is not negative.
+        case count
+        /// A number in `range`, which may have a unit such as `mb`.
+        case size
+        /// `KeyspaceEventKinds`.
+        case events
+    }
+
     /// The name for CONFIG SET; the same as in Redis if Redis has the parameter.
     package let name: StaticString
+    /// An older name in Redis. Only CONFIG knows it.
+    package var alias: String?
     package let range: ClosedRange<Int64>
+    package var syntax: Syntax = .plain
     /// Whether every serialized state includes it. Parameters added later are omitted while they have their default value, so
     /// older states keep their digest.
     var isAlwaysSerialized = false
     /// The names of the values 0, 1, …; empty for a numeric parameter.
-    var words: [StaticString] = []
+    package var words: [StaticString] = []
     /// The first cluster version that has this parameter.
     package let version: ClusterVersion
     /// Sets the value if one is given, and returns the current value.
@@ -47,37 +64,50 @@ package struct ClusterParameter: Sendable {
     /// All parameters, in serialization order.
     static let all: [ClusterParameter] =
         [
-            collection("hash-max-listpack-entries") { access(&$0.hashEntries, $1) },
-            collection("hash-max-listpack-value") { access(&$0.hashValueBytes, $1) },
-            collection("list-max-listpack-size") { access(&$0.listSize, $1) },
+            collection("hash-max-listpack-entries", alias: "hash-max-ziplist-entries") { access(&$0.hashEntries, $1) },
+            collection("hash-max-listpack-value", alias: "hash-max-ziplist-value") { access(&$0.hashValueBytes, $1) },
+            collection("list-max-listpack-size", alias: "list-max-ziplist-size", .plain) { access(&$0.listSize, $1) },
             collection("set-max-intset-entries") { access(&$0.setIntegers, $1) },
             collection("set-max-listpack-entries") { access(&$0.setEntries, $1) },
             collection("set-max-listpack-value") { access(&$0.setValueBytes, $1) },
-            collection("zset-max-listpack-entries") { access(&$0.sortedSetEntries, $1) },
-            collection("zset-max-listpack-value") { access(&$0.sortedSetValueBytes, $1) },
+            collection("zset-max-listpack-entries", alias: "zset-max-ziplist-entries") { access(&$0.sortedSetEntries, $1) },
+            collection("zset-max-listpack-value", alias: "zset-max-ziplist-value") { access(&$0.sortedSetValueBytes, $1) },
             collection("stream-node-max-bytes") { access(&$0.streamNodeBytes, $1) },
             collection("stream-node-max-entries") { access(&$0.streamNodeEntries, $1) },
             collection("hll-sparse-max-bytes") { access(&$0.hyperLogLogSparseBytes, $1) },
             ClusterParameter(name: "pubsub-history-messages", range: 0...1_000_000, version: .first) {
                 access(&$0.history.messages, $1)
             },
-            ClusterParameter(name: "pubsub-history-bytes", range: 0...64 << 20, version: .first) {
+            ClusterParameter(name: "pubsub-history-bytes", range: 0...64 << 20, syntax: .size, version: .first) {
                 access(&$0.history.bytes, $1)
             },
             ClusterParameter(name: "pubsub-history-seconds", range: 0...604_800, version: .first) {
                 access(&$0.history.seconds, $1)
             },
             HistoryLimits.resumeParameter,
-        ]
-        + ScriptLimits.parameters.map { name, path, range in
-            ClusterParameter(name: name, range: range, version: .first) { path(&$0.scripts, $1) }
-        } + later
+        ] + scripts + later
+
+    /// Those that users can set, each with its value in a new cluster as CONFIG GET shows it.
+    package static var settable: [(parameter: ClusterParameter, initial: String)] {
+        var values: Values = Values()
+        values.scripts.raiseDefaultLimit()
+        return all.filter(\.isSettable).map { ($0, $0.syntax == .events ? values.notified.text : $0.text($0.path(&values, nil))) }
+    }
 
     /// The default value of each parameter in `all`.
     private static let defaults: [Int] = all.map { parameter in
         var values: Values = Values()
         return parameter.path(&values, nil)
     }
+
+    private static let scripts: [ClusterParameter] = [
+        ClusterParameter(name: "script-max-instructions", range: 10_000...1_000_000_000_000, version: .first) {
+            access(&$0.scripts.instructions, $1)
+        },
+        ClusterParameter(name: "script-max-bytes", range: 1 << 20...4 << 30, syntax: .size, version: .first) {
+            access(&$0.scripts.bytes, $1)
+        },
+    ]
 
     private static let later =
         [notification] + AccessParameters.parameters + MemoryParameters.parameters + MemoryBudget.parameters
@@ -94,7 +124,7 @@ package struct ClusterParameter: Sendable {
 
     /// Users set this parameter as a string of flags; it is a number only when serialized.
     package static let notification = ClusterParameter(
-        name: "notify-keyspace-events", range: 0...Int64(KeyspaceEventKinds.known.rawValue), version: .first
+        name: "notify-keyspace-events", range: 0...Int64(KeyspaceEventKinds.known.rawValue), syntax: .events, version: .first
     ) { values, value in
         if let value { values.notified = KeyspaceEventKinds(rawValue: UInt32(value)) }
         return Int(values.notified.rawValue)
@@ -108,9 +138,13 @@ package struct ClusterParameter: Sendable {
 
     /// A collection size limit. Values that Redis treats alike (list sizes below -5) are treated alike here.
     private static func collection(
-        _ name: StaticString, _ path: @escaping @Sendable (inout CollectionLimits, Int?) -> Int
+        _ name: StaticString, alias: String? = nil, _ syntax: Syntax = .count,
+        _ path: @escaping @Sendable (inout CollectionLimits, Int?) -> Int
     ) -> ClusterParameter {
-        ClusterParameter(name: name, range: Int64(Int32.min)...Int64(Int32.max), isAlwaysSerialized: true, version: .first) {
+        ClusterParameter(
+            name: name, alias: alias, range: Int64(Int32.min)...Int64(Int32.max), syntax: syntax, isAlwaysSerialized: true,
+            version: .first
+        ) {
             path(&$0.collections, $1)
         }
     }

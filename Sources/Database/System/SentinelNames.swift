@@ -5,7 +5,7 @@ import Base
 package enum SentinelNames {
     package static let parameter: StaticString = "sentinel-master-names"
     /// The default: the name used in Redis's examples.
-    static let first = ["mymaster"]
+    package static let first: [String] = ["mymaster"]
     private static let namesMax = 16
     private static let bytesMax = 1024
     package static let rejectionReason =

@@ -1,5 +1,6 @@
+import Base
 import Database
-import Structures
+import RESP
 
 /// The parameters of Redis 7.2 that clients and test suites read or set. They have Redis's defaults, except where that would
 /// misdescribe this server.
@@ -8,7 +9,7 @@ enum ParameterTable {
     private typealias Kind = ServerConfiguration.Kind
 
     static var all: [ServerConfiguration.Parameter] {
-        limits + encodings + persistence + memory + replication + behaviour + process
+        cluster + limits + encodings + persistence + memory + replication + behaviour + process
     }
 
     private static func parameter(
@@ -17,60 +18,68 @@ enum ParameterTable {
         Parameter(name: name, kind: kind, value: value, isReplicated: replicated, alias: alias)
     }
 
-    /// A parameter that takes effect on one node (`ServerConfiguration.set`). It is also an option of `kvd`.
+    /// A parameter that takes effect on one node. It is also an option of `kvd`.
     private static func node(
-        _ name: String, _ kind: Kind, _ value: String, alias: String? = nil, _ placeholder: String, _ help: String
+        _ name: String, _ kind: Kind, _ value: String, alias: String? = nil, _ placeholder: String, _ help: String,
+        set: @escaping ServerConfiguration.Setter
     ) -> Parameter {
-        Parameter(name: name, kind: kind, value: value, isReplicated: false, alias: alias, option: (placeholder, help))
+        Parameter(name: name, kind: kind, value: value, isReplicated: false, alias: alias, option: (placeholder, help), set: set)
     }
 
-    static let outputLimits = "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60"
     private static let anyCount = Kind.integer(0...Int64(Int32.max))
+
+    /// The state machine declares those whose values it stores as numbers.
+    private static var cluster: [Parameter] {
+        ClusterParameter.settable.map { declared, initial in
+            let words: [String] = declared.words.map(\.description)
+            let kind: Kind =
+                switch declared.syntax {
+                case .plain: words.isEmpty ? .integer(declared.range) : words == ["no", "yes"] ? .boolean : .choice(words)
+                case .sortedWords: .choice(words.ordered(by: <))
+                case .count: .integer(0...declared.range.upperBound)
+                case .size: .memory(declared.range)
+                case .events: .events
+                }
+            return parameter(declared.name.description, kind, initial, replicated: true, alias: declared.alias)
+        }
+    }
 
     private static var limits: [Parameter] {
         [
             node(
-                "maxclients", .integer(1...100_000), "10000", "n",
-                "Maximum number of client connections, on all listeners together."),
+                "maxclients", .integer(1...100_000), String(DriverSettings().clientsMax), "n",
+                "Maximum number of client connections, on all listeners together."
+            ) { $0.driver.clientsMax = $1.number },
             node(
                 "timeout", anyCount, "0", "seconds",
                 "Close a client connection that has been idle this long, except subscribers, monitors and blocked clients. "
-                    + "0 means never."),
+                    + "0 means never."
+            ) { $0.timeoutSeconds = $1.number },
             node(
                 "tcp-keepalive", anyCount, "300", "seconds",
-                "Idle time before TCP keepalive probes on a new client connection, at most 32767. 0 turns them off."),
+                "Idle time before TCP keepalive probes on a new client connection, at most 32767. 0 turns them off."
+            ) { $0.driver.keepaliveSeconds = Int32($1.number) },
             parameter("tcp-backlog", .immutable, "511"),
             node(
-                "proto-max-bulk-len", .memory(1 << 20...512 << 20), String(512 << 20), "size",
-                "Maximum size of one argument of a command."),
+                "proto-max-bulk-len", .memory(1 << 20...512 << 20), String(RequestLimits().bulkBytesMax), "size",
+                "Maximum size of one argument of a command."
+            ) { $0.requestLimits.bulkBytesMax = $1.number },
             node(
-                "client-query-buffer-limit", .memory(1 << 20...Int64.max), String(1 << 30), "size",
-                "Maximum size of a client's unparsed input."),
+                "client-query-buffer-limit", .memory(1 << 20...Int64.max), String(RequestLimits().queryBufferMax), "size",
+                "Maximum size of a client's unparsed input."
+            ) { $0.requestLimits.queryBufferMax = $1.number },
             node(
-                "client-output-buffer-limit", .outputLimits, outputLimits, "class hard soft seconds",
+                "client-output-buffer-limit", .outputLimits,
+                "normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", "class hard soft seconds",
                 "Disconnect a subscriber whose unsent output exceeds the hard limit, or the soft limit for that many seconds. "
-                    + "Only the class 'pubsub' has an effect. Repeatable."),
+                    + "Only the class 'pubsub' has an effect. Repeatable."
+            ) { $0.subscriberLimits = OutputLimits(of: "pubsub", in: $1.text) },
         ]
     }
 
     private static var encodings: [Parameter] {
         [
-            parameter("hash-max-listpack-entries", anyCount, "512", replicated: true, alias: "hash-max-ziplist-entries"),
-            parameter("hash-max-listpack-value", anyCount, "64", replicated: true, alias: "hash-max-ziplist-value"),
-            parameter(
-                "list-max-listpack-size", .integer(Int64(Int32.min)...Int64(Int32.max)), "-2", replicated: true,
-                alias: "list-max-ziplist-size"),
             parameter("list-compress-depth", anyCount, "0"),
-            parameter("set-max-intset-entries", anyCount, "512", replicated: true),
-            parameter("set-max-listpack-entries", anyCount, "128", replicated: true),
-            parameter("set-max-listpack-value", anyCount, "64", replicated: true),
-            parameter("zset-max-listpack-entries", anyCount, "128", replicated: true, alias: "zset-max-ziplist-entries"),
-            parameter("zset-max-listpack-value", anyCount, "64", replicated: true, alias: "zset-max-ziplist-value"),
-            parameter("hll-sparse-max-bytes", anyCount, "3000", replicated: true),
-            parameter("stream-node-max-bytes", anyCount, "4096", replicated: true),
-            parameter("stream-node-max-entries", anyCount, "100", replicated: true),
-            parameter("stream-idmp-duration", .integer(StreamProducers.Summary.secondsRange), "100", replicated: true),
-            parameter("stream-idmp-maxsize", .integer(StreamProducers.Summary.idsRange), "100", replicated: true),
             parameter("activerehashing", .boolean, "yes"),
         ]
     }
@@ -83,7 +92,8 @@ enum ParameterTable {
             node(
                 "commit-delay-us", .integer(0...1_000), "500", "microseconds",
                 "The longest time that a busy leader waits for more writes, so that they share an fsync. "
-                    + "From 0 (off) to 1000."),
+                    + "From 0 (off) to 1000."
+            ) { $0.commitDelay = .microseconds(UInt64($1.number)) },
             parameter("no-appendfsync-on-rewrite", .boolean, "no"),
             parameter("auto-aof-rewrite-percentage", anyCount, "100"),
             parameter("auto-aof-rewrite-min-size", .memory(0...Int64.max), String(64 << 20)),
@@ -104,12 +114,6 @@ enum ParameterTable {
 
     private static var memory: [Parameter] {
         [
-            parameter("maxmemory", .memory(0...Int64.max), "0", replicated: true),
-            parameter(
-                "maxmemory-policy", .choice(EvictionPolicy.allCases.map(\.name.description)), "noeviction", replicated: true),
-            parameter("maxmemory-samples", anyCount, "5", replicated: true),
-            parameter("lfu-log-factor", anyCount, "10", replicated: true),
-            parameter("lfu-decay-time", anyCount, "1", replicated: true),
             parameter("maxmemory-eviction-tenacity", .integer(0...100), "10"),
             parameter("active-expire-effort", .integer(1...10), "1"),
             parameter("activedefrag", .choice(["no"]), "no"),
@@ -146,51 +150,46 @@ enum ParameterTable {
             parameter("dynamic-hz", .boolean, "yes"),
             node(
                 "slowlog-log-slower-than", .integer(-1...Int64.max), "10000", alias: "commandlog-execution-slower-than",
-                "microseconds", "Record commands that execute for at least this long in SLOWLOG. -1 turns the slow log off."),
+                "microseconds", "Record commands that execute for at least this long in SLOWLOG. -1 turns the slow log off."
+            ) { $0.slowTime = $1.number < 0 ? nil : .microseconds(UInt64(min($1.number, Int.max / 1000))) },
             node(
                 "slowlog-max-len", .integer(0...Int64.max), "128", alias: "commandlog-slow-execution-max-len", "n",
-                "Number of entries that SLOWLOG keeps."),
+                "Number of entries that SLOWLOG keeps."
+            ) { $0.slowLogMax = Int64($1.number) },
             node(
                 "commandlog-request-larger-than", .integer(-1...Int64.max), "1048576", "bytes",
-                "Record requests of at least this size in COMMANDLOG. -1 turns that log off."),
+                "Record requests of at least this size in COMMANDLOG. -1 turns that log off."
+            ) { $0.largeRequestBytes = $1.number < 0 ? .max : $1.number },
             node(
                 "commandlog-reply-larger-than", .integer(-1...Int64.max), "1048576", "bytes",
-                "Record replies of at least this size in COMMANDLOG. -1 turns that log off."),
+                "Record replies of at least this size in COMMANDLOG. -1 turns that log off."
+            ) { $0.largeReplyBytes = $1.number < 0 ? .max : $1.number },
             node(
                 "commandlog-large-request-max-len", .integer(0...Int64.max), "128", "n",
-                "Number of large requests that COMMANDLOG keeps."),
+                "Number of large requests that COMMANDLOG keeps."
+            ) { $0.largeRequestLogMax = Int64($1.number) },
             node(
                 "commandlog-large-reply-max-len", .integer(0...Int64.max), "128", "n",
-                "Number of large replies that COMMANDLOG keeps."),
+                "Number of large replies that COMMANDLOG keeps."
+            ) { $0.largeReplyLogMax = Int64($1.number) },
             node(
                 "cluster-slot-stats-enabled", .boolean, "no", "yes|no",
-                "Count each slot's execution time and traffic for CLUSTER SLOT-STATS. This slows every command."),
+                "Count each slot's execution time and traffic for CLUSTER SLOT-STATS. This slows every command."
+            ) { $0.countsSlots = $1.isOn },
             node(
                 "latency-monitor-threshold", .integer(0...Int64.max), "0", "ms",
-                "Record delays of at least this length for LATENCY. 0 turns the monitor off."),
-            node("latency-tracking", .boolean, "yes", "yes|no", "Keep a latency histogram for each command."),
-            parameter("notify-keyspace-events", .events, "", replicated: true),
-            parameter("pubsub-history-messages", .integer(0...1_000_000), "1000", replicated: true),
-            parameter("pubsub-history-bytes", .memory(0...64 << 20), String(1 << 20), replicated: true),
-            parameter("pubsub-history-seconds", .integer(0...604_800), "300", replicated: true),
-            parameter("pubsub-resume-by-name", .boolean, "yes", replicated: true),
-            parameter(
-                "read-consistency", .choice(ReadConsistency.allCases.map(\.name.description)), "linearizable", replicated: true),
-            parameter("read-lease-ms", .integer(ReadParameters.leaseMillisecondsRange), "100", replicated: true),
-            parameter("read-max-staleness-ms", .integer(ReadParameters.stalenessMillisecondsRange), "1000", replicated: true),
-            parameter("cross-shard-timeout-ms", .integer(CrossShardParameters.timeoutRange), "5000", replicated: true),
-            parameter("cross-shard-max-bytes", .memory(CrossShardParameters.bytesRange), String(8 << 20), replicated: true),
-            parameter("pipeline-order", .choice(PipelineOrder.allCases.map(\.name.description)), "strict", replicated: true),
-            parameter("once-window-seconds", .integer(OnceParameters.windowRange), "600", replicated: true),
-            parameter("once-max-replies", .integer(OnceParameters.repliesRange), "0", replicated: true),
-            parameter("volatile-channels", .text, "", replicated: true),
-            parameter("sentinel-master-names", .text, "mymaster", replicated: true),
-            parameter("script-max-instructions", .integer(10_000...1_000_000_000_000), "2000000000", replicated: true),
-            parameter("script-max-bytes", .memory(1 << 20...4 << 30), String(256 << 20), replicated: true),
+                "Record delays of at least this length for LATENCY. 0 turns the monitor off."
+            ) { $0.latencyThreshold = $1.milliseconds },
+            node("latency-tracking", .boolean, "yes", "yes|no", "Keep a latency histogram for each command.") {
+                $0.tracksLatency = $1.isOn
+            },
+            parameter(Execution.volatileChannelsParameter.description, .text, "", replicated: true),
+            parameter(SentinelNames.parameter.description, .text, SentinelNames.first.joined(separator: " "), replicated: true),
             node(
                 "lua-time-limit", anyCount, "5000", alias: "busy-reply-threshold", "ms",
                 "Answer other clients with BUSY once a script has run this long. "
-                    + "0 means never. Also called busy-reply-threshold."),
+                    + "0 means never. Also called busy-reply-threshold."
+            ) { $0.busyTime = $1.milliseconds },
             parameter("proto-inline-max-len", .immutable, "65536"),
             parameter("replica-read-only", .choice(["no"]), "no", alias: "slave-read-only"),
             parameter("repl-timeout", anyCount, "60"),
@@ -198,11 +197,11 @@ enum ParameterTable {
             parameter("min-replicas-to-write", anyCount, "0", alias: "min-slaves-to-write"),
             node(
                 "tracking-table-max-keys", .integer(0...Int64.max), "1000000", "n",
-                "Number of keys tracked for client-side caching. 0 means no limit on their number."),
+                "Number of keys tracked for client-side caching. 0 means no limit on their number."
+            ) { $0.trackedKeysMax = $1.number },
             parameter("close-on-oom", .boolean, "no"),
             parameter("cluster-enabled", .immutable, "no"),
             parameter("enable-debug-command", .immutable, "yes"),
-            parameter("protected-mode", .boolean, "no", replicated: true),
         ]
     }
 
@@ -216,15 +215,17 @@ enum ParameterTable {
             parameter("supervised", .immutable, "no"),
             node(
                 "loglevel", .choice(["debug", "verbose", "info", "notice", "warning", "error"]), "verbose", "level",
-                "The lowest level that is logged."),
+                "The lowest level that is logged."
+            ) { $0.driver.logLevel = LogLine.Level(parameter: $1.text) },
             parameter("logfile", .immutable, ""),
             parameter("pidfile", .immutable, ""),
             parameter("io-threads", .immutable, "1"),
             parameter("maxmemory-clients", .memory(0...0), "0"),
             parameter("requirepass", .password, "", replicated: true),
             parameter("aclfile", .immutable, ""),
-            node("acllog-max-len", .integer(0...10_000), "128", "n", "Number of entries that ACL LOG keeps."),
-            parameter("acl-pubsub-default", .choice(["allchannels", "resetchannels"]), "resetchannels", replicated: true),
+            node("acllog-max-len", .integer(0...10_000), "128", "n", "Number of entries that ACL LOG keeps.") {
+                $0.denialLogMax = $1.number
+            },
         ]
     }
 }

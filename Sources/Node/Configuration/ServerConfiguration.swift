@@ -22,6 +22,21 @@ struct ServerConfiguration {
         case immutable
     }
 
+    /// A value that `rejectionReason` has accepted.
+    struct Value {
+        let text: String
+
+        var isOn: Bool { text == "yes" }
+        var number: Int {
+            guard let number = Int(text) else { unreachable("a numeric parameter has a number") }
+            return number
+        }
+        /// Nil for 0.
+        var milliseconds: Nanoseconds? { number == 0 ? nil : .milliseconds(UInt64(min(number, Int.max / 1_000_000))) }
+    }
+
+    typealias Setter = @Sendable (inout ServerConfiguration, Value) -> Void
+
     struct Parameter: Sendable {
         let name: String
         var kind: Kind
@@ -32,6 +47,8 @@ struct ServerConfiguration {
         let alias: String?
         /// The texts for `kvd --help`, if the parameter takes effect on one node.
         var option: (placeholder: String, help: String)?
+        /// Gives such a parameter's value its effect.
+        var set: Setter?
 
         var scope: NodeParameter.Scope {
             if case .immutable = kind { return .readOnly }
@@ -44,40 +61,41 @@ struct ServerConfiguration {
 
     /// Ordered by name.
     private(set) var parameters: [Parameter]
-    private(set) var requestLimits = RequestLimits()
-    private(set) var driver: DriverSettings = DriverSettings()
+
+    // The setters in `ParameterTable` write these, first with their parameters' defaults.
+    var requestLimits: RequestLimits = RequestLimits()
+    var driver: DriverSettings = DriverSettings()
     var clientsMax: Int { driver.clientsMax }
     /// The number of keys tracked for client-side caching; 0 for no limit.
-    private(set) var trackedKeysMax = 1_000_000
+    var trackedKeysMax: Int = 0
     /// Seconds after which an idle client is closed; 0 for never.
-    private(set) var timeoutSeconds = 0
+    var timeoutSeconds: Int = 0
     /// The upper bound of `CommitDelay`.
-    private(set) var commitDelay: Nanoseconds = .microseconds(500)
-
+    var commitDelay: Nanoseconds = Nanoseconds(0)
     /// Commands that take longer are kept in the slow log; nil for none.
-    private(set) var slowTime: Nanoseconds? = .milliseconds(10)
+    var slowTime: Nanoseconds?
     /// Once a script has run this long, other clients' commands get a BUSY error; nil for never.
-    private(set) var busyTime: Nanoseconds? = .milliseconds(5_000)
-    private(set) var slowLogMax: Int64 = 128
+    var busyTime: Nanoseconds?
+    var slowLogMax: Int64 = 0
     /// Requests and replies of at least this size are kept in the command log; `Int.max` for none.
-    private(set) var largeRequestBytes: Int = 1 << 20
-    private(set) var largeReplyBytes: Int = 1 << 20
-    private(set) var largeRequestLogMax: Int64 = 128
-    private(set) var largeReplyLogMax: Int64 = 128
+    var largeRequestBytes: Int = .max { didSet { followRequestLimits() } }
+    var largeReplyBytes: Int = .max
+    var largeRequestLogMax: Int64 = 0
+    var largeReplyLogMax: Int64 = 0
+    /// Whether CLUSTER SLOT-STATS has more than the number of keys.
+    var countsSlots: Bool = false
+    /// The maximum number of entries in ACL LOG.
+    var denialLogMax: Int = 0
+    /// LATENCY records delays of at least this length; nil for none.
+    var latencyThreshold: Nanoseconds?
+    /// Output buffer limits for pub/sub clients.
+    var subscriberLimits: OutputLimits = OutputLimits(of: "pubsub", in: "pubsub 0 0 0")
+    /// Whether command latencies are measured.
+    var tracksLatency: Bool = false
+
     /// A request up to this size is neither logged nor refused.
     private(set) var ordinaryRequestBytesMax: Int = 0
     private var commandBytesMax: Int = .max
-    /// Whether CLUSTER SLOT-STATS has more than the number of keys.
-    private(set) var countsSlots: Bool = false
-    /// The maximum number of entries in ACL LOG.
-    private(set) var denialLogMax = 128
-    /// LATENCY records delays of at least this length; nil for none.
-    private(set) var latencyThreshold: Nanoseconds?
-    /// Output buffer limits for pub/sub clients.
-    private(set) var subscriberLimits: OutputLimits
-    /// Whether command latencies are measured.
-    private(set) var tracksLatency = true
-
     /// The positions of the parameters that `warning(about:at:)` has reported.
     private var reported: [Int] = []
 
@@ -85,7 +103,9 @@ struct ServerConfiguration {
 
     init() {
         parameters = Self.initial
-        subscriberLimits = OutputLimits(of: "pubsub", in: ParameterTable.outputLimits)
+        for parameter in Self.initial { parameter.set?(&self, Value(text: parameter.value)) }
+        // The driver has its own defaults, and hears only of changes.
+        driver = DriverSettings()
     }
 
     /// Position of the parameter with this name or alias, ignoring case.
@@ -106,13 +126,10 @@ struct ServerConfiguration {
     /// Sets `NodeLimits.commandBytesMax`.
     mutating func start(commandBytesMax: Int) {
         self.commandBytesMax = commandBytesMax
-        setLargeRequestBytes(largeRequestBytes)
+        followRequestLimits()
     }
 
-    private mutating func setLargeRequestBytes(_ bytes: Int) {
-        largeRequestBytes = bytes
-        ordinaryRequestBytesMax = min(commandBytesMax, bytes - 1)
-    }
+    private mutating func followRequestLimits() { ordinaryRequestBytesMax = min(commandBytesMax, largeRequestBytes - 1) }
 
     /// Sets a value that the node was started with, which may be that of an immutable parameter.
     ///
@@ -188,32 +205,7 @@ struct ServerConfiguration {
     /// Sets a value that `rejectionReason` has accepted.
     mutating func set(_ value: String, at position: Int) {
         parameters[position].value = value
-        switch parameters[position].name {
-        case "proto-max-bulk-len": requestLimits.bulkBytesMax = Int(value) ?? requestLimits.bulkBytesMax
-        case "client-query-buffer-limit": requestLimits.queryBufferMax = Int(value) ?? requestLimits.queryBufferMax
-        case "maxclients": driver.clientsMax = Int(value) ?? clientsMax
-        case "tcp-keepalive": driver.keepaliveSeconds = Int32(value)
-        case "loglevel": driver.logLevel = LogLine.Level(parameter: value)
-        case "tracking-table-max-keys": trackedKeysMax = Int(value) ?? trackedKeysMax
-        case "timeout": timeoutSeconds = Int(value) ?? timeoutSeconds
-        case "commit-delay-us": commitDelay = UInt64(value).map(Nanoseconds.microseconds) ?? commitDelay
-        case "slowlog-log-slower-than":
-            let microseconds = Int64(value) ?? 10_000
-            slowTime = microseconds < 0 ? nil : .microseconds(UInt64(min(microseconds, Int64.max / 1000)))
-        case "lua-time-limit": busyTime = UInt64(value).flatMap { $0 == 0 ? nil : .milliseconds($0) }
-        case "acllog-max-len": denialLogMax = Int(value) ?? denialLogMax
-        case "slowlog-max-len": slowLogMax = Int64(value) ?? slowLogMax
-        case "commandlog-request-larger-than": setLargeRequestBytes(UInt(value).map { Int($0) } ?? .max)
-        case "commandlog-reply-larger-than": largeReplyBytes = UInt(value).map { Int($0) } ?? .max
-        case "commandlog-large-request-max-len": largeRequestLogMax = Int64(value) ?? largeRequestLogMax
-        case "commandlog-large-reply-max-len": largeReplyLogMax = Int64(value) ?? largeReplyLogMax
-        case "cluster-slot-stats-enabled": countsSlots = value == "yes"
-        case "latency-monitor-threshold":
-            let milliseconds = Int64(value) ?? 0
-            latencyThreshold = milliseconds == 0 ? nil : .milliseconds(UInt64(min(milliseconds, Int64.max / 1_000_000)))
-        case "client-output-buffer-limit": subscriberLimits = OutputLimits(of: "pubsub", in: value)
-        case "latency-tracking": tracksLatency = value == "yes"
-        default: check(parameters[position].scope != .node, "every node parameter takes effect")
-        }
+        let set: Setter? = parameters[position].set
+        set?(&self, Value(text: value))
     }
 }

@@ -22,7 +22,6 @@ import Testing
         #expect(ask("*2\r\n$4\r\nECHO\r\n$3000000").contains("invalid bulk length"))
     }
 
-    /// `ServerConfiguration.set` checks that it has a case for each.
     @Test func everyNodeParameterAcceptsItsDefault() {
         var configuration: ServerConfiguration = ServerConfiguration()
         for parameter in NodeParameter.all {

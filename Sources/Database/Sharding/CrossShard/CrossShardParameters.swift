@@ -26,7 +26,7 @@ package struct CrossShardParameters: Equatable, Sendable {
             if let value { values.crossShard.timeoutMilliseconds = value }
             return values.crossShard.timeoutMilliseconds
         },
-        ClusterParameter(name: "cross-shard-max-bytes", range: bytesRange, version: .fifth) { values, value in
+        ClusterParameter(name: "cross-shard-max-bytes", range: bytesRange, syntax: .size, version: .fifth) { values, value in
             if let value { values.crossShard.bytesMax = value }
             return values.crossShard.bytesMax
         },
