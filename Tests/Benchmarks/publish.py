@@ -75,6 +75,7 @@ def describe_run(options: argparse.Namespace) -> dict:
     return {
         "command": COMMAND + " --smoke" * options.smoke,
         "commit": commit + (" with local changes" if run(*git, "status", "--porcelain", *sources).stdout else ""),
+        "release": re.search(r'let coracle: String = "(.*)"', (ROOT / "Sources/Node/Version.swift").read_text())[1],
         "programs": [hashlib.sha256(Path(built(name)).read_bytes()).hexdigest() for name in ("kvd", "kvctl")],
         "versions": {name: re.search(r"\d+\.\d+\.\d+|$", run(path, "--version").stdout)[0] for name, path in programs.items()},
         "processor": processor or os.uname().machine,

@@ -12,7 +12,7 @@ pytestmark = pytest.mark.full
 
 BENCHMARKS = ROOT / "Tests/Benchmarks/run"
 PAGES = ("README.md", "docs/performance.md")
-RUN = {"command": "publish", "commit": "abc", "cores": 2, "processor": "test", "versions": {"Valkey": "1"}}
+RUN = {"command": "publish", "commit": "abc", "release": "1.0", "cores": 2, "processor": "test", "versions": {"Valkey": "1"}}
 RESULTS = {
     "server-memory": [
         {"key": "counter", "coracle": {"used": 50, "resident": 51}, "valkey": {"used": 100, "resident": 101}},
@@ -75,7 +75,7 @@ def test_only_the_marked_text_is_replaced(publish, tmp_path):
     readme, page = ((tmp_path / page).read_text() for page in PAGES)
     assert "| 100 B | 200 B | 0.50 |" in readme
     assert "| counter | 50 (100) | 51 (101) |" in page and "| The leader is killed | 30 | 400 |" in page
-    assert "commit abc" in readme and "commit abc" in page
+    assert "release 1.0" in readme and "commit abc" in page
 
 
 def test_finished_parts_survive_a_failure_and_are_not_repeated(publish, tmp_path):
@@ -102,11 +102,11 @@ def test_both_pages_have_the_means_and_the_worst_workloads(publish, tmp_path):
 def test_kept_sections_name_their_commit(publish, tmp_path):
     publish("--only", "failover,memory")
     for commit in ("def", "fed"):
-        publish("--only", "workloads", "--keep", description=RUN | {"commit": commit})
+        publish("--only", "workloads", "--keep", description=RUN | {"commit": commit, "release": "1.1"})
     readme, page = ((tmp_path / page).read_text() for page in PAGES)
     assert "| The leader is killed | 30 | 400 |\n\nThese figures are from commit abc.\n\n<!--" in page
     assert page.count("These figures are from commit abc") == 2 and "commit def" not in page and "at commit fed" in page
-    assert "| 100 B | 200 B | 0.50 |" in readme and "commit abc" in readme and "commit fed" in readme
+    assert "| 100 B | 200 B | 0.50 |" in readme and "release 1.0" in readme and "release 1.1" in readme
 
 
 def test_a_missing_marker_is_found_before_anything_is_measured(publish, tmp_path):

@@ -44,12 +44,12 @@ def by_load(lines: list[dict]) -> dict[str, dict]:
 
 
 def machine(run: dict) -> str:
-    return f"commit {run['commit']}, on {run['cores']} cores ({run['processor']})"
+    return f"{run['cores']} cores ({run['processor']})"
 
 
 def setup(run: dict) -> str:
     versions = ", ".join(f"{name} {version}" for name, version in run["versions"].items())
-    return f"Measured by `{run['command']}` at {machine(run)}, with {versions}."
+    return f"Measured by `{run['command']}` at commit {run['commit']}, on {machine(run)}, with {versions}."
 
 
 def throughput(lines: list[dict]) -> str:
@@ -172,7 +172,8 @@ def readme(run: dict, parts: dict[str, list[dict]]) -> str:
     if not rows:
         return MISSING
     return f"""\
-Three Coracle nodes against one Valkey {run["versions"]["Valkey"]} with `appendfsync always`, measured at {machine(run)}.
+Three Coracle nodes against one Valkey {run["versions"]["Valkey"]} with `appendfsync always`, measured with release {run["release"]},
+on {machine(run)}.
 All servers and the 50 clients of `redis-benchmark` share those cores and one disk, so more shards can't be faster here.
 A ratio of throughput is the median of the rounds' ratios; above 1, Coracle is faster.
 
@@ -181,7 +182,7 @@ A ratio of throughput is the median of the rounds' ratios; above 1, Coracle is f
 
 def readme_workloads(run: dict, lines: list[dict]) -> str:
     return f"""\
-Caches, collections, queues, locks, rate limits and pub/sub, measured the same way at commit {run["commit"]}:
+Caches, collections, queues, locks, rate limits and pub/sub, measured the same way with release {run["release"]}:
 
 {workloads(lines)}"""
 
