@@ -102,7 +102,9 @@ extension Visit {
         let fileBytes: Int = info["state_file_index"] == "0" ? 0 : disk.files[name]?.bytes.count ?? -1
         let logBytes: Int = disk.files.reduce(0) { $0 + ($1.key.text.hasPrefix("log-") ? $1.value.bytes.count : 0) }
         let isSaving: Bool = info["rdb_bgsave_in_progress"] == "1"
-        let isSaved: Bool = info["state_file_index"] == info["raft_applied_index"] && !node.machine.isSuspended
+        // A suspended script leaves its entry half applied, also when a resync has dropped it.
+        let isSaved: Bool =
+            info["state_file_index"] == info["raft_applied_index"] && !node.machine.isSuspended && !node.isResyncing
         let (saves, savedAt) = (Int(record.saves.count), record.saves.seconds)
         let isDiskIdle: Bool = isFinal && !disk.isBusy && machine.inbox.isEmpty
         expect(

@@ -55,8 +55,12 @@ final class IndexAudit: Component {
     /// Nil if the key is no valid document of this shard.
     private func fields(of key: String, isJSON: Bool, in state: StateMachine) -> Fields? {
         let reader: StateReader = StateReader(state)
-        guard let shard = state.shard?.record,
-            Array(key.utf8).withView({ shard.slots.owner(of: $0, state.execution.rules) }) == shard.shard,
+        // A cluster that has no shards yet owns all keys.
+        let isOwn: Bool =
+            state.shard.map(\.record).map { record in
+                Array(key.utf8).withView { record.slots.owner(of: $0, state.execution.rules) } == record.shard
+            } ?? true
+        guard isOwn,
             reader.ask("TYPE \(key)", in: 0) == .simple(Array((isJSON ? "ReJSON-RL" : "hash").utf8))
         else { return nil }
         var fields: Fields = [:]

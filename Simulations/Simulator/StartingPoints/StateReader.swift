@@ -28,7 +28,7 @@ struct StateReader {
         let reader = ReplyReader()
         reader.append(output.view)
         guard case .reply(let reply) = reader.next() else {
-            unreachable("a read has a reply")
+            unreachable("a read has a reply, but \(words.map(abbreviated)) has none")
         }
         return TypedReply(reply: reply, types: reader.types.view.array)
     }

@@ -73,7 +73,7 @@ struct MovingValues {
             if case .bulk(let bytes) = pairs[$0] { bytes } else { [] }
         }
         let times: [Reply]? =
-            entry.hasFieldExpiries
+            entry.hasFieldExpiries && !fields.isEmpty
             ? ask("HPEXPIRETIME", ["FIELDS", "\(fields.count)"].map { Array($0.utf8) } + fields).elements : nil
         for (place, field) in fields.enumerated() {
             let expiryTime: Int64? = times?[place].wholeNumber.flatMap { $0 < 0 ? nil : $0 }
