@@ -43,6 +43,8 @@ final class MoveChecker: Component {
     private var handovers: [ShardID: Handover] = [:]
     /// By source: the large keys of its move that have been counted as edited.
     private var edited: [ShardID: Set<MovingValues.Name>] = [:]
+    /// Whether a shard has had a Bloom filter while another could not store one.
+    private var hasSeenFilterBeforeUpgrade: Bool = false
 
     /// Call after a node's turn.
     func observe(_ machine: Machine) throws(Violation) {
@@ -54,6 +56,7 @@ final class MoveChecker: Component {
             index: state.appliedIndex, version: state.clusterVersion, slots: shard.record.slots, move: shard.moves.transfer,
             change: state.execution.ruleChange, generation: state.execution.rulesGeneration, time: state.time.milliseconds,
             hasRequeues: state.hasPendingDeliveries(machine.shard.sender))
+        noteFilters(in: state, of: machine.shard)
         guard let before = newest.updateValue(now, forKey: machine.shard) else { return }
         do throws(Violation) {
             try checkOrder(from: before, to: now, in: machine.shard)
@@ -100,12 +103,23 @@ final class MoveChecker: Component {
         var isExplained: Bool = !reason.hasSuffix(SlotMove.wrongCopyEnding) && !reason.hasPrefix("the names of the changed keys")
         if reason.hasSuffix("the limit for a move") || reason.contains("bytes of messages would wait") { isExplained = false }
         if reason.hasPrefix("shard \(shard) can't read the keys") {
-            isExplained = world.tolerates(.olderTargetFailsMove, if: before.version < .onceWindow && options.mixesReleases)
+            isExplained =
+                world.tolerates(.olderTargetFailsMove, if: before.version < .onceWindow && options.mixesReleases)
+                || world.tolerates(.olderTargetRefusesFilter, if: before.version < .filters && hasSeenFilterBeforeUpgrade)
         } else if reason.hasPrefix("shard \(shard) is out of memory") {
             let hasLimit: Bool = !options.evictionPolicies.isEmpty || options.memoryLimit != nil || world.startingPoint != nil
             isExplained = world.tolerates(.fullTargetFailsMove, if: hasLimit || options.enables(rareBranch: "moveTargetIsFull"))
         }
         if !isExplained { throw Violation(.placement, "keys have failed to move without a cause: \(reason)") }
+    }
+
+    private func noteFilters(in state: StateMachine, of shard: ShardID) {
+        guard !hasSeenFilterBeforeUpgrade, state.clusterVersion >= .filters,
+            options.shards.contains(where: { $0 != shard && newest[$0].map { $0.version < .filters } == true })
+        else { return }
+        for database in 0..<Execution.databases {
+            state.forEachEntry(database) { if $0.type == .filter { hasSeenFilterBeforeUpgrade = true } }
+        }
     }
 
     // MARK: keys
