@@ -67,6 +67,7 @@ final class PhaseController: Component {
             }
         case .auditing: if clients.allSatisfy(\.isRetired) { enter(.settling) }
         case .settling:
+            workloads.sharded.helpToSettle()
             guard workloads.memory.isDone, try isSettled() else { break }
             if let client = workloads.memory.start() {
                 connections.connect(client)

@@ -31,6 +31,8 @@ final class ChangeApplication: Application {
     /// The names under which the stream's earlier parts may be.
     private var parts: [String] = []
     private var aimedMoves: [ShardID: UInt64] = [:]
+    /// It takes the entries out of a stream whose shard is full.
+    private var consumer: Client?
 
     override func addClients() { writers = addClients(3) }
     override func pause(of client: Client) -> Nanoseconds {
@@ -60,6 +62,10 @@ final class ChangeApplication: Application {
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         if link.pipes[0].isUnused { return client.send("SELECT \(Self.database)", .setup, to: buffer) }
+        if client === consumer {
+            parts.append("\(stream):\(parts.count)")
+            return send(["RENAME", stream, parts[parts.count - 1]], from: client, to: buffer) { _ in }
+        }
         if !isCreated { return change(["CREATE", stream, "PREFIX", "c:", "VALUES"], from: client, to: buffer) }
         if aim.writes == Self.aimedWrites && client.random.chance(2, in: 3) {
             parts.append("\(stream):\(parts.count)")
@@ -108,6 +114,16 @@ final class ChangeApplication: Application {
             }
         // The replay checks the effects, whatever the replies say.
         send(words, from: client, to: buffer) { _ in }
+    }
+
+    /// A run can end above `maxmemory`. The stream's shard then takes other shards' entries only once the stream is empty.
+    override func helpToSettle() {
+        guard consumer?.isRetired ?? true, world.phases.hasLasted(.milliseconds(2_000), at: time), missing != nil,
+            leader(ofKey: stream)?.node?.machine.execution.budget.isExhausted == true
+        else { return }
+        if let consumer { connections.disconnect(consumer) }
+        consumer = addClient(waitsForever: true)
+        consumer.map { connections.connect($0) }
     }
 
     override var missing: String? {

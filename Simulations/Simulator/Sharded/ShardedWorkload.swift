@@ -34,6 +34,8 @@ class Application: Component {
     var missing: String? { nil }
     /// After the healing: disconnects the clients that wait for something that may never come.
     func releaseBlockedClients() {}
+    /// While the cluster settles: does what only a client can do to let it.
+    func helpToSettle() {}
     /// Compares what the clients saw with the final state.
     func checkFinalState() throws(Violation) {}
 
@@ -175,6 +177,8 @@ final class ShardedWorkload: Component {
 
     /// Call after the healing.
     func releaseBlockedClients() { for application in applications { application.releaseBlockedClients() } }
+
+    func helpToSettle() { if !isChecked { for application in applications { application.helpToSettle() } } }
 
     /// Call when all nodes are idle. Once the clients have everything, they disconnect, and the shards must forget them.
     func isSettled() -> Bool {
