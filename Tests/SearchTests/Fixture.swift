@@ -68,7 +68,9 @@ final class Shard: DocumentSource {
     }
 
     func scan(from cursor: UInt64, count: Int, _ body: (ByteView) -> Void) -> UInt64 {
-        for key in records.keys where key.withView({ hash($0, seed: 1) }) % 4 == cursor { key.withView(body) }
+        // The order shapes the index's trees, and a dictionary's own order depends on its address.
+        let hashed = records.keys.map { (key: $0, hash: $0.withView { hash($0, seed: 1) }) }.filter { $0.hash % 4 == cursor }
+        for entry in hashed.sorted(by: { $0.hash < $1.hash }) { entry.key.withView(body) }
         return (cursor + 1) % 4
     }
 
