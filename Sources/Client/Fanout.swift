@@ -59,6 +59,24 @@ package enum Fanout {
         let groups: [[Item]] = items.prefix(3).map { [$0] } + [Array(items.dropFirst(3))]
         return AnySequence(groups).lazy.flatMap { attempt($0, request) }
     }
+
+    /// Asks `inTurn` until a server responds, and returns the attempts that ended. A short `timeout` skips a hung server quickly.
+    /// If it leaves none, the servers may only be busy or distant, so those that were silent get ten times as long.
+    package static func untilSuccess<Item: Sendable, Value>(
+        _ items: [Item], timeout: Nanoseconds, _ request: @escaping @Sendable (Item, Nanoseconds) throws(Failure) -> Value
+    ) -> [(item: Item, result: Result<Value, Failure>)] {
+        var attempts: [(item: Item, result: Result<Value, Failure>)] = []
+        var silent: [Item] = []
+        for (item, result) in inTurn(items, { (item) throws(Failure) in try request(item, timeout) }) {
+            guard case .failure(let failure) = result else { return attempts + [(item, result)] }
+            if failure.isSilence {
+                silent.append(item)
+            } else {
+                attempts.append((item, result))
+            }
+        }
+        return attempts + attempt(silent) { (item) throws(Failure) in try request(item, Nanoseconds(10 * timeout.rawValue)) }
+    }
 }
 
 /// The requests of one call.

@@ -1,3 +1,4 @@
+import Base
 import Client
 import Foundation
 import Synchronization
@@ -18,6 +19,20 @@ import Testing
             return begun.wait(timeout: deadline) == .success
         }
         #expect(results.allSatisfy { $0 })
+    }
+
+    /// Server 0 refuses, 1 hangs, and 2 needs a second.
+    @Test func slowServersGetLongerOnlyIfNoneIsFast() {
+        func responding(_ servers: [Int]) -> [Int] {
+            Fanout.untilSuccess(servers, timeout: .milliseconds(500)) { (server, timeout) throws(Failure) -> Int in
+                if server == 0 { throw Failure("refused") }
+                if server == 1 { throw Failure("silent", isTimeout: true) }
+                if server == 2 && timeout < .milliseconds(1000) { throw Failure("slow", cause: .connectTimeout) }
+                return server
+            }
+            .compactMap { try? $0.result.get() }
+        }
+        #expect(responding([0, 1, 2]) == [2] && responding([0, 1, 2, 3]) == [3] && responding([0, 1]).isEmpty)
     }
 
     @Test(arguments: [(0, 1), (2, 3), (3, 10), (9, 10)])

@@ -153,10 +153,11 @@ enum Servers {
         _ cluster: ClusterFile, _ path: String
     ) throws(Failure) -> (node: ClusterFile.Node, connection: Connection) {
         var reasons: [String] = []
-        let attempts = Fanout.inTurn(cluster.candidates()) { (node) throws(Failure) -> Connection in
-            let connection = try Connection(to: node.client, timeout: .milliseconds(500))
+        let attempts = Fanout.untilSuccess(cluster.candidates(), timeout: .milliseconds(500)) {
+            (node, timeout) throws(Failure) -> Connection in
+            let connection = try Connection(to: node.client, timeout: timeout)
             // A paused process still accepts connections. Only a reply shows that the node is alive and in this cluster.
-            try requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + .milliseconds(500))
+            try requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + timeout)
             return connection
         }
         for (node, result) in attempts {

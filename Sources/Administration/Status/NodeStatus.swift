@@ -103,7 +103,11 @@ package struct NodeStatus: Equatable, Sendable {
         if ["NOAUTH", "WRONGPASS", "NOPERM"].contains(where: { reason.contains($0) }) {
             return "Log in with --user and --password-file, or KVCTL_USER and KVCTL_PASSWORD"
         }
-        return reason.contains("TLS") || reason.contains("certificate") ? "See --tls-ca-file or KVCTL_TLS_CA_FILE" : nil
+        // No option helps with a handshake that took too long.
+        let isRefused: Bool = reason.split(separator: "\n").contains {
+            ($0.contains("TLS") || $0.contains("certificate")) && !$0.hasSuffix("timed out")
+        }
+        return isRefused ? "See --tls-ca-file or KVCTL_TLS_CA_FILE" : nil
     }
 
     /// Queries a server.
