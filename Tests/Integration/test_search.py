@@ -103,3 +103,38 @@ def test_a_missing_shard_is_an_error(new_cluster):
     cluster.leader(1).kill()
     with pytest.raises(redis.ResponseError, match="shard 1"):
         expect_all(client)
+
+
+def test_dropping_documents_keeps_to_its_index_if_the_alias_moves(new_cluster):
+    cluster = new_cluster(nodes=1, shards=3).start()
+    client = connect(cluster.leader(1))
+    fill(client)
+    with cluster[1].connect() as connection:
+        connection.ask_all([["FT.CREATE", "old", "PREFIX", 1, "o:", "SCHEMA", "n", "NUMERIC"], ["FT.ALIASADD", "current", "old"]])
+        connection.ask_all([["HSET", f"o:{number}", "n", number] for number in range(20_000)])
+    with ThreadPoolExecutor() as pool:
+        drop = pool.submit(cluster[1].ask, "FT.DROPINDEX", "current", "DD")
+        until("the deletion has begun", lambda: client.dbsize() < COUNT + 20_000, every=0.001)
+        client.execute_command("FT.ALIASUPDATE", "current", "i")
+        assert drop.result() == "OK"
+    assert client.dbsize() == COUNT
+    assert search(client, "current", "*", "LIMIT", 0, 0) == [COUNT]
+
+
+def test_an_index_that_outgrows_the_memory_costs_no_data(new_cluster):
+    cluster = new_cluster(nodes=1, options=["--memory-limit", "64mb"]).start()
+    client, written = connect(cluster[1]), 0
+    client.config_set("maxmemory-policy", "allkeys-lru")
+    client.execute_command("FT.CREATE", "i", "SCHEMA", "t", "TEXT")
+    # Words that occur once take much more memory in the index than in their keys.
+    while not client.info("coracle")["search_indexes_oversized"]:
+        assert written < 50_000, "the index has no limit"
+        pipe = client.pipeline(transaction=False)
+        for number in range(written, written + 500):
+            pipe.hset(f"h:{number}", "t", " ".join(f"{number}x{word}" for word in range(100)))
+        written += len(pipe.execute())
+    assert client.dbsize() == written
+    assert search(client, "i", "7x7", "NOCONTENT") == [1, "h:7"]
+    until("health reports the index", lambda: "index-oversized" in cluster.kvctl("--json", "health", code=None).output)
+    client.execute_command("FT.DROPINDEX", "i")
+    assert client.info("coracle")["search_indexes_oversized"] == 0
