@@ -35,7 +35,7 @@ package struct Release: Equatable, Sendable {
 /// The version numbers that the programs report.
 package enum Version {
     /// The release number. This is its only definition: packages and archives take it from `kvd --version`.
-    package static let coracle: String = "0.6.0"
+    package static let coracle: String = "0.7.0"
     /// The Redis version that clients see. redis-py and Jedis refuse client-side caching below 7.4. Scripts see `RedisVersion`.
     package static let redis: String = "7.4.0"
 
