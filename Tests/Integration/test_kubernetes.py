@@ -1,6 +1,7 @@
 """The Helm chart and the Kustomize files in packaging/, with the commands of docs/guides/containers.md.
 
 The API server, the controllers and the scheduler are real. No kubelet, cert-manager, Prometheus Operator or network plugin runs.
+test_kubelet.py has a real kubelet.
 """
 
 import contextlib

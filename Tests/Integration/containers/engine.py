@@ -17,6 +17,15 @@ IMAGE_CONFIGURATION = "data /var/lib/coracle\nlisten 0.0.0.0:7001\npeer-listen 0
 SYSTEM = ["/bin", "/dev", "/lib", "/lib64", "/opt", "/sbin", "/usr"]
 
 
+def use_name_server(settings=""):
+    """Sends the DNS queries of a private network to the gateway. `settings` is another line for resolv.conf."""
+    Path("/run/resolv.conf").write_text(f"nameserver {GATEWAY}\n{settings}\n")
+    # The network has its own mounts and an empty /run, into which /etc/resolv.conf may point.
+    shell("""resolv=$(readlink -m /etc/resolv.conf)
+        case $resolv in /run/*) mkdir -p "${resolv%/*}"; touch "$resolv";; esac
+        mount --bind /run/resolv.conf "$resolv" """)
+
+
 class Engine:
     """Each container takes a new host of `network`. The engine is its DNS server, and works in the current directory."""
 
@@ -24,10 +33,7 @@ class Engine:
         self.network, self.free_hosts = network, iter(network.hosts)
         # The DNS records, and the names that were asked for without having one.
         self.names, self.missed = {}, set()
-        # The network has its own mounts and an empty /run, into which /etc/resolv.conf may point.
-        shell(f"""echo nameserver {GATEWAY} >/run/resolv.conf; resolv=$(readlink -m /etc/resolv.conf)
-            case $resolv in /run/*) mkdir -p "${{resolv%/*}}"; touch "$resolv";; esac
-            mount --bind /run/resolv.conf "$resolv" """)
+        use_name_server()
         Path("image/etc/coracle").mkdir(parents=True)
         Path("image/etc/coracle/kvd.conf").write_text(IMAGE_CONFIGURATION)
         Path("image/etc/hosts").write_text("127.0.0.1 localhost\n")

@@ -47,12 +47,12 @@ def tool(name):
     return shutil.which(name, path=TOOLS) or require(name)
 
 
-def tool_environment(directory):
+def tool_environment(directory, kubectl=KUBECTL):
     """For `shell`. With their own home and configuration, helm and kubectl can't reach another cluster."""
     directory = Path(directory).absolute()
     (directory / "bin").mkdir()
     (directory / "bin/helm").symlink_to(tool("helm"))
-    (directory / "bin/kubectl").write_text(KUBECTL.format(kubectl=tool("kubectl"), directory=directory))
+    (directory / "bin/kubectl").write_text(kubectl.format(kubectl=tool("kubectl"), directory=directory))
     (directory / "bin/kubectl").chmod(0o755)
     unset = {name: "" for name in os.environ if name.startswith(("HELM_", "KUBERNETES_", "XDG_"))}
     return unset | {"HOME": str(directory), "KUBECONFIG": str(directory / "kubeconfig"), "PATH": f"{directory}/bin:{PATH}"}
@@ -97,11 +97,11 @@ class API:
         return objects
 
 
-class Kubernetes:
-    """Five machines in three zones, with local volumes. Pods run only in the namespace `coracle`."""
+class ControlPlane:
+    """etcd, the API server, the controllers and the scheduler. `environment` comes from `tool_environment`."""
 
-    def __init__(self, engine, cleanup):
-        self.engine, environment, token = engine, tool_environment("."), secrets.token_hex(16)
+    def __init__(self, environment, cleanup):
+        token = secrets.token_hex(16)
         self.shell = functools.partial(shell, env=environment | {"IMAGE": "coracle:test"})
         self.shell(f"""mkdir control; cd control; echo {token},admin,admin,system:masters >tokens
             openssl ecparam -name prime256v1 -genkey -noout -out accounts.key""")
@@ -128,7 +128,7 @@ class Kubernetes:
             "kube-apiserver",
             f"""--etcd-servers http://127.0.0.1:2379 --bind-address {GATEWAY} --advertise-address {GATEWAY} --cert-dir control
             --endpoint-reconciler-type none --token-auth-file control/tokens --service-cluster-ip-range 10.96.0.0/16
-            --watch-cache=false --feature-gates PodTopologyLabelsAdmission=true
+            --watch-cache=false --feature-gates PodTopologyLabelsAdmission=true --kubelet-preferred-address-types InternalIP
             --service-account-issuer test --service-account-key-file control/accounts.key --enable-priority-and-fairness=false
             --service-account-signing-key-file control/accounts.key --disable-admission-plugins TaintNodesByCondition""",
         )
@@ -137,28 +137,9 @@ class Kubernetes:
         common = "--kubeconfig kubeconfig --leader-elect=false --secure-port 0"
         start("kube-controller-manager", f"{common} --controllers {CONTROLLERS}")
         start("kube-scheduler", common)
-        self.add_machines()
-        self.kubelet = cleanup.enter_context(contextlib.closing(Kubelet(engine, self.api)))
-
-    def add_machines(self):
         default = {"storageclass.kubernetes.io/is-default-class": "true"}
         storage = {"provisioner": "kubernetes.io/no-provisioner", "volumeBindingMode": "WaitForFirstConsumer"}
         self.create("/apis/storage.k8s.io/v1/storageclasses", {"name": "local", "annotations": default}, **storage)
-        for machine, zone in MACHINES.items():
-            labels = {"kubernetes.io/hostname": machine, "topology.kubernetes.io/zone": zone}
-            # The machines of zone a are the largest, so the scheduler would prefer them.
-            capacity = {"cpu": "64", "memory": "256Gi"} if zone == "a" else {"cpu": "8", "memory": "32Gi"}
-            self.create("/api/v1/nodes", {"name": machine, "labels": labels}, status={"capacity": capacity | {"pods": "100"}})
-            here = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}]}
-            for name in (f"{machine}-{number}" for number in range(5)):
-                volume = {
-                    "storageClassName": "local",
-                    "capacity": {"storage": "100Gi"},
-                    "accessModes": ["ReadWriteOnce"],
-                    "local": {"path": os.path.abspath(f"volumes/{name}")},
-                    "nodeAffinity": {"required": {"nodeSelectorTerms": [here]}},
-                }
-                self.create("/api/v1/persistentvolumes", {"name": name}, spec=volume)
 
     def create(self, path, metadata, **fields):
         assert self.api.ask("POST", path, {"metadata": metadata, **fields})
@@ -170,6 +151,17 @@ class Kubernetes:
         versions = [{"name": "v1", "served": True, "storage": True, "schema": schema}]
         spec = {"group": group, "scope": "Namespaced", "names": names, "versions": versions}
         self.create("/apis/apiextensions.k8s.io/v1/customresourcedefinitions", {"name": f"{names['plural']}.{group}"}, spec=spec)
+
+    def add_volume(self, name, machine, local):
+        here = {"matchExpressions": [{"key": "kubernetes.io/hostname", "operator": "In", "values": [machine]}]}
+        volume = {
+            "storageClassName": "local",
+            "capacity": {"storage": "100Gi"},
+            "accessModes": ["ReadWriteOnce"],
+            "local": local,
+            "nodeAffinity": {"required": {"nodeSelectorTerms": [here]}},
+        }
+        self.create("/api/v1/persistentvolumes", {"name": name}, spec=volume)
 
     def endpoints(self, service, port):
         """The addresses to which a service's port leads, by pod."""
@@ -183,3 +175,22 @@ class Kubernetes:
             for target in part["ports"]
             if target["name"] == name and endpoint["conditions"]["ready"]
         }
+
+
+class Kubernetes(ControlPlane):
+    """Five machines in three zones, with local volumes. Pods run only in the namespace `coracle`."""
+
+    def __init__(self, engine, cleanup):
+        super().__init__(tool_environment("."), cleanup)
+        self.engine = engine
+        self.add_machines()
+        self.kubelet = cleanup.enter_context(contextlib.closing(Kubelet(engine, self.api)))
+
+    def add_machines(self):
+        for machine, zone in MACHINES.items():
+            labels = {"kubernetes.io/hostname": machine, "topology.kubernetes.io/zone": zone}
+            # The machines of zone a are the largest, so the scheduler would prefer them.
+            capacity = {"cpu": "64", "memory": "256Gi"} if zone == "a" else {"cpu": "8", "memory": "32Gi"}
+            self.create("/api/v1/nodes", {"name": machine, "labels": labels}, status={"capacity": capacity | {"pods": "100"}})
+            for name in (f"{machine}-{number}" for number in range(5)):
+                self.add_volume(name, machine, {"path": os.path.abspath(f"volumes/{name}")})
