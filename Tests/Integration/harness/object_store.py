@@ -1,4 +1,4 @@
-"""An S3 server on the loopback interface."""
+"""An S3 server, by default on the loopback interface."""
 
 import os
 import socket
@@ -14,8 +14,8 @@ class ObjectStore:
 
     remote = "store:bucket/coracle"
 
-    def __init__(self, directory):
-        self.directory, self.ports, self.process = directory, Ports(), None
+    def __init__(self, directory, host="127.0.0.1"):
+        self.directory, self.host, self.ports, self.process = directory, host, Ports(), None
         self.rclone = require("rclone")
         assert " s3 " in run(self.rclone, "serve", "--help").stdout, (
             "these tests need rclone 1.65 or later"
@@ -24,7 +24,7 @@ class ObjectStore:
         self.path = directory / "objects/bucket/coracle"
         self.path.parent.mkdir(parents=True)
         (directory / "rclone.conf").write_text(
-            f"[store]\ntype = s3\nprovider = Other\nenv_auth = false\nendpoint = http://127.0.0.1:{self.ports.first}\n"
+            f"[store]\ntype = s3\nprovider = Other\nenv_auth = false\nendpoint = http://{host}:{self.ports.first}\n"
             "region = us-east-1\naccess_key_id = test\nsecret_access_key = secret\n"
         )
         self.environment = {
@@ -47,7 +47,7 @@ class ObjectStore:
             "serve",
             "s3",
             "--addr",
-            f"127.0.0.1:{self.ports.first}",
+            f"{self.host}:{self.ports.first}",
             "--auth-key",
             "test,secret",
             self.path.parents[1],
@@ -61,7 +61,7 @@ class ObjectStore:
         until(
             "the S3 server listens",
             lambda: (
-                socket.create_connection(("127.0.0.1", self.ports.first)).close()
+                socket.create_connection((self.host, self.ports.first)).close()
                 or True
             ),
         )
