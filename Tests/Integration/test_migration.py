@@ -3,6 +3,7 @@
 import contextlib
 import itertools
 import os
+import re
 import signal
 import threading
 
@@ -700,7 +701,10 @@ def test_stream_that_waits_for_a_load_leaves_the_masters_buffer(migration):
     with busy.connect() as connection:
         for number in range(700):
             connection.ask_all([["SET", "{b}filler", bytes(500_000)], ["RPUSH", "{b}order", number]])
-    until("the importer has taken the stream", lambda: " events=r " in call(busy, "CLIENT LIST TYPE replica"))
+            # Otherwise half a second without CPU time for the importer would fill the master's buffer of 256 MiB.
+            if number % 100 == 99:
+                # A replica that has everything still counts the last block.
+                until("the importer has the stream", lambda: re.search(" oll=[01] ", call(busy, "CLIENT LIST TYPE replica")))
     call(late, "CONFIG SET repl-diskless-sync-delay 0")
     importer.exits(0, "no differences")
     assert busy.info()["sync_full"] == "1"
