@@ -9,7 +9,7 @@ import struct
 import threading
 from pathlib import Path
 
-from harness import BIN, Process, built, run, shell, until
+from harness import BIN, Process, built, require, run, shell, until
 
 GATEWAY = "10.0.0.254"
 IMAGE_CONFIGURATION = "data /var/lib/coracle\nlisten 0.0.0.0:7001\npeer-listen 0.0.0.0:7101\nsegment-bytes 1048576\n"
@@ -78,8 +78,9 @@ class Container:
     """Its first process has id 1, and only its `mounts` are writable. They map its paths to directories of the test."""
 
     def __init__(self, network, host, hostname, name, words, environment, mounts):
-        self.ip, self.environment = network.ip(host), environment | {"PATH": "/image:/usr/sbin:/usr/bin:/sbin:/bin"}
+        self.ip, self.environment = network.ip(host), environment | {"PATH": "/image:/rclone/bin:/usr/sbin:/usr/bin:/sbin:/bin"}
         image = {path: path for path in SYSTEM if os.path.exists(path)} | {"/etc": "image/etc", "/image": BIN}
+        image["/rclone"] = Path(require("rclone")).parents[1]
         root = Path(f"roots/{host}-{name}").absolute()
         started = Path(f"{root}.started")
         for inside, directory in (image | mounts | {"/proc": "/proc"}).items():
