@@ -8,7 +8,7 @@ import signal
 import threading
 
 import pytest
-from harness import Ports, Process, Proxy, ReplyError, block, shell, until
+from harness import HoldingProxy, Ports, Process, ReplyError, block, shell, until
 from harness.cluster import shard_of
 from harness.guides import PATH
 from harness.programs import built
@@ -142,18 +142,6 @@ class Load(threading.Thread):
     def stop(self):
         self.is_stopped.set()
         self.join()
-
-
-class HoldingProxy(Proxy):
-    """Holds back what follows the first 10 MB of a connection, until `release` is set."""
-
-    def __init__(self, target):
-        self.release = threading.Event()
-        super().__init__(target)
-
-    def passed(self, count):
-        if count > 10_000_000:
-            self.release.wait()
 
 
 @pytest.fixture
@@ -669,7 +657,7 @@ def test_interrupted_import_of_a_file_leaves_no_partial_value(migration, cleanup
     source, coracle = migration.redis("--rdbcompression", "no"), migration.coracle
     source.ask("RPUSH", "list", *[bytes(100_000)] * 400)
     call(source, "SAVE")
-    proxy = cleanup.enter_context(contextlib.closing(HoldingProxy(coracle.address)))
+    proxy = cleanup.enter_context(contextlib.closing(HoldingProxy(coracle.address, 10_000_000)))
     importer = migration.start_import(source.directory / "dump.rdb", server="{}:{}".format(*proxy.address))
     until("a temporary key exists", lambda: call(coracle, "DBSIZE") == 1)
     [temporary] = call(coracle, "KEYS list:*")

@@ -1,10 +1,12 @@
 """Taking, fetching, showing, comparing and scheduling snapshots with kvctl."""
 
+import json
+import random
 import re
 import signal
 
 import pytest
-from harness import BIN, Process, kvctl, run, until
+from harness import BIN, HoldingProxy, Process, built, kvctl, run, until
 
 
 @pytest.fixture
@@ -81,33 +83,57 @@ def test_fetch_collects_the_available_parts_and_reports_missing_ones(cluster, tm
     assert "node 2: can't connect" in cluster.kvctl("snapshot", "list", code=None).stdout
 
 
-@pytest.mark.full
-def test_a_killed_fetch_leaves_nothing_that_looks_like_a_snapshot(new_cluster, tmp_path):
+@pytest.fixture
+def half_fetched(new_cluster, tmp_path, cleanup):
+    """Starts a fetch from two shards into `half`, and returns its process once it waits for shard 1."""
     cluster = new_cluster(nodes=1, shards=2).up()
-    taken, half = tmp_path / "taken", tmp_path / "half"
-    id = cluster.kvctl("snapshot", "take", "--json", taken).json()["id"]
-    cluster[10001].pause()
-    with Process(*cluster.kvctl_command("snapshot", "fetch", id, half)):
-        until("shard 0 is fetched", (half / "node-1.part").exists)
-    cluster[10001].resume()
-    for words in (["show"], ["verify"], ["diff", taken], ["diagram"]):
-        assert "it has no manifest" in kvctl("snapshot", *words, half, code=1).stderr
-    assert "not empty" in cluster.kvctl("snapshot", "fetch", id, half, code=1).stderr
-
-
-@pytest.mark.full
-@pytest.mark.parametrize("command", ["take", "fetch ID", "fetch --allow-missing ID"])
-def test_take_and_fetch_clean_up_when_they_are_interrupted(new_cluster, tmp_path, command):
-    cluster = new_cluster(nodes=1, shards=2).up()
-    half = tmp_path / "half"
+    cluster[1].ask("SET", "a", random.randbytes(1 << 20))
     id = cluster.kvctl("snapshot", "take", "--json", tmp_path / "taken").json()["id"]
-    cluster[10001].pause()
-    tool = Process(*cluster.kvctl_command("snapshot", *command.replace("ID", id).split(), half), log=tmp_path / "kvctl.log")
-    fetched = [] if command == "take" else ["node-1.part", "state-1.zst"]
-    until("the command waits for shard 1", lambda: names(half)[:2] == fetched, every=0.005)
+    # A paused node would be given up before any shard is fetched.
+    proxy, file = HoldingProxy(cluster[10001].address, 100_000), cluster.file
+    cleanup.callback(proxy.close)
+    cleanup.callback(proxy.release.set)
+    file["nodes"][1]["client"] = f"127.0.0.1:{proxy.address[1]}"
+    (tmp_path / "cluster.json").write_text(json.dumps(file))
+
+    def start(*options):
+        words = [built("kvctl"), "--data", tmp_path, "snapshot", "fetch", *options, id, tmp_path / "half"]
+        tool = cleanup.enter_context(Process(*words, log=tmp_path / "kvctl.log"))
+        until("shard 0 is fetched", (tmp_path / "half/node-1.part").exists)
+        return tool
+
+    return start
+
+
+@pytest.mark.full
+def test_a_killed_fetch_leaves_nothing_that_looks_like_a_snapshot(half_fetched, tmp_path):
+    half, tool = tmp_path / "half", half_fetched()
+    tool.kill()
+    assert tool.wait(60) == -signal.SIGKILL
+    for words in (["show"], ["verify"], ["diff", tmp_path / "taken"], ["diagram"]):
+        assert "it has no manifest" in kvctl("snapshot", *words, half, code=1).stderr
+    assert "not empty" in run(*tool.args, code=1).stderr
+
+
+def expect_clean_interruption(tool, directory):
     tool.send_signal(signal.SIGINT)
     assert tool.wait(60) == 1 and "stopped by a signal" in tool.output()
-    assert not half.exists()
+    assert not directory.exists()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("options", [[], ["--allow-missing"]])
+def test_fetch_cleans_up_when_it_is_interrupted(half_fetched, tmp_path, options):
+    expect_clean_interruption(half_fetched(*options), tmp_path / "half")
+
+
+@pytest.mark.full
+def test_take_cleans_up_when_it_is_interrupted(new_cluster, tmp_path):
+    cluster, half = new_cluster(nodes=1, shards=2).up(), tmp_path / "half"
+    cluster[10001].pause()
+    with Process(*cluster.kvctl_command("snapshot", "take", half), log=tmp_path / "kvctl.log") as tool:
+        until("the command waits for shard 1", half.exists, every=0.005)
+        expect_clean_interruption(tool, half)
 
 
 def test_diff_and_diagram_show_what_happened(cluster, tmp_path):

@@ -16,7 +16,7 @@ connection.py         Connection, a plain RESP client
 programs.py           where the programs are (BIN, or .build/release); `run`, `kvctl`, `require` and `installed`
 processes.py          Process, a program in the background; Owner, which makes sure that no process is left behind
 ports.py              Ports, which are free and safe from concurrent test runs
-network.py            Namespaces, a private network of hosts that can be partitioned; Proxy and DelayingProxy
+network.py            Namespaces, a private network of hosts that can be partitioned; Proxy and its variants
 faults.py             SmallDisk, SlowReads, SlowDisk and WrongClock
 guides.py             `block` and `shell`, to run the commands of the user guides
 waiting.py            `until`
@@ -26,7 +26,7 @@ from .cluster import TAGS, Cluster, shard_of
 from .connection import Connection, ReplyError, packed
 from .faults import SlowDisk, SlowReads, SmallDisk, WrongClock
 from .guides import block, shell
-from .network import DelayingProxy, Namespaces, Proxy, ip, private_namespaces
+from .network import DelayingProxy, HoldingProxy, Namespaces, Proxy, ip, private_namespaces
 from .node import Node
 from .object_store import ObjectStore
 from .ports import Ports
@@ -42,6 +42,7 @@ __all__ = [
     "Cluster",
     "Connection",
     "DelayingProxy",
+    "HoldingProxy",
     "Namespaces",
     "Node",
     "ObjectStore",

@@ -179,6 +179,18 @@ class Proxy:
                 end.shutdown(socket.SHUT_RDWR)
 
 
+class HoldingProxy(Proxy):
+    """Holds back what follows the first `limit` bytes of a connection, until `release` is set."""
+
+    def __init__(self, target, limit):
+        self.limit, self.release = limit, threading.Event()
+        super().__init__(target)
+
+    def passed(self, count):
+        if count > self.limit:
+            self.release.wait()
+
+
 class DelayingProxy(Proxy):
     """A long link. It delays each direction by half of `round_trip`, which is in seconds and may change at any time."""
 
