@@ -422,7 +422,8 @@ def test_helm_chart_spreads_nodes_renews_certificates_and_survives_restarts(kube
     kubernetes.assert_only_own_keys()
     kubernetes.assert_default_is_disabled()
     for port, target in ((6379, "client"), (7202, "cluster")):
-        assert kubernetes.endpoints("coracle", port) == {name: pods[name].address(target) for name in NODES}
+        expected = {name: pods[name].address(target) for name in NODES}
+        until(f"port {port} leads to all nodes", lambda p=port, e=expected: kubernetes.endpoints("coracle", p) == e)
     assert {name for name, text in scrape(kubernetes).items() if "coracle_health" in text} == set(NODES)
 
     with Writer(kubernetes):
