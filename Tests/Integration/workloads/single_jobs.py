@@ -1,6 +1,7 @@
 """Gives one idle worker one job at a time, and prints what a job costs: `single_jobs.py LIBRARY PORT`.
 
-The output is a JSON object with the log entries, and the commands that change subscriptions, per job.
+The output is a JSON object with the log entries, and the commands that change subscriptions, per job. As in test_log_entries.py,
+the lowest round counts, because a busy machine only adds entries.
 """
 
 import asyncio
@@ -14,7 +15,7 @@ from pathlib import Path
 import celery
 import redis
 
-WARM_UP, JOBS = 10, 40
+WARM_UP, ROUNDS, JOBS = 10, 3, 40
 PORT = int(os.environ.get("PORT") or sys.argv[2])
 URL = f"redis://127.0.0.1:{PORT}"
 app = celery.Celery("single_jobs", broker=URL, backend=URL)
@@ -105,11 +106,14 @@ def main(library):
                 time.sleep(0.002)
             run(number)
 
-    try:
-        run_on_idle_worker(WARM_UP)
+    def per_job():
         before = counts()
         run_on_idle_worker(JOBS)
-        entries, subscriptions = ((b - a) / JOBS for a, b in zip(before, counts()))
+        return [(b - a) / JOBS for a, b in zip(before, counts())]
+
+    try:
+        run_on_idle_worker(WARM_UP)
+        entries, subscriptions = min(per_job() for _ in range(ROUNDS))
     finally:
         process.kill()
         process.wait()
