@@ -143,6 +143,7 @@ def check_container(site):
     expected = {"Name": "kvd", "Uid": "7001", "CapBnd": "0" * 16, "NoNewPrivs": "1", "Seccomp": "2"}
     assert {name: status[name].split()[0] for name in expected} == expected
     assert "Read-only file system" in site.execute("coracle-0", "touch /tmp/file", code=1)
+    site.execute("coracle-0", "test -w /var/tmp")
     ping = "kvctl --server localhost:7001 ping"
     wait("kvctl logs in within the pod", lambda: site.execute("coracle-0", ping, code=None).split() == ["PONG"])
     info = site.info("coracle-0")

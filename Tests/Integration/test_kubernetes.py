@@ -6,6 +6,7 @@ test_kubelet.py has a real kubelet.
 
 import contextlib
 import functools
+import json
 import os
 import re
 import shutil
@@ -18,7 +19,7 @@ import pytest
 import redis
 import yaml
 from containers.engine import Engine
-from containers.kubelet import fetch
+from containers.kubelet import expand, fetch
 from containers.kubernetes import MACHINES, Kubernetes, tool_environment
 from harness import ROOT, Namespaces, block, kvctl, run, shell, until
 
@@ -86,6 +87,8 @@ def test_kustomize_and_helm_deploy_the_same_objects(tools, shards):
         ("nodes.replicas=4", "replicas"),
         ("backup.every=", "every"),
         ("backup.every=null", "every"),
+        ("backup.keep=0", "keep"),
+        ("backup.keep=all", "keep"),
         ("podAnnotations.port=7401", "podAnnotations"),
         ("nodes.storge=1Gi", "storge"),
         ("certManager.enabled=true", "clusterId"),
@@ -106,9 +109,62 @@ def templates(rendered):
     return {key: one["spec"].get("jobTemplate", one)["spec"]["template"] for key, one in rendered.items() if key[0] in kinds}
 
 
-def test_empty_keep_leaves_the_default_to_kvctl(tools):
-    backup = templates(objects(render(tools, "--set backup.keep=null")))["Deployment", "coracle-backup"]
+@pytest.mark.parametrize("empty", ["null", ""])
+def test_empty_keep_leaves_the_default_to_kvctl(tools, empty):
+    backup = templates(objects(render(tools, f"--set backup.keep={empty}")))["Deployment", "coracle-backup"]
     assert backup["spec"]["containers"][0]["args"] == ["snapshot", "schedule", "--every", "1h", "/backups/coracle"]
+
+
+def test_variables_of_the_user_replace_those_of_the_chart(tools, tmp_path):
+    own = {
+        "SUFFIX": "svc.lan",
+        "DOMAIN": "coracle-nodes.$(NAMESPACE).$(SUFFIX)",
+        "PORT": "7000",
+        "KVD_ANNOUNCE": "$(POD).$(DOMAIN):$(PORT)",
+        "KVD_PEERS": "$(KVD_PEERS),4=other:7101",
+        "KVCTL_USER": "operator",
+    }
+    env = {"env": [{"name": name, "value": value} for name, value in own.items()]}
+    append("values.yaml", yaml.safe_dump({"nodes": env, "backup": env}), tmp_path)
+    found = {}
+    for (_, name), template in templates(objects(render(tools, "--values values.yaml"))).items():
+        values = found[name] = {}
+        for one in template["spec"].get("initContainers", template["spec"]["containers"])[0]["env"]:
+            assert one["name"] not in values and ("value" in one) != ("valueFrom" in one), (name, one)
+            values[one["name"]] = expand(one.get("value", one["name"].lower()), values)
+        assert values["KVCTL_USER"] == "operator"
+    domain = "coracle-nodes.namespace.svc.lan"
+    assert found["coracle-backup"]["DOMAIN"] == domain
+    assert found["coracle"]["KVD_ANNOUNCE"] == f"pod.{domain}:7000"
+    assert found["coracle"]["KVD_PEERS"].endswith(f",3=coracle-2.{domain}:7101,4=other:7101")
+
+
+def test_added_shards_are_protected_from_rollbacks_and_pruning(tools):
+    rendered = objects(render(tools, "--set shards=3,initialShards=2"))
+    argo, helm = {"argocd.argoproj.io/sync-options": "Prune=false"}, {"helm.sh/resource-policy": "keep"}
+    for kind in ("StatefulSet", "PodDisruptionBudget"):
+        found = [rendered[kind, name]["metadata"].get("annotations") for name in ("coracle", "coracle-shard-1", "coracle-shard-2")]
+        assert found == [None, argo, argo | helm]
+
+
+@pytest.mark.parametrize(
+    ("ready", "values", "refusal"),
+    [
+        (0, "shards=2,nodes.replicas=5", None),
+        (0, "nodes.replicas=5", "shards=1 leaves out the StatefulSet coracle-shard-1"),
+        (0, "shards=2", "nodes.replicas=3 would stop nodes"),
+        (3, "shards=2", "nodes.replicas=3 would stop nodes"),
+        (3, "shards=2,nodes.allowShrink=true", None),
+        (5, "shards=2,nodes.allowShrink=true", "has 5 ready pods"),
+    ],
+)
+def test_upgrade_check_does_not_take_an_outage_for_a_removal(tools, tmp_path, ready, values, refusal):
+    running = [one for (kind, _), one in objects(render(tools, "--set shards=2,nodes.replicas=5")).items() if kind == "StatefulSet"]
+    found = {"items": [one | {"status": {"readyReplicas": ready}} for one in running]}
+    append("found.json", json.dumps({"global": found}), tmp_path)
+    tools(f"cp -r {CHART} chart; sed -i 's/(lookup [^)]*)/.Values.global/' chart/templates/upgrade-check.yaml")
+    output = tools(f"helm template coracle chart --values found.json --set image=coracle,{values}", code=1 if refusal else 0)
+    assert not refusal or refusal in output
 
 
 def test_annotations_reach_every_pod(tools):
@@ -195,13 +251,20 @@ def test_node_script_repeats_sighup_after_a_certificate_changes(tmp_path):
     assert output.splitlines() == [f"-HUP {10 + 2**power}" for power in range(11)]
 
 
+def selects(selector, labels):
+    assert all(one["operator"] == "In" for one in selector.get("matchExpressions", []))
+    return selector["matchLabels"].items() <= labels.items() and all(
+        labels.get(one["key"]) in one["values"] for one in selector.get("matchExpressions", [])
+    )
+
+
 def admitted(policy, namespace, labels):
     """The ports of a node that a pod may use. `namespace` has the labels of its namespace, or is None for the cluster's own."""
 
     def matches(peer):
         if "namespaceSelector" in peer:
             return peer["namespaceSelector"]["matchLabels"].items() <= (namespace or {}).items()
-        return namespace is None and peer["podSelector"]["matchLabels"].items() <= labels.items()
+        return namespace is None and selects(peer["podSelector"], labels)
 
     rules = [rule for rule in policy["spec"]["ingress"] if not rule.get("from") or any(map(matches, rule["from"]))]
     return {port["port"] for rule in rules for port in rule["ports"]}
@@ -212,13 +275,23 @@ def test_network_policy_admits_each_pod_only_to_its_ports(tools):
     policy = rendered["NetworkPolicy", "coracle"]
     for (kind, _), template in templates(rendered).items():
         labels, is_node = template["metadata"]["labels"], kind == "StatefulSet"
-        assert (policy["spec"]["podSelector"]["matchLabels"].items() <= labels.items()) == is_node
+        assert selects(policy["spec"]["podSelector"], labels) == is_node
         assert admitted(policy, None, labels) == ({"client", "peer"} if is_node else {"client"})
     assert admitted(policy, {"coracle-client": "true"}, {}) == {"client", "cluster"}
     assert admitted(policy, {"kubernetes.io/metadata.name": "monitoring"}, {}) == {"https"}
     assert admitted(policy, {}, {"app.kubernetes.io/component": "node"}) == set()
     closed = render(tools, "--set networkPolicy.enabled=true --set-json 'networkPolicy.clients=[],networkPolicy.monitoring=[]'")
     assert admitted(objects(closed)["NetworkPolicy", "coracle"], {"coracle-client": "true"}, {}) == set()
+
+
+def test_policy_and_monitor_select_the_nodes_of_any_shard_and_no_other_pod(tools):
+    """They can't depend on `shards`: Kustomize has one file for all, and a rollback leaves added shards running."""
+    rendered = objects(render(tools, "--set networkPolicy.enabled=true,podMonitor.enabled=true"))
+    policy, monitor = rendered["NetworkPolicy", "coracle"], rendered["PodMonitor", "coracle"]
+    for name in ("coracle", "coracle-shard-1", "coracle-shard-98", "shop"):
+        labels, is_node = {"app.kubernetes.io/name": name, "app.kubernetes.io/component": "node"}, name != "shop"
+        assert selects(policy["spec"]["podSelector"], labels) == selects(monitor["spec"]["selector"], labels) == is_node
+        assert admitted(policy, None, labels) == ({"client", "peer"} if is_node else set())
 
 
 # Running
@@ -259,7 +332,7 @@ class Deployment(Kubernetes):
             return {path.parent for path in found if re.search(r"-\d+$", path.parent.name)}
 
         before = snapshots()
-        self.shell("kubectl -n coracle delete pods --selector app.kubernetes.io/component=backup")
+        self.shell("kubectl -n coracle delete pods --selector app.kubernetes.io/name=coracle,app.kubernetes.io/component=backup")
         snapshot = max(until("a new backup exists", lambda: snapshots() - before, every=0.5))
         assert len(list(snapshot.glob("*.part"))) == nodes
         kvctl("snapshot", "verify", snapshot)
@@ -390,7 +463,7 @@ def scrape(kubernetes):
     return {
         pod.name: fetch(pod.address(endpoint["port"]), endpoint["path"], context, name)[1]
         for pod in kubernetes.kubelet.pods.values()
-        if spec["selector"]["matchLabels"].items() <= pod.object["metadata"]["labels"].items()
+        if selects(spec["selector"], pod.object["metadata"]["labels"])
     }
 
 
@@ -448,6 +521,7 @@ def test_helm_chart_spreads_nodes_renews_certificates_and_survives_restarts(kube
     wait_for_new_shard(kubernetes)
     kubernetes.assert_clean_exits()
     kubernetes.shell("helm -n coracle uninstall coracle")
+    assert kubernetes.shell("kubectl -n coracle get statefulsets --output name") == "statefulset.apps/coracle-shard-1\n"
     claims = kubernetes.api.ask("GET", "/api/v1/namespaces/coracle/persistentvolumeclaims")["items"]
     assert sum("deletionTimestamp" not in claim["metadata"] for claim in claims) == 7, "the data and the backups stay"
 
@@ -471,21 +545,54 @@ def test_chart_drops_a_shard_only_after_its_removal(kubernetes):
         )
 
     path = "/apis/apps/v1/namespaces/coracle/statefulsets/coracle-shard-1"
-    append("values.yaml", "shards: 2\n")
     kubernetes.shell(SECRETS + CERTIFICATES.replace("SHARDS=1", "SHARDS=2") + guide("Start the cluster"))
     kubernetes.wait_until_healthy()
+    append("values.yaml", "shards: 2\n")
+    kubernetes.shell(HELM_UPGRADE)
     wait_for_new_shard(kubernetes)
     kubernetes.kvctl("shard add --observe 0 1")
     wait_for_ready_pods(3)
+    uid = kubernetes.api.ask("GET", path)["metadata"]["uid"]
+    kubernetes.shell("helm -n coracle rollback coracle 1; kubectl -n coracle get statefulset,pdb coracle-shard-1")
     forgetful = "helm -n coracle upgrade coracle ./chart --set image=$IMAGE"
-    assert "shards=1 would delete the StatefulSet coracle-shard-1" in kubernetes.shell(forgetful, code=1)
+    assert "shards=1 leaves out the StatefulSet coracle-shard-1" in kubernetes.shell(forgetful, code=1)
     kubernetes.shell(HELM_UPGRADE)
-    assert kubernetes.api.ask("GET", path)
+    assert kubernetes.api.ask("GET", path)["metadata"]["uid"] == uid
 
     kubernetes.kvctl("shard remove 1")
     wait_for_ready_pods(0)
-    kubernetes.shell("sed -i 's/shards: 2/shards: 1/' values.yaml\n" + HELM_UPGRADE)
+    assert "shards=1 leaves out" in kubernetes.shell(forgetful, code=1), "an outage looks the same"
+    kubernetes.shell(guide("Remove shards or nodes") + "sed -i 's/shards: 2/shards: 1/' values.yaml\n" + HELM_UPGRADE)
     assert not kubernetes.api.ask("GET", path)
+    kubernetes.shell(HELM_UPGRADE.rstrip() + " --set shards=2")
+    assert kubernetes.api.ask("GET", path)
+
+
+def test_upgrade_keeps_variables_that_the_released_chart_set_twice(kubernetes):
+    """Helm 3 accepts duplicates, and its patch that removes one entry removes both."""
+    env = [{"name": "KVCTL_USER", "value": "operator"}]
+    append("values.yaml", yaml.safe_dump({"nodeSelector": {"machine": "none"}, "nodes": {"env": env}, "backup": {"env": env}}))
+    kubernetes.shell(f"""git -C {ROOT} archive 541c7637 packaging/helm/coracle | tar -x
+        helm -n coracle install coracle packaging/helm/coracle --create-namespace --server-side=false -f values.yaml --set image=x
+        helm -n coracle upgrade coracle ./chart --reuse-values""")
+    live = json.loads(kubernetes.shell("kubectl -n coracle get statefulsets,deployments,cronjobs --output json"))["items"]
+    for key, template in templates(objects(yaml.safe_dump_all(live))).items():
+        assert env[0] in template["spec"].get("initContainers", template["spec"]["containers"])[0]["env"], key
+
+
+def test_pods_can_import_from_standard_input(kubernetes):
+    kubernetes.shell(SECRETS + RESTRICT + CERTIFICATES + APPLY)
+    kubernetes.wait_until_healthy()
+    kubernetes.wait_for_backup(nodes=3)
+    backup = [name for name in kubernetes.kubelet.pods if name.startswith("coracle-backup-")][-1]
+    # An RDB file with the key 'a' and no checksum.
+    Path("dump.rdb").write_bytes(b"REDIS0009\xfe\0\0\1a\1b\xff" + bytes(8))
+    login = "--user app --password-file /run/coracle/client/password"
+    for pod, options in (("coracle-0", ""), (backup, login)):
+        command = f"kvctl --server {host('coracle-0')}:7001 {options} import -"
+        kubernetes.shell(f"cat dump.rdb | kubectl -n coracle exec --stdin {pod} -- {command}")
+        assert kubernetes.client().getdel("a") == "b"
+        assert not kubernetes.shell(f"kubectl -n coracle exec {pod} -- ls -A /var/tmp")
 
 
 @pytest.mark.first
@@ -595,7 +702,8 @@ tolerations: [{key: dedicated, operator: Exists}]
 nodeSelector: {topology.kubernetes.io/zone: b}
 priorityClassName: system-cluster-critical
 nodes:
-  {separateMachines: false, storage: 20Gi, storageClass: local, env: [{name: KVD_TIMEOUT, value: "900"}]}
+  {separateMachines: false, storage: 20Gi, storageClass: local,
+   env: [{name: KVD_TIMEOUT, value: "900"}, {name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN):7001"}]}
 backup:
   {every: 15m, keep: 96, options: [--keep-daily, "14"], storageClass: local, env: [{name: TZ, value: UTC}]}
 """
@@ -612,6 +720,15 @@ def test_chart_values_take_effect_and_an_interrupted_restore_can_be_given_up(kub
 
     snapshot = kubernetes.wait_for_backup(nodes=3)
     kubernetes.client().set("later", "yes")
+    # Pods of another application. They are never scheduled, and the finalizer makes one look as if it didn't stop.
+    for component, finalizers in (("node", []), ("backup", ["example.com/wait"])):
+        labels = {"app.kubernetes.io/name": "shop", "app.kubernetes.io/component": component}
+        spec = kubernetes.kubelet.pods["coracle-0"].spec
+        container = {key: spec["containers"][0][key] for key in ("name", "image", "securityContext")}
+        spec = {"schedulerName": "none", "securityContext": spec["securityContext"], "containers": [container]}
+        metadata = {"name": f"shop-{component}", "labels": labels, "finalizers": finalizers}
+        kubernetes.create("/api/v1/namespaces/coracle/pods", metadata, spec=spec)
+    kubernetes.shell("kubectl -n coracle delete pod shop-backup --wait=false")
     # After this line, the script waits for the pods' preStop.
     output = kubernetes.shell(f"""./restore cluster {snapshot} >restore.log 2>&1 &
         until grep -qs 'coracle-paused created' restore.log; do kill -0 $!; sleep 0.5; done
@@ -622,6 +739,7 @@ def test_chart_values_take_effect_and_an_interrupted_restore_can_be_given_up(kub
 
     kubernetes.kubelet.unreachable.add("coracle-1")
     output = kubernetes.shell(f"DELETE_TIMEOUT=15s ./restore cluster {snapshot}", code=1)
+    assert kubernetes.api.ask("GET", "/api/v1/namespaces/coracle/pods/shop-node"), "the script deletes only its own pods"
     assert "have not stopped:\n  coracle-1 on b1\nIf a machine" in output and "Still paused: coracle." in output
     assert kubernetes.api.ask("GET", "/api/v1/namespaces/coracle/pods/coracle-1")["metadata"]["deletionGracePeriodSeconds"] == 30
     kubernetes.kubelet.unreachable.clear()

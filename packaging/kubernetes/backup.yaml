@@ -68,12 +68,15 @@ spec:
               memory: 256Mi
           volumeMounts:
             - { name: backups, mountPath: /backups }
+            - { name: tmp, mountPath: /var/tmp }
             - { name: client, mountPath: /run/coracle/client, readOnly: true }
             - { name: user, mountPath: /run/coracle/user, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
             - { name: rclone, mountPath: /run/coracle/rclone, readOnly: true }
       volumes:
         - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
+        # For 'kvctl import'.
+        - { name: tmp, emptyDir: {} }
         - { name: own, emptyDir: { medium: Memory } }
         # 288 is the mode 0440.
         - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }

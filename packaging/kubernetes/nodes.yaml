@@ -4,6 +4,7 @@ kind: PodDisruptionBudget
 metadata:
   name: coracle
 spec:
+  # No 'unhealthyPodEvictionPolicy: AlwaysAllow': a drain could then evict the last nodes of a shard without a quorum.
   maxUnavailable: 1
   selector:
     matchLabels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
@@ -150,6 +151,7 @@ spec:
               memory: 2Gi
           volumeMounts:
             - { name: data, mountPath: /var/lib/coracle }
+            - { name: tmp, mountPath: /var/tmp }
             - { name: client, mountPath: /run/coracle/client, readOnly: true }
             - { name: user, mountPath: /run/coracle/user, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
@@ -192,6 +194,8 @@ spec:
             - { name: nodes, mountPath: /run/coracle/nodes, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
       volumes:
+        # For 'kvctl import'. In the data volume, its temporary files would take the space that kvd needs.
+        - { name: tmp, emptyDir: {} }
         - { name: own, emptyDir: { medium: Memory } }
         # 288 is the mode 0440.
         - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }

@@ -5,7 +5,7 @@
 image: ""
 imagePullSecrets: []
 
-# Each shard is a StatefulSet. Run 'kvctl shard add' after you raise this, and 'kvctl shard remove' BEFORE you lower it.
+# Each shard is a StatefulSet. Run 'kvctl shard add' after you raise this, and remove a shard BEFORE you lower it.
 shards: 1
 # How many of them a new cluster starts with. These need no 'kvctl shard add'. Never raise this after the installation.
 initialShards: 1
@@ -23,6 +23,8 @@ podAnnotations: {}
 nodes:
   # The nodes of each shard: 3 or 5. Changing this later does not change the members (docs/guides/membership.md).
   replicas: 3
+  # Set this only for the upgrade that lowers replicas, after 'kvctl member remove'.
+  allowShrink: false
   # kvd reads the memory limit from its cgroup. There is no CPU limit, because throttling delays Raft heartbeats.
   resources:
     requests: { cpu: "1", memory: 2Gi }
@@ -30,7 +32,7 @@ nodes:
   # Kubernetes can't change these two in an existing StatefulSet. An empty class is the default one.
   storage: 10Gi
   storageClass: ""
-  # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }. Quote numbers.
+  # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }. Quote numbers. Each replaces the chart's of the same name.
   env: []
   # Set this to false on a test cluster with fewer machines than replicas.
   separateMachines: true
@@ -39,6 +41,7 @@ nodes:
 
 backup:
   every: 1h
+  # An empty value leaves the default to kvctl.
   keep: 24
   # An rclone remote for an off-site copy, such as s3:bucket/coracle. Put rclone.conf into the secret coracle-rclone.
   remote: ""

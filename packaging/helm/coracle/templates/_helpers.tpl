@@ -49,6 +49,63 @@ command:
   - sh
 {{- end }}
 
+{{/*
+A container's variables. It takes the live workload, the chart's variables as YAML, and the user's. These replace the chart's of the
+same name, because server-side apply rejects duplicates. In a replacement, $(NAME) of its own name is the replaced value.
+A workload that has duplicates from chart 1.0.0 keeps them: a client-side patch that removes one entry removes both.
+*/}}
+{{- define "coracle.env" -}}
+{{- $own := index . 1 }}
+{{- $live := list }}
+{{- range (first . | dig "spec" "template" "spec" "containers" (list dict) | first).env }}{{ $live = append $live .name }}{{ end }}
+{{- if and (last .) (eq (len $live) (len (uniq $live))) }}
+{{- $all := concat (fromYamlArray $own) (last .) }}
+{{- $pending := dict }}
+{{- range $variable := deepCopy $all }}
+{{- $replaced := get $pending .name | default dict }}
+{{- if and .value (hasKey $replaced "value") }}
+{{- $_ := replace (printf "$(%s)" .name) $replaced.value .value | set $variable "value" }}
+{{- end }}
+{{- $_ := set $pending .name $variable }}
+{{- end }}
+{{- $text := "" }}
+{{- range $all }}{{ $text = include "coracle.variable" (list $pending .name) | print $text }}{{ end }}
+{{- trim $text }}
+{{- else }}
+{{- $own }}
+{{- range last . }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Prints a pending variable after those that it refers to, because Kubernetes expands only earlier ones. */}}
+{{- define "coracle.variable" -}}
+{{- $pending := first . }}
+{{- with get $pending (last .) }}
+{{- $_ := unset $pending .name }}
+{{- range regexFindAll `\$\([^)]+\)` (.value | default "") -1 }}
+{{- include "coracle.variable" (list $pending (trimAll "$()" .)) }}
+{{- end }}
+- {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/*
+Selects the nodes, and no pod of a parent chart. It names all possible shards, because Kustomize has one file for any number,
+and a rollback leaves added shards running.
+*/}}
+{{- define "coracle.nodes.selector" -}}
+{{- $names := list }}
+{{- range until 99 }}{{ $names = include "coracle.set" . | append $names }}{{ end -}}
+matchLabels: { app.kubernetes.io/component: node }
+matchExpressions:
+  - key: app.kubernetes.io/name
+    operator: In
+    values:
+      {{- join ", " $names | printf "[%s]" | wrap 120 | nindent 6 }}
+{{- end }}
+
 {{/* The settings of all pods. */}}
 {{- define "coracle.pod" -}}
 automountServiceAccountToken: false

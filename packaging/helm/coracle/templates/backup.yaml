@@ -23,20 +23,19 @@ spec:
           {{- include "coracle.command" (list . "login" "rclone" "backup") | nindent 10 }}
           args: [snapshot, schedule, --every, {{ quote .Values.backup.every }}, {{ with .Values.backup.keep }}--keep, "{{ int . }}", {{ end }}{{ with .Values.backup.remote }}--remote, {{ quote . }}, {{ end }}{{ range .Values.backup.options }}{{ quote . }}, {{ end }}/backups/coracle]
           env:
-            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
-            {{- include "coracle.login.env" "coracle-backup" | nindent 12 }}
-            {{- range .Values.backup.env }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- $live := lookup "apps/v1" "Deployment" .Release.Namespace "coracle-backup" }}
+            {{- include "coracle.env" (list $live (include "coracle.backup.env" .) .Values.backup.env) | nindent 12 }}
           resources:
             {{- toYaml .Values.backup.resources | nindent 12 }}
           volumeMounts:
             - { name: backups, mountPath: /backups }
+            - { name: tmp, mountPath: /var/tmp }
             {{- include "coracle.login.mounts" . | nindent 12 }}
             {{- include "coracle.rclone.mount" . | nindent 12 }}
       volumes:
         - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
+        # For 'kvctl import'.
+        - { name: tmp, emptyDir: {} }
         {{- include "coracle.login.volumes" "coracle-backup" | nindent 8 }}
         {{- include "coracle.rclone.volume" . | nindent 8 }}
 ---
@@ -53,3 +52,9 @@ spec:
   {{- end }}
   resources:
     requests: { storage: {{ .Values.backup.storage }} }
+
+{{- define "coracle.backup.env" -}}
+- { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+- { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
+{{- include "coracle.login.env" "coracle-backup" | nindent 0 }}
+{{- end }}

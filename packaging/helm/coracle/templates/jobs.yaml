@@ -33,12 +33,10 @@ spec:
               {{- end }}
               {{- if or $logsIn $.Values.backup.env }}
               env:
-                {{- if $logsIn }}
-                {{- include "coracle.login.env" "coracle-admin" | nindent 16 }}
-                {{- end }}
-                {{- range $.Values.backup.env }}
-                - {{ toJson . }}
-                {{- end }}
+                {{- $own := ternary (include "coracle.login.env" "coracle-admin") "" $logsIn }}
+                {{- /* If a Job has duplicates, so has the backup pod. */}}
+                {{- $live := lookup "apps/v1" "Deployment" $.Release.Namespace "coracle-backup" }}
+                {{- include "coracle.env" (list $live $own $.Values.backup.env) | nindent 16 }}
               {{- end }}
               resources:
                 {{- toYaml $.Values.backup.resources | nindent 16 }}

@@ -6,13 +6,13 @@ metadata:
   name: coracle
 spec:
   podSelector:
-    matchLabels: { app.kubernetes.io/component: node }
+    {{- include "coracle.nodes.selector" . | nindent 4 }}
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: peer }, { port: client }]
       from:
         - podSelector:
-            matchLabels: { app.kubernetes.io/component: node }
+            {{- include "coracle.nodes.selector" . | nindent 12 }}
     # The backup schedule and the Jobs.
     - ports: [{ port: client }]
       from:

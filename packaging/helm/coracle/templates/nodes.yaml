@@ -5,11 +5,18 @@
 {{- range $shard := until (int .Values.shards) }}
 {{- $name := include "coracle.set" $shard }}
 {{- $labels := printf "{ app.kubernetes.io/name: %s, app.kubernetes.io/component: node }" $name }}
+{{- /* Argo CD and 'helm rollback' skip upgrade-check.yaml. No revision lacks an initial shard, so 'helm uninstall' may delete those. */}}
+{{- $annotations := list }}
+{{- if $shard }}{{ $annotations = append $annotations "argocd.argoproj.io/sync-options: Prune=false" }}{{ end }}
+{{- if ge $shard $initial }}{{ $annotations = append $annotations "helm.sh/resource-policy: keep" }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: {{ $name }}
+  {{- with $annotations }}
+  annotations: { {{ join ", " . }} }
+  {{- end }}
 spec:
   serviceName: coracle-nodes
   # This must match KVD_PEERS. Scaling alone does not change the cluster's members.
@@ -55,44 +62,8 @@ spec:
           {{- include "coracle.container" $ | nindent 10 }}
           {{- include "coracle.command" (list $ "login" "node") | nindent 10 }}
           env:
-            - { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
-            - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
-            - { name: MACHINE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
-            # This is empty unless Kubernetes copies the label from the machine to the pod (PodTopologyLabelsAdmission).
-            - { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
-            - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
-            - { name: KVD_CLUSTER_ID, valueFrom: { secretKeyRef: { name: coracle-nodes, key: cluster-id } } }
-            - { name: KVD_ID_FROM_HOSTNAME, value: "yes" }
-            - { name: KVD_PEERS, value: "{{ include "coracle.peers" (list $ (ternary (until $initial) (list 0 $shard) (lt $shard $initial))) }}" }
-            {{- if ge $shard $initial }}
-            - { name: KVD_NEW_SHARD, value: "yes" }
-            {{- else if gt $initial 1 }}
-            - { name: KVD_SHARDS, value: "{{ $initial }}" }
-            {{- end }}
-            {{- with $.Values.holdVersion }}
-            - { name: KVD_HOLD_VERSION, value: "{{ . }}" }
-            {{- end }}
-            - { name: KVD_DATA, value: /var/lib/coracle/data }
-            - { name: KVD_LISTEN, value: "*:7001" }
-            - { name: KVD_PEER_LISTEN, value: "*:7101" }
-            # Not the usual 7201, which was the HTTP port in release 0.4.0.
-            - { name: KVD_CLUSTER_LISTEN, value: "*:7202" }
-            - { name: KVD_HTTP, value: "*:7401" }
-            - { name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN)" }
-            - { name: KVD_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
-            - { name: KVD_TLS_CERT_FILE, value: /run/coracle/own/node.pem }
-            - { name: KVD_TLS_KEY_FILE, value: /run/coracle/own/node.pem }
-            # Not 'mutual': the kubelet's probes have no client certificate.
-            - { name: KVD_HTTP_TLS, value: required }
-            # The script 'restore' sets these two.
-            - { name: PAUSED, valueFrom: { configMapKeyRef: { name: {{ $name }}-paused, key: paused, optional: true } } }
-            - name: KVD_PEER_CERT_CLUSTER_ID
-              valueFrom: { secretKeyRef: { name: coracle-nodes, key: certificate-cluster-id, optional: true } }
-            # For 'kubectl exec POD -- kvctl'.
-            {{- include "coracle.login.env" "coracle-admin" | nindent 12 }}
-            {{- range $.Values.nodes.env }}
-            - {{ toJson . }}
-            {{- end }}
+            {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
+            {{- include "coracle.env" (list $live (include "coracle.node.env" (list $ $shard)) $.Values.nodes.env) | nindent 12 }}
           ports:
             - { name: client, containerPort: 7001 }
             - { name: peer, containerPort: 7101 }
@@ -123,6 +94,7 @@ spec:
             {{- toYaml $.Values.nodes.resources | nindent 12 }}
           volumeMounts:
             - { name: data, mountPath: /var/lib/coracle }
+            - { name: tmp, mountPath: /var/tmp }
             {{- include "coracle.login.mounts" . | nindent 12 }}
         # All pods of a StatefulSet mount the same secrets, and a subPath mount is never updated. So this container, which
         # opens no port, keeps copying the pod's own key to kvd.
@@ -137,6 +109,8 @@ spec:
             - { name: nodes, mountPath: /run/coracle/nodes, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
       volumes:
+        # For 'kvctl import'. In the data volume, its temporary files would take the space that kvd needs.
+        - { name: tmp, emptyDir: {} }
         {{- include "coracle.login.volumes" "coracle-admin" | nindent 8 }}
         - { name: nodes, secret: { secretName: coracle-nodes, defaultMode: 288 } }
         - name: certificates
@@ -164,8 +138,55 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
   name: {{ $name }}
+  {{- with $annotations }}
+  annotations: { {{ join ", " . }} }
+  {{- end }}
 spec:
+  # No 'unhealthyPodEvictionPolicy: AlwaysAllow': a drain could then evict the last nodes of a shard without a quorum.
   maxUnavailable: 1
   selector:
     matchLabels: {{ $labels }}
+{{- end }}
+
+{{- /* The chart's variables for kvd. It takes the root context and the shard. */}}
+{{- define "coracle.node.env" -}}
+{{- $root := first . }}
+{{- $shard := last . }}
+{{- $name := include "coracle.set" $shard }}
+{{- $initial := include "coracle.initialShards" $root | atoi -}}
+- { name: POD, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+- { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+- { name: MACHINE, valueFrom: { fieldRef: { fieldPath: spec.nodeName } } }
+# This is empty unless Kubernetes copies the label from the machine to the pod (PodTopologyLabelsAdmission).
+- { name: ZONE, valueFrom: { fieldRef: { fieldPath: "metadata.labels['topology.kubernetes.io/zone']" } } }
+- { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
+- { name: KVD_CLUSTER_ID, valueFrom: { secretKeyRef: { name: coracle-nodes, key: cluster-id } } }
+- { name: KVD_ID_FROM_HOSTNAME, value: "yes" }
+- { name: KVD_PEERS, value: "{{ include "coracle.peers" (list $root (ternary (until $initial) (list 0 $shard) (lt $shard $initial))) }}" }
+{{- if ge $shard $initial }}
+- { name: KVD_NEW_SHARD, value: "yes" }
+{{- else if gt $initial 1 }}
+- { name: KVD_SHARDS, value: "{{ $initial }}" }
+{{- end }}
+{{- with $root.Values.holdVersion }}
+- { name: KVD_HOLD_VERSION, value: "{{ . }}" }
+{{- end }}
+- { name: KVD_DATA, value: /var/lib/coracle/data }
+- { name: KVD_LISTEN, value: "*:7001" }
+- { name: KVD_PEER_LISTEN, value: "*:7101" }
+# Not the usual 7201, which was the HTTP port in release 0.4.0.
+- { name: KVD_CLUSTER_LISTEN, value: "*:7202" }
+- { name: KVD_HTTP, value: "*:7401" }
+- { name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN)" }
+- { name: KVD_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
+- { name: KVD_TLS_CERT_FILE, value: /run/coracle/own/node.pem }
+- { name: KVD_TLS_KEY_FILE, value: /run/coracle/own/node.pem }
+# Not 'mutual': the kubelet's probes have no client certificate.
+- { name: KVD_HTTP_TLS, value: required }
+# The script 'restore' sets these two.
+- { name: PAUSED, valueFrom: { configMapKeyRef: { name: {{ $name }}-paused, key: paused, optional: true } } }
+- name: KVD_PEER_CERT_CLUSTER_ID
+  valueFrom: { secretKeyRef: { name: coracle-nodes, key: certificate-cluster-id, optional: true } }
+# For 'kubectl exec POD -- kvctl'.
+{{- include "coracle.login.env" "coracle-admin" | nindent 0 }}
 {{- end }}

@@ -9,7 +9,7 @@ metadata:
   {{- end }}
 spec:
   selector:
-    matchLabels: { app.kubernetes.io/component: node }
+    {{- include "coracle.nodes.selector" . | nindent 4 }}
   podMetricsEndpoints:
     - port: https
       scheme: https

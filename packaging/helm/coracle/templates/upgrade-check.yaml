@@ -1,5 +1,5 @@
 {{- /*
-Refuses values that would damage a running cluster. A removed shard's or member's pods are no longer ready.
+Refuses values that would damage a running cluster. Pods that are not ready may still be members, as during an outage.
 Without a cluster, as in 'helm template', lookup finds nothing.
 */}}
 {{- $replicas := include "coracle.replicas" . | atoi }}
@@ -9,6 +9,9 @@ Without a cluster, as in 'helm template', lookup finds nothing.
 {{- $ready := dig "status" "readyReplicas" 0 . | int }}
 {{- if gt $ready $replicas }}
 {{- fail (printf "nodes.replicas=%d would stop nodes of the StatefulSet %s, which has %d ready pods. Pass all your values to 'helm upgrade'. To shrink a shard, first run 'kvctl member remove' for its last nodes." $replicas .metadata.name $ready) }}
+{{- end }}
+{{- if and (gt (int .spec.replicas) $replicas) (not $.Values.nodes.allowShrink) }}
+{{- fail (printf "nodes.replicas=%d would stop nodes of the StatefulSet %s, which has %d replicas. Pass all your values to 'helm upgrade'. To shrink a shard, first run 'kvctl member remove' for its last nodes, then add '--set nodes.allowShrink=true'." $replicas .metadata.name (int .spec.replicas)) }}
 {{- end }}
 {{- end }}
 {{- if eq .metadata.name "coracle" }}
@@ -22,8 +25,8 @@ Without a cluster, as in 'helm template', lookup finds nothing.
 {{- end }}
 {{- if regexMatch "^coracle-shard-[0-9]+$" .metadata.name }}
 {{- $shard := trimPrefix "coracle-shard-" .metadata.name | atoi }}
-{{- if and (ge $shard (int $.Values.shards)) (dig "status" "readyReplicas" 0 .) }}
-{{- fail (printf "shards=%d would delete the StatefulSet %s, which has ready pods. Pass all your values to 'helm upgrade'. To shrink the cluster, first run 'kvctl shard remove %d' and wait until those pods are not ready." (int $.Values.shards) .metadata.name $shard) }}
+{{- if ge $shard (int $.Values.shards) }}
+{{- fail (printf "shards=%d leaves out the StatefulSet %s, which may hold data. Pass all your values to Helm. To shrink the cluster, first run 'kvctl shard remove %d', then 'kubectl -n %s delete statefulset,pdb %s'." (int $.Values.shards) .metadata.name $shard $.Release.Namespace .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- end }}
