@@ -30,7 +30,8 @@ func profileFlags() -> [String] {
     default:
         frontend = "-ir-profile-use=\(Context.packageDirectory)/Sources/kvd/\(profile)"
         // A changed function is compiled without the profile. Rare code is still optimized for speed, not for size.
-        llvm += ["-no-pgo-warn-mismatch", "-pgso=false", "-profile-summary-hot-count=10000", "-enable-ext-tsp-block-placement"]
+        llvm += ["-no-pgo-warn-mismatch", "-pgso=false", "-profile-summary-hot-count=10000"]
+        llvm += ["-enable-ext-tsp-block-placement", "-ext-tsp-apply-without-profile=false"]
         #if arch(x86_64)
             llvm.append("-enable-split-machine-functions")
         #endif
@@ -52,7 +53,7 @@ let settings: [SwiftSetting] = [
     [.unsafeFlags(["-enforce-exclusivity=unchecked"], .when(configuration: .release))],
     tuning(
         [
-            "-Xfrontend", "-gline-tables-only",
+            "-Xfrontend", "-gline-tables-only", "-Xllvm", "-accel-tables=Disable",
             "-Xllvm", "-sil-disable-pass=send-non-sendable", "-Xllvm", "-sil-disable-pass=mandatory-redundant-load-elimination",
         ], .when(configuration: .release)),
     // Lets the linker place each function by itself (`server`).
@@ -220,7 +221,8 @@ let package = Package(
         compression(),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        library("Transfer", ["Base", "RESP", "JSON", "Search", "Structures", "Database", "Client"]),
+        // It doesn't import Scripting. Waiting for it lets Node, which takes longest, start first on two cores.
+        library("Transfer", ["Base", "RESP", "JSON", "Search", "Structures", "Database", "Scripting", "Client"]),
         library(
             "Administration",
             [

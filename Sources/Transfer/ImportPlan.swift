@@ -64,7 +64,7 @@ package struct ImportPlan {
     }
 
     package init(_ methods: ImportMethods, _ sample: Sample) {
-        let unsupported: [(key: String, value: Int)] = sample.types.filter { UnsupportedTypes.includes($0.key) }.sorted(by: <)
+        let unsupported: [(key: String, value: Int)] = sample.types.filter { UnsupportedTypes.includes($0.key) }.ordered(by: <)
         let refusals: [(name: String, reason: String?)] = [
             ("PSYNC", methods.psyncRefusal), ("CONFIG", methods.fenceRefusal), ("reads", methods.readRefusal),
             ("module", sample.writes.first { !$0.isSkipped }.map { "\($0.name) can be neither replayed nor skipped" }),

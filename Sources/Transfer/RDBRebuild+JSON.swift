@@ -9,7 +9,7 @@ extension RDBRebuild {
     /// A path of 128 such names is within Coracle's limit.
     private static let pathNameBytesMax: Int = 256
 
-    static func write(_ document: JSONDocument, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
+    static func write(_ document: JSONDocument, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback) {
         let text: ByteBuffer = ByteBuffer()
 
         func send(_ name: StaticString, _ path: [UInt8], _ nodes: [JSONNode]) {

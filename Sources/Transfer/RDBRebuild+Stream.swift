@@ -7,7 +7,7 @@ import Structures
 extension RDBRebuild {
     /// Writes the commands that recreate a stream, except for the times at which its consumers were last seen, and the counters
     /// of its idempotent ids.
-    static func write(_ stream: StreamValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
+    static func write(_ stream: StreamValue, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback) {
         func command(_ name: StaticString, _ rest: String...) {
             writer.begin(2 + rest.count)
             writer.argument(name)
@@ -77,7 +77,7 @@ extension RDBRebuild {
         return ids.ordered()
     }
 
-    private static func write(_ group: StreamGroup, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
+    private static func write(_ group: StreamGroup, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback) {
         writer.begin(7)
         writer.argument("XGROUP")
         writer.argument("CREATE")

@@ -10,6 +10,16 @@ package enum RDBRebuild {
     /// A command is written once it has this many arguments.
     static let commandArguments = 8192
 
+    /// Wraps the caller's closure. The optimizer would otherwise copy every function below for each caller, which made this file a
+    /// quarter of the module's code.
+    final class Callback {
+        private let body: () -> Void
+
+        init(_ body: @escaping () -> Void) { self.body = body }
+
+        @inline(never) func callAsFunction() { body() }
+    }
+
     /// Collects the arguments of one command and writes it when it is full.
     private struct Batch {
         let name: StaticString
@@ -18,18 +28,18 @@ package enum RDBRebuild {
         var words: [[UInt8]] = []
         var bytes = 0
 
-        mutating func append(_ element: PackedElement) {
+        @inline(never) mutating func append(_ element: PackedElement) {
             words.append(element.array)
             bytes += words[words.count - 1].count + 16
         }
 
-        mutating func append(score: Double) {
+        @inline(never) mutating func append(score: Double) {
             words.append(withText(of: score) { $0.array })
             bytes += 32
         }
 
         /// Writes the command if it is full or if `atEnd` is set.
-        mutating func flush(atEnd: Bool = false, _ commandWritten: () -> Void) {
+        @inline(never) mutating func flush(atEnd: Bool = false, _ commandWritten: Callback) {
             if words.isEmpty || !atEnd && bytes < commandBytes && words.count < commandArguments { return }
             writer.begin(2 + words.count)
             writer.argument(name)
@@ -47,9 +57,12 @@ package enum RDBRebuild {
     /// Writes the commands.
     ///
     /// - Parameter commandWritten: called after each command, to send it.
-    package static func write(
-        _ value: RDBValue, key: ByteView, to writer: CommandWriter, commandWritten: () -> Void
-    ) {
+    package static func write(_ value: RDBValue, key: ByteView, to writer: CommandWriter, commandWritten: () -> Void) {
+        withoutActuallyEscaping(commandWritten) { write(value, key: key, to: writer, Callback($0)) }
+    }
+
+    @inline(never)
+    private static func write(_ value: RDBValue, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback) {
         switch value {
         case .string(let bytes): write(bytes, key: key, to: writer, commandWritten)
         case .collection(let collection):
@@ -95,7 +108,7 @@ package enum RDBRebuild {
         }
     }
 
-    private static func write(_ filter: FilterValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void) {
+    private static func write(_ filter: FilterValue, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback) {
         func load(_ bytes: ByteView, endingAt offset: Int) {
             writer.begin(4)
             writer.argument("BF.LOADCHUNK")
@@ -116,7 +129,7 @@ package enum RDBRebuild {
     }
 
     private static func writeExpiries(
-        _ hash: HashValue, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void
+        _ hash: HashValue, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback
     ) {
         if hash.earliestFieldExpiryTime == nil { return }
         hash.forEach { field, _ in
@@ -135,7 +148,7 @@ package enum RDBRebuild {
     }
 
     private static func write(
-        _ bytes: ByteView, key: ByteView, to writer: CommandWriter, _ commandWritten: () -> Void
+        _ bytes: ByteView, key: ByteView, to writer: CommandWriter, _ commandWritten: Callback
     ) {
         var offset = 0
         repeat {

@@ -26,7 +26,7 @@ package struct ServerInfo {
     package var databases: [(number: Int, keys: Int)] {
         fields.keys.compactMap { name in
             name.hasPrefix("db") ? Int(name.dropFirst(2)).map { (number: $0, keys: number("keys", in: name)) } : nil
-        }.filter { $0.keys > 0 }.sorted { $0.number < $1.number }
+        }.filter { $0.keys > 0 }.ordered { $0.number < $1.number }
     }
 
     package var keyCount: Int { databases.reduce(0) { $0 + $1.keys } }

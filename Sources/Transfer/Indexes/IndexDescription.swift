@@ -24,7 +24,7 @@ package struct IndexDescription: Equatable {
         var flags: Set<String> = []
 
         var words: Words {
-            let pairs: Words = values.sorted { $0.key < $1.key }.flatMap { [Array($0.key.utf8), $0.value] }
+            let pairs: Words = values.ordered { $0.key < $1.key }.flatMap { [Array($0.key.utf8), $0.value] }
             var words: Words = [identifier] + (name == identifier ? [] : [Array("AS".utf8), name]) + Words(type)
             if let algorithm { words += Words(algorithm, "\(pairs.count)") }
             return words + pairs + Field.flagNames.filter(flags.contains).map { Array($0.utf8) }
@@ -106,7 +106,7 @@ package struct IndexDescription: Equatable {
         index.aliases = nil
         index.storageOptions = []
         index.stopWords = stopWords.map { (words: Words) -> Words in
-            Set(words.map { String(decoding: $0, as: UTF8.self).lowercased() }).sorted().map { Array($0.utf8) }
+            Set(words.map { String(decoding: $0, as: UTF8.self).lowercased() }).ordered().map { Array($0.utf8) }
         }
         for (position, field) in fields.enumerated() {
             for option in ["EF_RUNTIME", "EPSILON"] { index.fields[position].values[option] = nil }

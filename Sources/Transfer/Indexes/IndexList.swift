@@ -23,7 +23,7 @@ package struct IndexList {
                 list.isError ? list : .error(Array("ERR FT._LIST returned no list of at most \(IndexList.countMax) names".utf8))
             return
         }
-        for name in Set(names).sorted(by: { $0.lexicographicallyPrecedes($1) }) {
+        for name in Set(names).ordered(by: { $0.lexicographicallyPrecedes($1) }) {
             let info: Reply = try ask([Array("FT.INFO".utf8), name])
             if !info.isError {
                 indexes.append(IndexDescription(name: name, info: info))

@@ -43,7 +43,7 @@ struct RDBIndexReader {
         let reader: RDBReader = RDBReader(record)
         guard (try? reader.byte()) == 247, let id = try? reader.number(), versions.contains(id & 0x3FF) else { return nil }
         var parser: RDBIndexReader = RDBIndexReader(reader: reader, version: id & 0x3FF)
-        return try? parser.all().sorted { $0.name.lexicographicallyPrecedes($1.name) }
+        return try? parser.all().ordered { $0.name.lexicographicallyPrecedes($1.name) }
     }
 
     private mutating func all() throws(RDBError) -> [IndexDescription] {

@@ -53,7 +53,7 @@ final class ReplicatedIndexes {
     /// A flush of any database drops all indexes in Redis. Coracle's does so only for database 0.
     ///
     /// - Returns: the commands that drop them.
-    func flush() -> [Words] { definitions.keys.sorted { $0.lexicographicallyPrecedes($1) }.flatMap(drop) }
+    func flush() -> [Words] { definitions.keys.ordered { $0.lexicographicallyPrecedes($1) }.flatMap(drop) }
 
     /// Whether a drop leaves it to the replica to delete the documents. Current versions replicate each deletion.
     static func deletesDocuments(_ words: Words) -> Bool {

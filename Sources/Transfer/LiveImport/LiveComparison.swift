@@ -125,7 +125,7 @@ struct LiveComparison {
             guard let types = try SkippedKeyCheck(live).types(of: names, in: scan.database, link) else { return false }
             names = zip(names, types).filter { !UnsupportedTypes.includes($0.1) }.map(\.0)
         }
-        let keys: [[UInt8]] = names.map { ($0.withView(layout.shard(of:)), $0) }.sorted { $0.0 < $1.0 }.map(\.1)
+        let keys: [[UInt8]] = names.map { ($0.withView(layout.shard(of:)), $0) }.ordered { $0.0 < $1.0 }.map(\.1)
         guard let (theirs, ours) = try read(keys.flatMap(reads), in: scan.database, link, isAtomic: false) else { return false }
         // The atomic reads move the stream on.
         let areStale: [Bool] = keys.map { link.stale.contains($0, in: scan.database) }

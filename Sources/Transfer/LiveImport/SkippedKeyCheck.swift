@@ -47,7 +47,7 @@ struct SkippedKeyCheck {
         for link in live.links { link.skipped?.summarize(into: &types) }
         let total: Int = types.values.reduce(0) { $0 + $1.count }
         var (parts, fields): ([String], [(String, Int)]) = ([], [])
-        for (type, found) in types.sorted(by: { $0.key < $1.key }) {
+        for (type, found) in types.ordered(by: { $0.key < $1.key }) {
             parts.append("\(grouped(Double(found.count))) \(type), such as \(ReplyText.quoted(Array(found.example.prefix(100))))")
             fields.append((type, found.count))
         }

@@ -32,7 +32,7 @@ final class CoracleEnd {
 
     private func nodes() -> [Address] {
         var all: [Address] = listed()
-        for (_, address) in discovered.sorted(by: { $0.key < $1.key }) where !all.contains(address) { all.append(address) }
+        for (_, address) in discovered.ordered(by: { $0.key < $1.key }) where !all.contains(address) { all.append(address) }
         return all
     }
 

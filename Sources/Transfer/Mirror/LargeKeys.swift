@@ -136,7 +136,7 @@ package struct LargeKeys {
             if entry.job == job && entry.unsentSince != nil && entry.restsUntil <= now { return true }
             if job != .check || entry.job == .copy { return false }
             return entry.checkingSince != nil || entry.uncheckedSince != nil && entry.nextCheck <= now
-        }.sorted { $0.value.servedAt < $1.value.servedAt }.map(\.key)
+        }.ordered { $0.value.servedAt < $1.value.servedAt }.map(\.key)
     }
 
     package func allows(_ job: Job, now: Instant) -> Bool {

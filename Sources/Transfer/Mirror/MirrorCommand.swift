@@ -196,7 +196,7 @@ package struct MirrorCommand {
 
     private var indexException: String {
         indexes.leftOut.isEmpty
-            ? "" : ", but these search indexes were not copied: \(indexes.leftOut.sorted().joined(separator: ", "))"
+            ? "" : ", but these search indexes were not copied: \(indexes.leftOut.ordered().joined(separator: ", "))"
     }
 
     private func report(_ outcome: MirrorSession.Outcome, _ session: MirrorSession) throws(MirrorError) -> Int32 {

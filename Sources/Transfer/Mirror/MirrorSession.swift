@@ -96,7 +96,7 @@ final class MirrorSession {
             if try copier.copyLibraries(readsTarget: false) { noteDifference("the function libraries", isChange: true) }
             if try indexes.copy(copier, readsTarget: false) { noteDifference("the search indexes", isChange: true) }
         }
-        for database in names.isEmpty ? [] : databases.sorted() {
+        for database in names.isEmpty ? [] : databases.ordered() {
             try copier.select(database)
             // While the mirror finishes, each change is compared at once.
             let due: [[UInt8]] = outcome == nil ? largeKeys.holdBack(names, in: database, changedAt: changedAt) : names
@@ -133,7 +133,7 @@ final class MirrorSession {
         databases.formUnion(source.keys)
         databases.formUnion(target.keys)
         // If a side lacks one of them, this fails before anything is written.
-        for database in databases.sorted() { try copier.select(database) }
+        for database in databases.ordered() { try copier.select(database) }
         scan = ResyncScan(copier, source: source, target: target)
         if try copier.copyLibraries(readsTarget: true) { noteDifference("the function libraries", isChange: false) }
         if try indexes.copy(copier, readsTarget: true) { noteDifference("the search indexes", isChange: false) }

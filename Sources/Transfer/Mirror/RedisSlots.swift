@@ -1,3 +1,4 @@
+import Base
 import Client
 import Database
 import RESP
@@ -24,7 +25,7 @@ struct RedisSlots: Equatable {
             ranges.append((Int(first)...Int(last), master, parts[2].elements?.dropFirst(2).first?.text ?? "\(master)"))
             replicas += parts.dropFirst(3).compactMap { RedisSlots.address($0, seenFrom: link.address) }
         }
-        for range in ranges.sorted(by: { $0.slots.lowerBound < $1.slots.lowerBound }) {
+        for range in ranges.ordered(by: { $0.slots.lowerBound < $1.slots.lowerBound }) {
             let index: Int = ids.firstIndex(of: range.id) ?? ids.count
             if index == ids.count {
                 ids.append(range.id)

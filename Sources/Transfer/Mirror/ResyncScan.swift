@@ -19,10 +19,10 @@ struct ResyncScan {
 
     init(_ copier: KeyCopier, source: DatabaseSizes, target: DatabaseSizes) {
         // Deleting first keeps the target's memory down.
-        for database in target.keys.sorted() {
+        for database in target.keys.ordered() {
             parts += copier.target.links.map { Part(link: $0, database: database, scansTarget: true, targetHasKeys: true) }
         }
-        for database in source.keys.sorted() {
+        for database in source.keys.ordered() {
             let isFilled: Bool = target[database] != nil
             parts += copier.source.links.map { Part(link: $0, database: database, scansTarget: false, targetHasKeys: isFilled) }
         }

@@ -157,7 +157,7 @@ package final class StreamEnds: QueueEnds {
         let placeholders: Set<StreamID> = Set(source.groups.values.flatMap(\.pending.keys).filter { $0 > target.position.lastID })
             .subtracting(added.map(\.id))
         let filler: [Reply] = [.bulk([0]), .bulk([0])]
-        var commands: [Words] = (added + placeholders.map { Entry(id: $0, fields: filler) }).sorted { $0.id < $1.id }.map(add)
+        var commands: [Words] = (added + placeholders.map { Entry(id: $0, fields: filler) }).ordered { $0.id < $1.id }.map(add)
         let removed: Set<StreamID> = lost.union(placeholders)
         let changesEntries: Bool = !added.isEmpty || !removed.isEmpty || source.position != target.position
         for name in target.groups.keys where source.groups[name] == nil { commands.append(Words("XGROUP DESTROY", key) + [name]) }
