@@ -34,8 +34,7 @@ package struct Address: Equatable, Hashable, Sendable, ArgumentValue, CustomStri
     /// Resolves the host to at least one socket address, in the order to try them.
     package func resolved() throws(Failure) -> [SocketAddress] {
         do throws(PosixError) { return try SocketAddress.all(of: try HostAndPort(description)) } catch {
-            guard case .address(_, let reason) = error else { throw Failure("\(error)") }
-            throw Failure("can't resolve '\(host)': \(reason)")
+            throw Failure("\(error)")
         }
     }
 }

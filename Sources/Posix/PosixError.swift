@@ -3,8 +3,10 @@ import Glibc
 
 /// Operating system errors at start-up. Each description is one line for the operator: what failed, why, and what to do.
 package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
-    /// The text is not a valid address, or its host name can't be resolved.
+    /// The text is not a valid address.
     case address(text: String, reason: String)
+    /// The address is valid, but looking up its host failed.
+    case lookUp(host: String, reason: String)
     /// Listening on an address failed.
     case listen(address: String, code: Int32)
     /// Connecting failed for every address of a server.
@@ -28,6 +30,8 @@ package enum PosixError: Error, Equatable, Sendable, CustomStringConvertible {
         switch self {
         case .address(let text, let reason):
             "\"\(text)\" is not a valid address: \(reason); use HOST:PORT, as in 127.0.0.1:7001 or [::1]:7001"
+        case .lookUp(let host, let reason):
+            "can't resolve '\(host)': \(reason)"
         case .listen(let address, EADDRINUSE):
             "can't listen on \(address): the port is in use; stop the process that uses it or choose another port"
         case .listen(let address, EADDRNOTAVAIL):

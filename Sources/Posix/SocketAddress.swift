@@ -59,21 +59,21 @@ package struct SocketAddress: Sendable, BitwiseCopyable {
 
     /// The first address of a host. With `numericOnly` it never queries DNS and never blocks.
     ///
-    /// - Throws: `address` with the resolver's reason.
+    /// - Throws: `lookUp` with the resolver's reason.
     package static func resolve(_ address: HostAndPort, numericOnly: Bool) throws(PosixError) -> SocketAddress {
         try all(of: address, numericOnly: numericOnly)[0]
     }
 
     /// All addresses of a host, at least one, in the system's order of preference (RFC 6724). May query DNS.
     ///
-    /// - Throws: `address` with the resolver's reason.
+    /// - Throws: `lookUp` with the resolver's reason.
     package static func all(of address: HostAndPort) throws(PosixError) -> [SocketAddress] {
         try all(of: address, numericOnly: false)
     }
 
     /// The addresses to bind for a listener. The host `*` means all addresses of both families.
     ///
-    /// - Throws: `address` with the resolver's reason.
+    /// - Throws: `lookUp` with the resolver's reason.
     package static func toBind(_ address: HostAndPort) throws(PosixError) -> [SocketAddress] {
         if address.host != "*" { return try all(of: address) }
         // getaddrinfo would take `*` for the loopback addresses.
@@ -94,7 +94,7 @@ package struct SocketAddress: Sendable, BitwiseCopyable {
         var list: UnsafeMutablePointer<addrinfo>?
         let code = getaddrinfo(address.host, String(address.port), &hints, &list)
         defer { if list != nil { freeaddrinfo(list) } }
-        if code != 0 { throw .address(text: address.description, reason: String(cString: gai_strerror(code))) }
+        if code != 0 { throw .lookUp(host: address.host, reason: String(cString: gai_strerror(code))) }
         var found: [SocketAddress] = []
         var next = list
         while let entry = next?.pointee {
@@ -108,7 +108,7 @@ package struct SocketAddress: Sendable, BitwiseCopyable {
             // A hosts file may list an address twice.
             if !found.contains(where: { $0.text == address.text }) { found.append(address) }
         }
-        if found.isEmpty { throw .address(text: address.description, reason: "it has no address") }
+        if found.isEmpty { throw .lookUp(host: address.host, reason: "it has no address") }
         return found
     }
 

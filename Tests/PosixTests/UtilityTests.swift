@@ -24,7 +24,8 @@ import Testing
         for text in ["127.0.0.1:7001", "[::1]:7001", "0.0.0.0:0"] {
             try expectEqual(SocketAddress.resolve(HostAndPort(text), numericOnly: true).text, text)
         }
-        #expect(throws: PosixError.self) { try SocketAddress.resolve(HostAndPort("localhost:1"), numericOnly: true) }
+        let error = #expect(throws: PosixError.self) { try SocketAddress.resolve(HostAndPort("localhost:1"), numericOnly: true) }
+        #expect(error?.description.hasPrefix("can't resolve 'localhost': ") == true)
     }
 
     @Test func aPortInUseIsReported() throws {
