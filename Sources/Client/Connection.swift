@@ -38,13 +38,13 @@ package final class Connection {
     /// A hint for error messages. If the server has never replied, this may be its peer or HTTP port.
     private var portAdvice: String { hasReplied ? "" : "; check that the node is running and that this is its client port" }
 
-    /// Connects within `timeout`, then sets up TLS and logs in according to `Access`.
+    /// Connects, sets up TLS and logs in according to `Access`. Each of these steps may take `timeout`.
     package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000), access other: Access? = nil) throws(Failure) {
         self.address = address
-        let deadline = monotonicNow() + timeout
-        stream = try connect(to: address, deadline: deadline)
+        stream = try connect(to: address, deadline: monotonicNow() + timeout)
         let access = other ?? Access.current
         if let context = access.tls {
+            let deadline: Instant = monotonicNow() + timeout
             do throws(SecurityError) {
                 try stream.beginTLS(context, as: access.tlsRole(for: address), input: input, deadline: deadline)
             } catch {
