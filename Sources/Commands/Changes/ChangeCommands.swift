@@ -11,7 +11,7 @@ enum ChangeCommands {
             summary: "Manages the rules that append the changes of keys to streams.", kind: .changes, version: .eighth,
             subcommands: [
                 CommandDefinition(
-                    "create", "stream (PREFIX prefix)... [EVENTS event...] [VALUES] [MAXLEN count:i]",
+                    "create", "stream PREFIX prefix++ [EVENTS event...] [VALUES] [MAXLEN count:i]",
                     arity: -5, [.mayReplicate, .denyOOM, .admin, .noScript, .noMulti], sharding: .placed(.setting),
                     group: .coracle, since: "0.7.0", complexity: "O(1)",
                     summary: "Appends each later change of the keys with these prefixes to a stream.", version: .eighth,
