@@ -41,6 +41,6 @@ extension Tolerance {
         page: "guides/retries.md", says: "After that, a retry executes the command again.")
     static let droppedOnceReply: Tolerance = Tolerance(
         "droppedOnceReply",
-        when: "A retry of KV.ONCE learns only that it was executed, in a run with `once-max-replies` or a small share.",
+        when: "A retry of KV.ONCE learns only that it was executed, in a run with `once-max-replies` or a small quota.",
         page: "guides/retries.md", says: "or beyond `once-max-replies`, the cluster drops the oldest replies but keeps their ids")
 }
