@@ -221,8 +221,7 @@ let package = Package(
         compression(),
 
         library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
-        // It doesn't import Scripting. Waiting for it lets Node, which takes longest, start first on two cores.
-        library("Transfer", ["Base", "RESP", "JSON", "Search", "Structures", "Database", "Scripting", "Client"]),
+        library("Transfer", ["Base", "RESP", "JSON", "Search", "Structures", "Database", "Client"]),
         library(
             "Administration",
             [
@@ -351,4 +350,13 @@ if Context.environment["CORACLE_TOOLS"] == "1" {
 // `swift test` builds every target, whatever its filter. `CORACLE_TESTS=Consensus,Storage swift test` builds only what those need.
 if let names = Context.environment["CORACLE_TESTS"], !names.isEmpty {
     package.keepOnly(names.split(separator: ",").map(package.testTarget(named:)))
+} else {
+    // SwiftPM gives a free core to any module that is ready. These wait for a module that they don't import, so that they don't
+    // delay the longest chain: JSON, Structures, Database, Node (docs/decisions/0058-modules-side-by-side.md).
+    let waits: [String: Target.Dependency] = [
+        "Health": "Structures", "HTTP": "Health", "DistributedSnapshot": "Health", "Consensus": "Health", "Transfer": "Scripting",
+    ]
+    for target in package.targets {
+        if let earlier = waits[target.name] { target.dependencies.append(earlier) }
+    }
 }

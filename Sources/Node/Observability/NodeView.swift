@@ -94,13 +94,13 @@ final class NodeView {
 
     /// 40 hexadecimal digits that name this incarnation, like Redis's run id.
     var runID: String {
-        let tail = String(context.incarnation.rawValue & 0xFFFF_FFFF, radix: 16)
-        if options.slots != nil {
-            return "\(options.clusterID)".prefix(24) + name(of: id).suffix(8) + String(repeating: "0", count: 8 - tail.count)
-                + tail
+        func padded(_ text: String, to count: Int) -> String {
+            String(repeating: "0", count: max(0, count - text.count)) + text.prefix(count)
         }
-        return "\(options.clusterID)".prefix(28) + String(repeating: "0", count: 4 - min(4, "\(id)".count)) + "\(id)".prefix(4)
-            + String(repeating: "0", count: 8 - tail.count) + tail
+        let cluster: String = "\(options.clusterID)"
+        let tail: String = padded(String(context.incarnation.rawValue & 0xFFFF_FFFF, radix: 16), to: 8)
+        if options.slots != nil { return "\(cluster.prefix(24))\(name(of: id).suffix(8))\(tail)" }
+        return "\(cluster.prefix(28))\(padded("\(id)", to: 4))\(tail)"
     }
 
     /// 40 hexadecimal digits that name a node for Redis Cluster and Sentinel clients; the same in every incarnation.
