@@ -72,6 +72,23 @@ def test_compose_file_serves_clients_and_takes_backups(engine, cleanup):
 
 
 @pytest.mark.full
+@pytest.mark.parametrize("has_ipv6", [True, False])
+def test_image_listens_on_all_addresses(engine, has_ipv6):
+    edit = re.search(r"sed -i -E '.*?'", read(ROOT / "packaging/Containerfile"))[0]
+    file = "image/etc/coracle/kvd.conf"
+    shell(f"kvd --generate config >{file}; {edit} {file}; echo 'data /var/lib/coracle' >>{file}")
+    host = next(engine.free_hosts)
+    setting = f"echo {int(not has_ipv6)} >/proc/sys/net/ipv6/conf/all/disable_ipv6"
+    shell(setting, prefix=engine.network.prefix(host))
+    Path("image/etc/password").write_text("secret")
+    environment = {"KVD_ID": "1", "KVD_CLUSTER_ID": "1" * 32, "KVD_REQUIREPASS_FILE": "/etc/password", "KVCTL_PASSWORD": "secret"}
+    node = engine.start("node", [], environment, {"/var/lib/coracle": "data"}, host)
+    until("the node serves", lambda: node.execute(["kvctl", "--server", f"{node.ip}:7001", "ping"], code=None).code == 0)
+    if has_ipv6:
+        node.execute(["kvctl", "--server", "[::1]:7001", "ping"])
+
+
+@pytest.mark.full
 def test_docker_compose_accepts_the_compose_file(tmp_path, monkeypatch):
     compose = installed("compose/bin/docker-compose")
     monkeypatch.chdir(shutil.copytree(ROOT / "packaging/compose", tmp_path, dirs_exist_ok=True))

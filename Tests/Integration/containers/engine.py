@@ -12,7 +12,7 @@ from pathlib import Path
 from harness import BIN, Process, built, require, run, shell, until
 
 GATEWAY = "10.0.0.254"
-IMAGE_CONFIGURATION = "data /var/lib/coracle\nlisten 0.0.0.0:7001\npeer-listen 0.0.0.0:7101\nsegment-bytes 1048576\n"
+IMAGE_CONFIGURATION = "data /var/lib/coracle\nlisten *:7001\npeer-listen *:7101\nsegment-bytes 1048576\n"
 # The image takes these directories from this machine.
 SYSTEM = ["/bin", "/dev", "/lib", "/lib64", "/opt", "/sbin", "/usr"]
 
