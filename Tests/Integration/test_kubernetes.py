@@ -6,6 +6,7 @@ test_kubelet.py has a real kubelet.
 
 import contextlib
 import functools
+import hashlib
 import json
 import os
 import re
@@ -159,12 +160,47 @@ def test_added_shards_are_protected_from_rollbacks_and_pruning(tools):
     ],
 )
 def test_upgrade_check_does_not_take_an_outage_for_a_removal(tools, tmp_path, ready, values, refusal):
-    running = [one for (kind, _), one in objects(render(tools, "--set shards=2,nodes.replicas=5")).items() if kind == "StatefulSet"]
+    check_upgrade(tools, tmp_path, "shards=2,nodes.replicas=5", values, refusal, ready)
+
+
+@pytest.mark.parametrize(
+    ("live", "values", "refusal"),
+    [
+        ("storage=10Gi", "storage=20Gi", "--cascade=orphan"),
+        ("storage=10Gi", "storage=10G", "--cascade=orphan"),
+        ("storageClass=", "storageClass=fast", "can't change its storage class"),
+        ("storageClass=fast", "storageClass=", "can't change its storage class"),
+        ("storageClass=fast", "storageClass=fast", None),
+        # The API server stores a quantity in its canonical form.
+        ("storage=1536Mi", "storage=1.5Gi", None),
+        ("storage=1T", "storage=1000G", None),
+        ("storage=1181116006400m", "storage=1.1Gi", None),
+    ],
+)
+def test_upgrade_check_refuses_other_volumes(tools, tmp_path, live, values, refusal):
+    check_upgrade(tools, tmp_path, f"nodes.{live}", f"nodes.{values}", refusal)
+
+
+def check_upgrade(tools, directory, live, values, refusal, ready=3):
+    """Renders `values` while the check finds the StatefulSets of the values `live`."""
+    running = [one for (kind, _), one in objects(render(tools, f"--set {live}")).items() if kind == "StatefulSet"]
     found = {"items": [one | {"status": {"readyReplicas": ready}} for one in running]}
-    append("found.json", json.dumps({"global": found}), tmp_path)
+    append("found.json", json.dumps({"global": found}), directory)
     tools(f"cp -r {CHART} chart; sed -i 's/(lookup [^)]*)/.Values.global/' chart/templates/upgrade-check.yaml")
     output = tools(f"helm template coracle chart --values found.json --set image=coracle,{values}", code=1 if refusal else 0)
     assert not refusal or refusal in output
+
+
+def test_pod_security_context_replaces_the_default(tools):
+    for template in templates(objects(render(tools, "--set podSecurityContext.runAsNonRoot=true"))).values():
+        assert template["spec"]["securityContext"] == {"runAsNonRoot": True}
+
+
+def test_guide_strips_line_ends_from_existing_passwords(tools, tmp_path):
+    tools("echo secret >admin-password; printf 'secret\\r\\n' >backup-password; echo secret >app-password")
+    tools(guide("Create the secrets"))
+    assert {path.read_bytes() for path in tmp_path.glob("*-password")} == {b"secret"}
+    assert (tmp_path / "users").read_text().count(hashlib.sha256(b"secret").hexdigest()) == 3
 
 
 def test_annotations_reach_every_pod(tools):
@@ -578,6 +614,22 @@ def test_upgrade_keeps_variables_that_the_released_chart_set_twice(kubernetes):
     live = json.loads(kubernetes.shell("kubectl -n coracle get statefulsets,deployments,cronjobs --output json"))["items"]
     for key, template in templates(objects(yaml.safe_dump_all(live))).items():
         assert env[0] in template["spec"].get("initContainers", template["spec"]["containers"])[0]["env"], key
+
+
+def test_volumes_grow_without_a_restart(kubernetes):
+    kubernetes.shell(SECRETS + CERTIFICATES + guide("Start the cluster"))
+    kubernetes.wait_until_healthy()
+    kubernetes.api.ask("PATCH", "/apis/storage.k8s.io/v1/storageclasses/local", {"allowVolumeExpansion": True})
+    running = {name: kubernetes.kubelet.pods[name].object["metadata"]["uid"] for name in NODES}
+    append("values.yaml", "nodes: {storage: 20Gi}\n")
+    assert "--cascade=orphan" in kubernetes.shell(HELM_UPGRADE, code=1)
+    kubernetes.shell(guide("Grow the volumes") + HELM_UPGRADE)
+    kubernetes.wait_for_rollout()
+    for name, uid in running.items():
+        claim = kubernetes.api.ask("GET", f"/api/v1/namespaces/coracle/persistentvolumeclaims/data-{name}")
+        assert claim["spec"]["resources"]["requests"]["storage"] == "20Gi"
+        pod = kubernetes.api.ask("GET", f"/api/v1/namespaces/coracle/pods/{name}")["metadata"]
+        assert pod["uid"] == uid and pod["ownerReferences"] and "deletionTimestamp" not in pod
 
 
 def test_pods_can_import_from_standard_input(kubernetes):

@@ -19,6 +19,9 @@ nodeSelector: {}
 tolerations: []
 priorityClassName: ""
 podAnnotations: {}
+# This replaces the whole default, which has the user, group and fsGroup 7001. The pods need an fsGroup to read their secrets.
+# Where the platform assigns these, as OpenShift does, use { runAsNonRoot: true, seccompProfile: { type: RuntimeDefault } }.
+podSecurityContext: {}
 
 nodes:
   # The nodes of each shard: 3 or 5. Changing this later does not change the members (docs/guides/membership.md).
@@ -29,7 +32,8 @@ nodes:
   resources:
     requests: { cpu: "1", memory: 2Gi }
     limits: { memory: 2Gi }
-  # Kubernetes can't change these two in an existing StatefulSet. An empty class is the default one.
+  # Kubernetes can't change these two in an existing StatefulSet, but the guide says how to grow the volumes.
+  # An empty class is the default one.
   storage: 10Gi
   storageClass: ""
   # More variables, such as { name: KVD_HEARTBEAT_MS, value: "100" }. Quote numbers. Each replaces the chart's of the same name.

@@ -18,6 +18,13 @@
 {{ range $n := include "coracle.replicas" (first .) | atoi | until }}{{ if $n }} {{ end }}{{ include "coracle.set" $shard }}-{{ add (mul $shard 10000) $n }}{{ end }}
 {{- end }}
 
+{{/* A quantity in bytes. The API server rewrites 1.5Gi as 1536Mi. */}}
+{{- define "coracle.bytes" -}}
+{{- $unit := regexFind "[A-Za-z]*$" (toString .) }}
+{{- $factors := dict "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 0x1p10 "Mi" 0x1p20 "Gi" 0x1p30 "Ti" 0x1p40 "Pi" 0x1p50 }}
+{{- get $factors $unit | default 1 | mulf (toString . | trimSuffix $unit) | int64 }}
+{{- end }}
+
 {{/* The node id of a pod. */}}
 {{- define "coracle.id" -}}
 {{ splitList "-" . | last | atoi | add1 }}
@@ -111,12 +118,16 @@ matchExpressions:
 automountServiceAccountToken: false
 enableServiceLinks: false
 securityContext:
+{{- with .Values.podSecurityContext }}
+  {{- toYaml . | nindent 2 }}
+{{- else }}
   runAsNonRoot: true
   runAsUser: 7001
   runAsGroup: 7001
   fsGroup: 7001
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
+{{- end }}
 {{- range $key := list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
 {{- with get $.Values $key }}
 {{ $key }}: {{ toJson . }}

@@ -13,6 +13,16 @@ Without a cluster, as in 'helm template', lookup finds nothing.
 {{- if and (gt (int .spec.replicas) $replicas) (not $.Values.nodes.allowShrink) }}
 {{- fail (printf "nodes.replicas=%d would stop nodes of the StatefulSet %s, which has %d replicas. Pass all your values to 'helm upgrade'. To shrink a shard, first run 'kvctl member remove' for its last nodes, then add '--set nodes.allowShrink=true'." $replicas .metadata.name (int .spec.replicas)) }}
 {{- end }}
+{{- /* Kubernetes refuses these two changes as well, but only after Helm has applied the other objects. */}}
+{{- $claim := (first .spec.volumeClaimTemplates).spec }}
+{{- $size := $claim.resources.requests.storage }}
+{{- if ne (include "coracle.bytes" $size) (include "coracle.bytes" $.Values.nodes.storage) }}
+{{- fail (printf "nodes.storage=%s differs from the %s of the StatefulSet %s, which Kubernetes can't change. Pass all your values to 'helm upgrade'. To grow the volumes, patch each volume claim, run 'kubectl -n %s delete statefulset %s --cascade=orphan', and upgrade again." $.Values.nodes.storage $size .metadata.name $.Release.Namespace .metadata.name) }}
+{{- end }}
+{{- $class := $claim.storageClassName | default "" }}
+{{- if ne $class ($.Values.nodes.storageClass | default "") }}
+{{- fail (printf "The StatefulSet %s can't change its storage class. Set nodes.storageClass=%q. To use another class, restore a backup into a new cluster." .metadata.name $class) }}
+{{- end }}
 {{- end }}
 {{- if eq .metadata.name "coracle" }}
 {{- $created := 1 }}
