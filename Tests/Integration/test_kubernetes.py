@@ -288,10 +288,7 @@ def test_node_script_repeats_sighup_after_a_certificate_changes(tmp_path):
 
 
 def selects(selector, labels):
-    assert all(one["operator"] == "In" for one in selector.get("matchExpressions", []))
-    return selector["matchLabels"].items() <= labels.items() and all(
-        labels.get(one["key"]) in one["values"] for one in selector.get("matchExpressions", [])
-    )
+    return selector["matchLabels"].items() <= labels.items()
 
 
 def admitted(policy, namespace, labels):
@@ -318,16 +315,6 @@ def test_network_policy_admits_each_pod_only_to_its_ports(tools):
     assert admitted(policy, {}, {"app.kubernetes.io/component": "node"}) == set()
     closed = render(tools, "--set networkPolicy.enabled=true --set-json 'networkPolicy.clients=[],networkPolicy.monitoring=[]'")
     assert admitted(objects(closed)["NetworkPolicy", "coracle"], {"coracle-client": "true"}, {}) == set()
-
-
-def test_policy_and_monitor_select_the_nodes_of_any_shard_and_no_other_pod(tools):
-    """They can't depend on `shards`: Kustomize has one file for all, and a rollback leaves added shards running."""
-    rendered = objects(render(tools, "--set networkPolicy.enabled=true,podMonitor.enabled=true"))
-    policy, monitor = rendered["NetworkPolicy", "coracle"], rendered["PodMonitor", "coracle"]
-    for name in ("coracle", "coracle-shard-1", "coracle-shard-98", "shop"):
-        labels, is_node = {"app.kubernetes.io/name": name, "app.kubernetes.io/component": "node"}, name != "shop"
-        assert selects(policy["spec"]["podSelector"], labels) == selects(monitor["spec"]["selector"], labels) == is_node
-        assert admitted(policy, None, labels) == ({"client", "peer"} if is_node else set())
 
 
 # Running

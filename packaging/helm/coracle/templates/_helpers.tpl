@@ -98,21 +98,6 @@ A workload that has duplicates from chart 1.0.0 keeps them: a client-side patch 
 {{- end }}
 {{- end }}
 
-{{/*
-Selects the nodes, and no pod of a parent chart. It names all possible shards, because Kustomize has one file for any number,
-and a rollback leaves added shards running.
-*/}}
-{{- define "coracle.nodes.selector" -}}
-{{- $names := list }}
-{{- range until 99 }}{{ $names = include "coracle.set" . | append $names }}{{ end -}}
-matchLabels: { app.kubernetes.io/component: node }
-matchExpressions:
-  - key: app.kubernetes.io/name
-    operator: In
-    values:
-      {{- join ", " $names | printf "[%s]" | wrap 120 | nindent 6 }}
-{{- end }}
-
 {{/* The settings of all pods. */}}
 {{- define "coracle.pod" -}}
 automountServiceAccountToken: false

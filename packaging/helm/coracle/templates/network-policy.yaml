@@ -6,13 +6,13 @@ metadata:
   name: coracle
 spec:
   podSelector:
-    {{- include "coracle.nodes.selector" . | nindent 4 }}
+    matchLabels: { app.kubernetes.io/component: node }
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: peer }, { port: client }]
       from:
         - podSelector:
-            {{- include "coracle.nodes.selector" . | nindent 12 }}
+            matchLabels: { app.kubernetes.io/component: node }
     # The backup schedule and the Jobs.
     - ports: [{ port: client }]
       from:

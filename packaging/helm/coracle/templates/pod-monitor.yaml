@@ -9,7 +9,7 @@ metadata:
   {{- end }}
 spec:
   selector:
-    {{- include "coracle.nodes.selector" . | nindent 4 }}
+    matchLabels: { app.kubernetes.io/component: node }
   podMetricsEndpoints:
     - port: https
       scheme: https
