@@ -26,15 +26,6 @@ from support.traffic import Traffic, fill, has_sample
 
 GB = 1e9
 PARTS = ("cluster", "valkey", "snapshot")
-ROWS = {
-    "dataGigabytes": "`used_memory`, GB",
-    "p99": "p99, ms",
-    "p999": "p99.9, ms",
-    "saveSeconds": "BGSAVE, s",
-    "p99Saving": "p99 during BGSAVE, ms",
-    "stopSeconds": "Stop, s",
-    "startSeconds": "Start, s",
-}
 
 
 def say(text):
@@ -310,9 +301,7 @@ def main():
         say(f"== {name}")
         results[name] = {"part": name, "problems": []}
         run_part(run, options, results[name])
-    sides = [results.get(name, {}) for name in ("cluster", "valkey")]
-    if not options.json and all(field in side for field in ROWS for side in sides):
-        rows = ([text, *(pages.number(side[field]) for side in sides)] for field, text in ROWS.items())
-        print(pages.table(["Measurement", "Coracle", "One Valkey"], rows))
     if problems := [f"{name}: {problem}" for name, figures in results.items() for problem in figures["problems"]]:
         sys.exit("\n".join(problems))
+    if not options.json and len(results) == len(PARTS):
+        print(pages.gigabytes(list(results.values())))

@@ -9,19 +9,12 @@ import statistics
 import time
 
 from harness import Cluster
-from support import cpu_seconds, directory_on_disk, memory_bytes
+from support import cpu_seconds, directory_on_disk, memory_bytes, pages
 
 # The longest period of the keepalives between shards. Every measurement takes a multiple of it.
 PERIOD_SECONDS: int = 6
 # Keepalives come in bursts, and a measurement may have one more or less. The repetitions make that error small.
 REPETITIONS: int = 25
-ROWS: dict[str, str] = {
-    "idleCores": "Idle cores, all nodes together",
-    "idleFrames": "Idle frames per node and second",
-    "privateMB": "Private RAM per node, MB",
-    "scriptLoadFrames": "Frames for one SCRIPT LOAD",
-    "healthFrames": "Frames for one `kvctl health`",
-}
 
 
 def measure(cluster: Cluster) -> dict[str, float]:
@@ -68,9 +61,7 @@ def main() -> None:
     columns: list[dict[str, float]] = []
     for shards in arguments.shards:
         with directory_on_disk() as work, Cluster(work, shards=shards, options=options, listeners=["http"]) as cluster:
-            columns.append(measure(cluster.start()))
-        print(json.dumps({"shards": shards} | columns[-1]) if arguments.json else f"measured {shards} shards", flush=True)
+            columns.append({"shards": shards} | measure(cluster.start()))
+        print(json.dumps(columns[-1]) if arguments.json else f"measured {shards} shards", flush=True)
     if not arguments.json:
-        print(f"| Shards of three nodes | {' | '.join(map(str, arguments.shards))} |\n|---|{'--:|' * len(columns)}")
-        for field, title in ROWS.items():
-            print(f"| {title} | {' | '.join(f'{column[field]:,}' for column in columns)} |")
+        print(pages.shards(columns))

@@ -1,6 +1,6 @@
 """Measures everything in docs/performance.md and in the README's table, and writes both pages.
 
-    Tests/Benchmarks/run publish                   # all parts that this build lacks; at most 25 minutes on two cores
+    Tests/Benchmarks/run publish                   # all parts that this build lacks; about an hour on two cores
     Tests/Benchmarks/run publish --only zones      # measure these parts again
     Tests/Benchmarks/run publish --only zones --keep   # and keep the other figures, although they are from an older commit
     Tests/Benchmarks/run publish --smoke --root COPY   # tiny durations, to test the scripts on a copy of the pages
@@ -11,7 +11,8 @@ results are dropped when the commit, the programs or the machine change. Run it 
 With --keep, the README's first table is rewritten only when both `throughput` and `memory` have results.
 
 Needs a release build of the current commit (BIN names another directory), valkey-server and valkey-benchmark 9, openssl,
-redis-server, redis-benchmark and redis-py. The part `zones` also needs etcd.
+redis-server, redis-benchmark and redis-py. The part `zones` also needs etcd, and `gigabytes` the RAM and disk that
+`long-run --help` names.
 """
 
 import argparse
@@ -56,6 +57,9 @@ PARTS: dict[str, Part] = {
     "failover": Part("failover", "--rounds 7", "--rounds 1"),
     "migration": Part("migration", "--keys 300000", "--keys 2000", runs=3),
     "moves": Part("resharding", "--keys 300000 --baseline 3", "--keys 2000 --baseline 1", runs=3),
+    "shards": Part("many-shards", "", "--shards 2"),
+    "backups": Part("backup-size", "", "--kinds html", "valkey"),
+    "gigabytes": Part("long-run", "--minutes 15 --snapshot-gigabytes 6", "--gigabytes 0.05 --minutes 0.2 --snapshot-gigabytes 0.05", "valkey"),
 }
 
 
@@ -95,9 +99,11 @@ def run_once(part: Part, options: argparse.Namespace, deadline: float) -> list[d
         finally:
             # SIGTERM lets it stop its servers.
             process.terminate()
-    lines = [json.loads(line) for line in output.splitlines()]
+    values = [json.loads(line) for line in output.splitlines()]
+    lines = [line for value in values for line in (value if isinstance(value, list) else [value])]
     # A migration that only missed its own targets of speed is a valid result.
     if process.returncode and not (lines and lines[0].get("isEqual")):
+        print(output, end="", file=sys.stderr)
         raise RuntimeError(f"`{part.benchmark}` exited with {process.returncode}")
     return lines
 
@@ -114,7 +120,7 @@ def main() -> None:
     parser.add_argument("--keep", action="store_true", help="keep the sections without results, marked with their commit")
     parser.add_argument("--valkey", default="valkey-server", metavar="PROGRAM")
     parser.add_argument("--etcd", default="etcd", metavar="PROGRAM")
-    parser.add_argument("--minutes", type=float, default=25, help="the time limit (default: %(default)s)")
+    parser.add_argument("--minutes", type=float, default=90, help="the time limit (default: %(default)s)")
     parser.add_argument("--smoke", action="store_true", help="use tiny durations, whose figures mean nothing")
     parser.add_argument("--root", type=Path, default=ROOT, help=f"the tree that has the pages and {STORE}")
     options = parser.parse_args()

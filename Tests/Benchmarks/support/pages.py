@@ -28,6 +28,23 @@ EVENTS: dict[str, str] = {
     "hang": "The leader hangs",
     "transfer": "Leadership is transferred",
 }
+SHARD_ROWS: dict[str, str] = {
+    "idleCores": "Idle cores, all nodes together",
+    "idleFrames": "Idle frames per node and second",
+    "privateMB": "Private RAM per node, MB",
+    "scriptLoadFrames": "Frames for one SCRIPT LOAD",
+    "healthFrames": "Frames for one `kvctl health`",
+}
+BACKUP_KINDS: dict[str, str] = {"small": "Small keys", "jobs": "Job records", "html": "HTML"}
+GIGABYTE_ROWS: dict[str, str] = {
+    "dataGigabytes": "`used_memory`, GB",
+    "p99": "p99, ms",
+    "p999": "p99.9, ms",
+    "saveSeconds": "BGSAVE, s",
+    "p99Saving": "p99 during BGSAVE, ms",
+    "stopSeconds": "Stop, s",
+    "startSeconds": "Start, s",
+}
 
 
 def table(heads: list[str], rows: Iterable[list[str]]) -> str:
@@ -153,9 +170,43 @@ def moves(lines: list[dict]) -> str:
     return medians_of(lines, fields)
 
 
+def shards(lines: list[dict]) -> str:
+    rows = ([text, *(f"{line[field]:,}" for line in lines)] for field, text in SHARD_ROWS.items())
+    return table(["Shards of three nodes", *(str(line["shards"]) for line in lines)], rows)
+
+
+def backups(lines: list[dict]) -> str:
+    def row(line: dict) -> list[str]:
+        sizes: list[int] = [line[f"{name}_bytes"] for name in ("data", "backup", "rdb")]
+        sizes += [line["commands"][name]["ram_bytes"] for name in ("backup", "verify", "show", "restore")]
+        return [BACKUP_KINDS[line["kind"]], *(number(size / 1e6) for size in sizes)]
+
+    heads: list[str] = ["Data", "`used_memory`", "Snapshot", "RDB file", "RAM: `schedule`", "`verify`", "`show`", "`restore`"]
+    return table(heads, map(row, lines))
+
+
+def gigabytes(lines: list[dict]) -> str:
+    cluster, valkey, alone = lines
+
+    def peaks(part: dict) -> str:
+        return f"{number(part['peakResidentGigabytes'])} GB of RAM and {number(part['peakDiskGigabytes'])} GB of disk"
+
+    rows = ([text, number(cluster[field]), number(valkey[field])] for field, text in GIGABYTE_ROWS.items())
+    return f"""\
+{table(["Measurement", "Coracle", "One Valkey"], rows)}
+
+In {number(cluster["minutes"])} minutes, the longest request took {number(cluster["longestPauseSeconds"])} s, \
+the first backup {number(cluster["firstBackupSeconds"])} s and the resync {number(cluster["resyncSeconds"])} s. \
+A node used at most {peaks(cluster)}.
+A single node with {number(alone["dataGigabytes"])} GB took a snapshot in {number(alone["takeSeconds"])} s, with {peaks(alone)}."""
+
+
 BLOCKS: dict[str, Callable[[list[dict]], str]] = {
     block.__name__: block
-    for block in (throughput, threads, workloads, search, sharding, memory, zones, failover, migration, moves)
+    for block in (
+        *(throughput, threads, workloads, search, sharding, shards, memory),
+        *(zones, failover, migration, moves, backups, gigabytes),
+    )
 }
 
 
