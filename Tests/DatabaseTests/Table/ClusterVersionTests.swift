@@ -83,5 +83,6 @@ import Testing
         expectEqual(CommandTable.standard.semantics(at: .fifth), 12_551_024_584_473_129_372)
         expectEqual(CommandTable.standard.semantics(at: .sixth), 13_842_264_545_536_331_248)
         expectEqual(CommandTable.standard.semantics(at: .seventh), 9_185_181_733_365_357_892)
+        expectEqual(CommandTable.standard.semantics(at: .eighth), 6_101_813_950_388_200_530)
     }
 }

@@ -6,6 +6,7 @@ import random
 
 YEAR_2100_MS = 4102444800000
 SCRIPT = "return redis.call('STRLEN', KEYS[1]) + ARGV[1]"
+ITEMS = [f"item {n}" for n in range(1000)]
 LIBRARY = "#!lua name=billing\nredis.register_function('double', function(keys, args) return args[1] * 2 end)"
 
 
@@ -50,6 +51,8 @@ def fill(cluster):
         )
     if supports(client, "JSON.SET"):
         fill_version_7(client)
+    if supports(client, "BF.ADD"):
+        fill_version_8(client)
     for database in (1, 15):
         cluster[1].client(db=database).mset({f"db{database}:{number}": number for number in range(20)})
     # Grow the log until compaction has dropped the entries above, so that only state files hold their data.
@@ -85,6 +88,21 @@ def fill_version_7(client):
     client.execute_command("XNACK", "stream:100", "group", "FAIL", "IDS", 1, "3-3")
 
 
+def fill_version_8(client):
+    client.execute_command("BF.ADD", "filter:default", "item 0")
+    # This one grows to several layers.
+    client.execute_command("BF.RESERVE", "filter:scaled", 0.05, 20)
+    client.execute_command("BF.MADD", "filter:scaled", *ITEMS[:300])
+    client.execute_command(*"FT.CREATE books PREFIX 1 book: SCHEMA title TEXT genre TAG year NUMERIC SORTABLE".split())
+    client.execute_command(*"FT.CREATE items ON JSON PREFIX 1 json: SCHEMA $.items[*].id AS id NUMERIC".split())
+    client.execute_command("FT.ALIASADD", "library", "books")
+    for n in range(12):
+        client.hset(f"book:{n}", mapping={"title": f"Running water {n}", "genre": ("novel", "travel")[n % 2], "year": 1900 + n})
+    # The hash tag keeps the stream in the shard of its keys, so no entry is still on its way when the data is recorded.
+    client.execute_command("KV.CHANGES", "CREATE", "{order}changes", "PREFIX", "{order}:", "VALUES", "MAXLEN", 100)
+    client.set("{order}:1", "paid")
+
+
 def fill_log_tail(cluster):
     """Writes entries that stay in the log. A node replays them at startup and must get the same results."""
     client = cluster[1].client()
@@ -107,6 +125,11 @@ def fill_log_tail(cluster):
         client.execute_command("JSON.ARRAPPEND", "json:3", "$.items[*].tags", '"new"')
         client.execute_command("XADD", "stream:idempotent", "IDMP", "shop", "order-1", "*", "n", 2)
         client.execute_command("INCREX", "tail:counter", "BYINT", 5, "UBOUND", 100)
+    if supports(client, "BF.ADD"):
+        client.execute_command("BF.MADD", "filter:scaled", *ITEMS[300:400])
+        client.execute_command(*"FT.ALTER books SCHEMA ADD author TAG".split())
+        client.hset("book:2", "author", "anonymous")
+        client.hset("{order}:2", mapping={"state": "new", "total": 7})
 
 
 def read_value(client, key, kind):
@@ -122,6 +145,9 @@ def read_value(client, key, kind):
         return client.zrange(key, 0, -1, withscores=True)
     if kind == "ReJSON-RL":
         return client.execute_command("JSON.GET", key)
+    if kind == "MBbloom--":
+        # The false positives show that the bits are the same.
+        return [client.execute_command("BF.CARD", key), client.execute_command("BF.MEXISTS", key, *ITEMS)]
     groups = client.xinfo_groups(key)
     pending = [entry for group in groups for entry in client.xpending_range(key, group["name"], "-", "+", 10000)]
     info = client.xinfo_stream(key)
@@ -161,6 +187,11 @@ def summarize(node):
         summary["native script cache"] = canonical(client.script_exists(hashlib.sha1(SCRIPT.encode()).hexdigest()))
         summary["native users"] = canonical(sorted(client.acl_list()))
         summary["native sentinel names"] = canonical(list(client.config_get("sentinel-master-names").values()))
+    if node.ask("FT._LIST"):
+        queries = [("library", "run @genre:{novel} @year:[1904 +inf]"), ("books", "@author:{anonymous}"), ("items", "@id:[7 7]")]
+        for index, query in queries:
+            summary[f"native search {index}"] = canonical(node.ask("FT.SEARCH", index, query, "NOCONTENT"))
+        summary["native change rules"] = canonical(node.ask("KV.CHANGES", "LIST"))
     return summary
 
 

@@ -20,6 +20,7 @@ KEYWORDS = [
     *("set", "get", "incr", "mixed", "transaction"),
     *("man", "bash", "zsh", "fish", "config"),
     *("text", "json", "latest"),
+    *("name", "host", "nodes", "subject-alt-name"),
 ]
 
 
