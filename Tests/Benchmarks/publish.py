@@ -1,6 +1,6 @@
 """Measures everything in docs/performance.md and in the README's table, and writes both pages.
 
-    Tests/Benchmarks/run publish                   # all parts that this build lacks; about an hour on two cores
+    Tests/Benchmarks/run publish                   # all parts that this build lacks; about 40 minutes on two cores
     Tests/Benchmarks/run publish --only zones      # measure these parts again
     Tests/Benchmarks/run publish --only zones --keep   # and keep the other figures, although they are from an older commit
     Tests/Benchmarks/run publish --smoke --root COPY   # tiny durations, to test the scripts on a copy of the pages
@@ -11,8 +11,8 @@ results are dropped when the commit, the programs or the machine change. Run it 
 With --keep, the README's first table is rewritten only when both `throughput` and `memory` have results.
 
 Needs a release build of the current commit (BIN names another directory), valkey-server and valkey-benchmark 9, openssl,
-redis-server, redis-benchmark and redis-py. The part `zones` also needs etcd, and `gigabytes` the RAM and disk that
-`long-run --help` names.
+redis-server, redis-benchmark and redis-py. The part `zones` also needs etcd, and `gigabytes` 20 GB of RAM and
+60 GB of disk.
 """
 
 import argparse
