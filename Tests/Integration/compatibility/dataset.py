@@ -93,8 +93,8 @@ def fill_version_8(client):
     # This one grows to several layers.
     client.execute_command("BF.RESERVE", "filter:scaled", 0.05, 20)
     client.execute_command("BF.MADD", "filter:scaled", *ITEMS[:300])
-    client.execute_command(*"FT.CREATE books PREFIX 1 book: SCHEMA title TEXT genre TAG year NUMERIC SORTABLE".split())
-    client.execute_command(*"FT.CREATE items ON JSON PREFIX 1 json: SCHEMA $.items[*].id AS id NUMERIC".split())
+    client.execute_command("FT.CREATE books PREFIX 1 book: SCHEMA title TEXT genre TAG year NUMERIC SORTABLE")
+    client.execute_command("FT.CREATE items ON JSON PREFIX 1 json: SCHEMA $.items[*].id AS id NUMERIC")
     client.execute_command("FT.ALIASADD", "library", "books")
     for n in range(12):
         client.hset(f"book:{n}", mapping={"title": f"Running water {n}", "genre": ("novel", "travel")[n % 2], "year": 1900 + n})
@@ -127,7 +127,7 @@ def fill_log_tail(cluster):
         client.execute_command("INCREX", "tail:counter", "BYINT", 5, "UBOUND", 100)
     if supports(client, "BF.ADD"):
         client.execute_command("BF.MADD", "filter:scaled", *ITEMS[300:400])
-        client.execute_command(*"FT.ALTER books SCHEMA ADD author TAG".split())
+        client.execute_command("FT.ALTER books SCHEMA ADD author TAG")
         client.hset("book:2", "author", "anonymous")
         client.hset("{order}:2", mapping={"state": "new", "total": 7})
 
