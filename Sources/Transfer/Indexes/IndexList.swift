@@ -14,6 +14,8 @@ package struct IndexList {
     package private(set) var indexes: [IndexDescription] = []
     /// The error, if the server didn't list them.
     package private(set) var refusal: Reply?
+    /// False if FT.INFO didn't know a listed index: it was just dropped, or has not reached all shards yet.
+    package private(set) var isComplete: Bool = true
 
     /// - Parameter ask: sends a command and returns its reply.
     package init<Problem: Error>(ask: ([[UInt8]]) throws(Problem) -> Reply) throws(Problem) {
@@ -27,7 +29,9 @@ package struct IndexList {
             let info: Reply = try ask([Array("FT.INFO".utf8), name])
             if !info.isError {
                 indexes.append(IndexDescription(name: name, info: info))
-            } else if !IndexList.isUnknownIndex(info) {
+            } else if IndexList.isUnknownIndex(info) {
+                isComplete = false
+            } else {
                 indexes = []
                 refusal = info
                 return

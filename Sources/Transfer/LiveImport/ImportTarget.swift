@@ -249,8 +249,20 @@ final class ImportTarget {
     // MARK: reading
 
     /// Only a cluster whose shards all have search lists them. Shard 0 relies on that when it passes an imported index on.
+    ///
+    /// A batch is acknowledged before the other shards have its indexes, so this waits for them.
     func indexes() throws(Failure) -> IndexList {
-        try IndexList { (command: [[UInt8]]) throws(Failure) in try ask([[[UInt8]]("SELECT", "0"), command])[1] }
+        let end: Instant = min(deadline, monotonicNow() + .milliseconds(60_000))
+        while true {
+            let list: IndexList = try IndexList { (command: [[UInt8]]) throws(Failure) in
+                try ask([[[UInt8]]("SELECT", "0"), command])[1]
+            }
+            if list.isComplete { return list }
+            if monotonicNow() >= end {
+                throw Failure("a search index has not reached all shards in time; see 'kvctl health', and run the command again")
+            }
+            poll(nil, 0, 10)
+        }
     }
 
     func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }])[0] }

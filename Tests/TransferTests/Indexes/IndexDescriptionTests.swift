@@ -92,6 +92,17 @@ private func list(of driver: LogDriver) -> IndexList {
         #expect(IndexList { _ in .error(Array(refusal.utf8)) }.lacksSearch)
     }
 
+    @Test func aListedIndexThatSomeShardLacksMakesTheListIncomplete() {
+        let driver = LogDriver()
+        expectEqual(driver.run("FT.CREATE i SCHEMA t TEXT"), "+OK")
+        #expect(list(of: driver).isComplete)
+        let lagging = IndexList { command in
+            command.count == 1
+                ? .array([.bulk(Array("i".utf8))]) : .error(Array("ERR Unknown index name 'i': no such index".utf8))
+        }
+        #expect(!lagging.isComplete && lagging.refusal == nil)
+    }
+
     @Test func aFieldThatIsNamedLikeAnOptionIsAddedSeparately() {
         let commands = ["FT.CREATE i ON HASH SCHEMA t TEXT WEIGHT 1", "FT.ALTER i SCHEMA ADD weight NUMERIC"]
         expectEqual(text(list(of: LogDriver(commands[0], commands[1])).indexes.flatMap(\.commands)), commands)
