@@ -164,6 +164,9 @@ def test_export_follows_a_redis_cluster(new_cluster, new_redis_cluster, mirror):
     call(node, "SET other 1", 3)
     refused = kvctl("--server", node.endpoint, "export", "--follow", nodes[0].endpoint, code=1).output
     assert "database 3 has keys" in refused
+    # After the flush, INFO still shows these counts for a moment.
+    call(node, "MSET a 1 b 1 c 1", 3)
+    until("the node has all shards' counts", lambda: "db3:keys=4," in node.ask("INFO", "keyspace"))
     call(node, "FLUSHALL")
     node.ask("FUNCTION", "LOAD", library("first"))
     call(node, "SET b 1")

@@ -76,7 +76,9 @@ final class MirrorSession {
         let source: DatabaseSizes = try feed.catchUp(with: copier.source)
         let names: [[UInt8]] = feed.changes.take()
         let changedAt: Instant = exchange(&roundStartedAt, with: started)
-        databases.formUnion(source.keys)
+        // A node's counts for other shards lag, so they may name a database that was just flushed, and that the target lacks.
+        let mayBeStale: Bool = copier.source.isCoracle && !databases.isSuperset(of: source.keys)
+        databases.formUnion(mayBeStale ? try copier.source.sizes(selected: copier.database).keys : source.keys)
         progress.keys = source.keyCount
         // A resync that is under way is finished first, so that frequent flushes can't keep it from the later keys.
         if scan == nil && (feed.changes.needsResync || started >= nextPass) { try beginResync() }
