@@ -4,18 +4,26 @@ import concurrent.futures
 import random
 import statistics
 import threading
+import time
 
 import pytest
-from harness import shard_of, until
+from harness import SlowDisk, shard_of, until
 
 KEYS = [f"item:{number * 7919}" for number in range(1000)]
+PIPELINES = 7
+# `OutboxSender.acknowledgementDelay`: a leader removes delivered messages with at most one entry in this time.
+ACKNOWLEDGEMENT_SECONDS = 0.1
 
 
 @pytest.fixture
-def shards(new_cluster):
+def shards(new_cluster, request):
+    """The parameter, if any, is the delay of each log write in milliseconds."""
     assert {shard_of(key) for key in KEYS[:16]} == {0, 1, 2}
-    cluster = new_cluster(shards=3, nodes=1).start()
-    cluster.wait_until_ready()
+    cluster = new_cluster(shards=3, nodes=1)
+    if delay := getattr(request, "param", 0):
+        for node in cluster:
+            SlowDisk(node, delay)
+    cluster.start().wait_until_ready()
     return cluster
 
 
@@ -24,12 +32,22 @@ def total(cluster, field):
 
 
 def entries(cluster, connection, commands, expected):
-    """The median for several pipelines. Acknowledgements between shards add entries at their own times."""
+    """The median for several pipelines, without the entries that a timer adds while a transaction waits for a slow disk."""
     counts = []
-    for _ in range(7):
+    for _ in range(PIPELINES):
+        until(
+            "the outboxes are empty",
+            lambda: total(cluster, "shard_outbox_messages") == 0,
+        )
         before = total(cluster, "entries_proposed")
+        commits = total(cluster, "cross_shard_commits")
+        start = time.monotonic()
         assert connection.ask_all(commands) == expected
-        counts.append(total(cluster, "entries_proposed") - before)
+        count = total(cluster, "entries_proposed") - before
+        periods = int((time.monotonic() - start) / ACKNOWLEDGEMENT_SECONDS)
+        if total(cluster, "cross_shard_commits") > commits:
+            count -= periods * len(cluster.nodes)
+        counts.append(count)
     return statistics.median(counts)
 
 
@@ -101,6 +119,7 @@ def test_readers_of_one_key_stop_taking_locks_after_the_last_write(shards):
         reader.result()
 
 
+@pytest.mark.parametrize("shards", [0, 25], indirect=True)
 def test_a_mixed_pipeline_takes_few_entries_in_strict_order(shards):
     draw = random.Random(1)
     commands = [
@@ -110,7 +129,11 @@ def test_a_mixed_pipeline_takes_few_entries_in_strict_order(shards):
     expected = ["OK" if name == "SET" else key for name, key, *_ in commands]
     with shards.leader().connect() as connection:
         connection.ask("MSET", *(word for key in KEYS for word in (key, key)))
-        assert entries(shards, connection, commands, expected) <= 10
+        commits = total(shards, "cross_shard_commits")
+        # The home logs the request, two votes and two replies. Each other shard logs its share and the commit.
+        assert entries(shards, connection, commands, expected) <= 9
+        assert total(shards, "cross_shard_commits") - commits == PIPELINES
+        assert total(shards, "pipeline_run_fallbacks") == 0
 
 
 def test_the_check_recommends_per_slot_order_for_mixed_pipelines(new_cluster):
