@@ -67,8 +67,14 @@ def test_compose_file_serves_clients_and_takes_backups(engine, cleanup):
     for port in (7001, 7002, 7003):
         slots = redis.Redis("127.0.0.1", port, password=read("secrets/password"), protocol=2).execute_command("CLUSTER", "SLOTS")
         assert sorted(tuple(node[:2]) for node in slots[0][2:]) == [(b"127.0.0.1", number) for number in (7001, 7002, 7003)]
-    start("backup")
+    backup = start("backup")
     assert_backup_is_taken("backups/backups")
+    # An RDB file with the key 'a' and no checksum. kvctl copies standard input to a temporary file.
+    Path("dump.rdb").write_bytes(b"REDIS0009\xfe\0\0\1a\1b\xff" + bytes(8))
+    for container in (nodes["node-0"], backup):
+        container.write_launcher("in-container")
+        shell("cat dump.rdb | sh in-container kvctl --server node-0:7001 import -")
+        assert redis.Redis("127.0.0.1", 7001, password=read("secrets/password"), protocol=2).getdel("a") == b"b"
 
 
 @pytest.mark.full

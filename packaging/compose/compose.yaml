@@ -23,6 +23,8 @@ x-environment: &environment
   KVD_REQUIREPASS_FILE: /run/secrets/password
   KVD_PEER_SECRET_FILE: /run/secrets/peer-secret
   KVCTL_PASSWORD_FILE: /run/secrets/password
+  # For kvctl import. Only the volume is writable.
+  TMPDIR: /var/lib/coracle
 
 # Sentinel and Redis Cluster clients are sent to KVD_ANNOUNCE. If they run in this compose project, remove that variable.
 services:
@@ -54,7 +56,7 @@ services:
       node-2: { condition: service_healthy }
     entrypoint: [kvctl, --server, "node-0:7001,node-1:7001,node-2:7001"]
     command: [snapshot, schedule, --every, 1h, --keep, "24", /var/lib/coracle/backups]
-    environment: { KVCTL_PASSWORD_FILE: /run/secrets/password }
+    environment: { KVCTL_PASSWORD_FILE: /run/secrets/password, TMPDIR: /var/lib/coracle }
     secrets: [password]
     # A new volume takes its owner from this directory of the image.
     volumes: ["backups:/var/lib/coracle"]
