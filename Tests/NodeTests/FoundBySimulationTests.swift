@@ -4,6 +4,7 @@ import Database
 import RESP
 import Testing
 
+@testable import DatabaseTestSupport
 @testable import Node
 @testable import NodeTestSupport
 @testable import TestSupport
@@ -209,5 +210,17 @@ import Testing
         #expect(!machine.closed.contains(client.rawValue))
         cluster.run(milliseconds: 2_100)
         #expect(machine.closed.contains(client.rawValue))
+    }
+
+    @Test func theRareResendOfAnOutboxWaitsForASlowLink() throws {
+        let bench = try GuestBench { $0.limits.batchBytesMax = 1 }
+        bench.cluster.paused = [1]
+        for _ in 0..<2 { bench.client("SCRIPT FLUSH") }
+        bench.resume()
+        bench.link.output.removeAll()
+        OneBranch("outboxSentAgain").choose {
+            for _ in 0..<3 { bench.sharding.outbox.afterProposing() }
+        }
+        expectEqual(bench.sent(.proposals).count, 1)
     }
 }

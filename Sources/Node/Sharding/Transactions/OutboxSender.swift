@@ -80,8 +80,10 @@ final class OutboxSender: NodeComponent {
         if state.attachID != attachment.id || state.term != directory.role.term {
             (state.attachID, state.term, state.sentThrough) = (attachment.id, directory.role.term, applied)
         }
-        // As after a new attachment, the receiver skips what it has applied.
-        if state.sentThrough > applied && state.sentThrough < box.last && takesRareBranch("outboxSentAgain") {
+        // As after a new attachment, the receiver skips what it has applied. A copy in every turn would flood a slow link.
+        if state.sentThrough > applied && state.sentThrough < box.last && attachment.link.output.isEmpty
+            && takesRareBranch("outboxSentAgain")
+        {
             state.sentThrough = applied
         }
         let previous: UInt64 = max(state.sentThrough, applied)

@@ -7,19 +7,6 @@ import Testing
 
 /// The invariants of transactions, and their rare branches. `b` belongs to shard 0, `c` to shard 1, and `a` to shard 2.
 @Suite struct TransactionAuditTests {
-    private final class OneBranch: RareBranchChooser {
-        let name: String
-        var taken = 0
-
-        init(_ name: String) { self.name = name }
-
-        func takes(_ name: StaticString, seed: UInt64?) -> Bool {
-            if name.description != self.name { return false }
-            taken += 1
-            return true
-        }
-    }
-
     private let cluster: ThreeShards = .withFragments()
 
     private func settleWithChecks() -> [String] {
