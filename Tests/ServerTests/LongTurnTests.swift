@@ -51,6 +51,16 @@ import Testing
         }
     }
 
+    /// Whether a deferral can last its whole span. Unread input would end each one. The kernel ends some with EINTR: it
+    /// interrupts this thread whenever it frees an io_uring that an earlier test has used on it.
+    private func sleepsThrough(_ harness: Harness, wakingFor sockets: [SocketID]) -> Bool {
+        (0..<50).contains { _ in
+            let before = SystemClock.instant()
+            harness.server.backend.deferPolling(for: .milliseconds(20), wakingFor: sockets)
+            return SystemClock.instant() - before >= .milliseconds(20)
+        }
+    }
+
     @Test(arguments: [NetworkMode.auto, .epoll]) func busyKeepalivesAreSentOnlyDuringTheTurn(_ mode: NetworkMode) throws {
         let (harness, _, peer) = try start(mode)
         for _ in 0..<2 {
@@ -134,11 +144,7 @@ import Testing
         let (harness, client, peer) = try start(mode)
         let server = harness.server
         client.send("b")
-        let before = SystemClock.instant()
-        for _ in 0..<2 {
-            server.backend.deferPolling(for: .milliseconds(20), wakingFor: server.peers.values)
-        }
-        #expect(SystemClock.instant() - before >= .milliseconds(20), "client input doesn't end the wait")
+        #expect(sleepsThrough(harness, wakingFor: Array(server.peers.values)), "client input doesn't end the wait")
         peer.send("b")
         try harness.turn(until: "the peer has ended the wait and both inputs are read") {
             if harness.handler.events.contains("peer 1 says b") { return harness.handler.bytesFromClient[1] == 2 }
@@ -162,9 +168,7 @@ import Testing
                 harness.server.backend.deferPolling(for: .milliseconds(21_000), wakingFor: [])
                 return false
             }
-            let before = SystemClock.instant()
-            for _ in 0..<2 { harness.server.backend.deferPolling(for: .milliseconds(20), wakingFor: []) }
-            #expect(SystemClock.instant() - before >= .milliseconds(20), "an old completion doesn't end the wait")
+            #expect(sleepsThrough(harness, wakingFor: []), "an old completion doesn't end the wait")
         }
     }
 }
