@@ -314,6 +314,10 @@ final class NodeDriver: Component {
         for line in effects.log {
             observer.noteLogged(line.message, by: machine)
             checkers.refusals.noteLogged(line.message)
+            if line.message.hasPrefix("writing a state file") { machine.saveBeganAt = time }
+        }
+        machine.feedGaps = effects.log.filter { $0.message.hasSuffix("for them may have been lost") }.map {
+            $0.message.split(separator: " ")[8].dropLast()
         }
         machine.logLineCount += UInt64(effects.log.count)
         if options.belongsToProcedure { machine.logLines += effects.log.map(\.message) }
