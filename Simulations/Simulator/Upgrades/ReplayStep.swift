@@ -44,8 +44,8 @@ package struct ReplayStep {
         expected = result.files[resultName] ?? []
 
         // A node without a leader refuses SAVE. But it writes a state file if its log is longer than the last one, and this
-        // uncommitted entry makes it so.
-        let paddingBytes: Int = 2 * max(Self.logBytesMin, directory.files.values.map(\.count).max() ?? 0)
+        // uncommitted entry makes it so. The target of a move waits longer, by up to the size of its data.
+        let paddingBytes: Int = 2 * max(Self.logBytesMin, directory.files.values.map(\.count).max() ?? 0) + machine.dataBytes
         let padding: Entry = Entry(
             term: machine.appliedTerm, index: last.next, kind: .command, payload: [UInt8](repeating: 0, count: paddingBytes))
         let log: WriteAheadLog = directory.createLog(of: identity, options: LogOptions(segmentBytes: 256 << 10))
