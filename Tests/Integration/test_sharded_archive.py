@@ -267,6 +267,27 @@ def test_backups_from_before_an_empty_restart_can_be_restored(new_cluster, clean
     assert f"earlier backups are in '{earlier}'" in kvctl("snapshot", "verify", schedule.path, code=None).stderr
 
 
+@pytest.mark.parametrize("options", [[], ["--no-archive"]], ids=["archive", "no archive"])
+def test_an_empty_restart_is_noticed_although_terms_and_indexes_have_grown(new_cluster, cleanup, tmp_path, options):
+    cluster = new_cluster(nodes=1, shards=2)
+
+    def start_empty():
+        """Returns the shards' first terms, which are random, up to about 65,536."""
+        cluster.kill()
+        for node in cluster:
+            shutil.rmtree(node.data, ignore_errors=True)
+        return [int(node.info()["raft_term"]) for node in cluster.start()]
+
+    until("all terms are low", lambda: max(start_empty()) < 1 << 15, seconds=300)
+    Schedule(cluster, tmp_path, cleanup, "--every", "1h", *options).stop()
+    [snapshot] = (tmp_path / "backups").glob("2*")
+    until("all terms are high", lambda: min(start_empty()) > 1 << 15, seconds=300)
+    for number in range(100):
+        cluster[1].ask("MSET", *(word for key in KEYS for word in (key, number)))
+    Schedule(cluster, tmp_path, cleanup, "--every", "1h", "--keep", 1, *options).process.wait_for("does not continue the earlier ones")
+    assert list(tmp_path.glob(f"backups/.replaced-*/{snapshot.name}"))
+
+
 def test_schedule_keeps_the_snapshots_of_another_cluster(new_cluster, cleanup, tmp_path):
     first, second = (new_cluster(nodes=1).start() for _ in range(2))
     Schedule(first, tmp_path, cleanup).stop()

@@ -96,9 +96,9 @@ final class BackupDirectory {
 
     /// The snapshots from before the cluster lost its data and started again with the same ID, oldest first.
     ///
-    /// - Parameter isInLog: whether the cluster's log may have led to a position. The positions alone show nothing if the new log is
+    /// - Parameter isInLog: whether the cluster's log may have led to a snapshot. The positions alone show nothing if the new log is
     ///   already longer than the old one.
-    func snapshots(notContinuedBy newest: BackupName, isInLog: (ArchiveRecovery.Base) -> Bool) throws(Failure)
+    func snapshots(notContinuedBy newest: BackupName, isInLog: (ScheduledSnapshot) -> Bool) throws(Failure)
         -> [ScheduledSnapshot]
     {
         guard let current = snapshot(newest) else { return [] }
@@ -107,7 +107,7 @@ final class BackupDirectory {
         let archives: [ArchiveDirectory] = try ArchiveDirectory.all(in: path, of: clusterID)
         var shards: Set<ShardID> = current.shards.filter { shard in archives.count(where: { $0.shard == shard }) < 2 }
         if shards.isEmpty { shards = current.shards }
-        if let previous = earlier.first?.base(of: .first), !isInLog(previous) { return earlier.reversed() }
+        if let previous = earlier.first, previous.shards.contains(.first), !isInLog(previous) { return earlier.reversed() }
         for (index, snapshot) in earlier.enumerated() {
             // A shard that was removed and added again has a new log.
             shards.formIntersection(snapshot.shards.union([.first]))

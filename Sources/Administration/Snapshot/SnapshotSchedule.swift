@@ -252,12 +252,16 @@ struct SnapshotSchedule {
         do throws(Failure) { try archivers?.start(for: cluster) } catch { log(error.message) }
     }
 
-    /// False only if the cluster has a different entry at this position.
-    private func isInLog(_ base: ArchiveRecovery.Base) -> Bool {
-        guard cluster.shardCount == nil, base.index > .zero, let page = try? LogSource(cluster).page(from: base.index) else {
-            return true
+    /// False only if every shard has a different entry at the snapshot's position. Some shards alone may have been replaced.
+    private func isInLog(_ snapshot: ScheduledSnapshot) -> Bool {
+        let shards: [ShardID] = cluster.shardCount == nil ? [.first] : cluster.settledShards.filter(snapshot.shards.contains)
+        if cluster.shardCount != nil && shards.count < 2 { return true }
+        return shards.contains { shard in
+            guard let base = snapshot.base(of: shard), base.index > .zero,
+                let page = try? LogSource(cluster, shard: shard).page(from: base.index)
+            else { return true }
+            return page.entries.first.map(base.follows) ?? true
         }
-        return page.entries.first.map(base.follows) ?? true
     }
 
     /// The leader, or any responding node if there is no leader.
