@@ -90,7 +90,8 @@ final class WaiterAudit: Component {
         return all
     }
 
-    /// The streams that have new entries for a blocked XREADGROUP, as they do after XGROUP SETID.
+    /// The streams that have entries for a blocked XREADGROUP: new ones after XGROUP SETID, or pending ones whose claim timer
+    /// expires at the end of this log entry.
     var streamsWithUnservedReaders: [KeyContents.Key] {
         waiters.compactMap(\.command).flatMap { (command: Blocked) -> [KeyContents.Key] in
             guard command.type == .stream, let name = command.option("group") else { return [] }
@@ -98,6 +99,7 @@ final class WaiterAudit: Component {
                 guard let entry = key.withView({ state.entry(of: $0, command.database) }), entry.type == .stream,
                     let stream = entry.collection as? StreamValue, let group = name.withView({ stream.group($0) }),
                     stream.entries.lastID ?? .zero > group.lastID
+                        || claimTime(command, stream, group) ?? .max <= state.time.milliseconds
                 else { return nil }
                 return KeyContents.Key(entry, in: command.database)
             }
@@ -127,6 +129,11 @@ final class WaiterAudit: Component {
             if isRewound { rewound[name] = newest }
             return world.tolerates(.rewoundGroupWakesNoReader, if: isRewound) ? nil : .min
         }
+        return claimTime(command, stream, group)
+    }
+
+    /// When the command can claim its first pending entry; nil for never.
+    private func claimTime(_ command: Blocked, _ stream: StreamValue, _ group: StreamGroup) -> Int64? {
         guard let idleMin = command.option("claim").flatMap({ Int64(String(decoding: $0, as: UTF8.self)) }) else { return nil }
         var first: Int64?
         group.forEachPending { (id: StreamID, pending: StreamPending) in
