@@ -314,7 +314,7 @@ let package = Package(
         tests(
             "SimulatorTests",
             [
-                "Base", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "ReferenceModel",
+                "Base", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Database", "Commands", "Node", "ReferenceModel",
                 "Simulator", "kvsim",
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Forms", "Commands", "Differential", "kvdiff"]),
