@@ -20,6 +20,8 @@ final class RefusalCauses: Component {
     private var smallValuesAt: Instant?
     private lazy var busyAt: [Instant?] = options.shards.map { _ in nil }
     private lazy var leaderlessAt: [Instant?] = options.shards.map { _ in nil }
+    /// By node: when it last had lost or distrusted its data.
+    private var loadingAt: [Int: Instant] = [:]
     /// By the number of a cluster version: a leader has served with it.
     private var ledAt: [Instant?] = Array(repeating: nil, count: Int(ClusterVersion.newest.rawValue) + 1)
     /// The newest cluster version that any node has had.
@@ -42,6 +44,7 @@ final class RefusalCauses: Component {
         if own.held(.lowDisk, since: now) { lowDiskAt = time }
         if own.held(.busy, since: now) { busyAt[machine.shard.rawValue] = time }
         if own.held(.leaderless, since: now) { leaderlessAt[machine.shard.rawValue] = time }
+        if own.held(.loading, since: now) { loadingAt[Int(machine.id.rawValue)] = time }
         let limit: Int = state.execution.memory.limit
         if limit > 0 && state.keyBytes > limit / 4 { nearMaxmemoryAt = time }
         // A new shard serves nobody until it has met the others.
@@ -132,7 +135,11 @@ final class RefusalCauses: Component {
         if error.contains("limit") { return (.shardQueueFull, hasMemoryLimit) }
         guard let shard else { return (.noLeader, node.wasWithoutLeader(since: sentAt)) }
         if error.contains("has a full disk") { return (.hostDiskFull, isRecent(lowDiskAt, for: requests)) }
-        if error.contains("has lost its leadership") { return (.deposedHost, hasGivenUpRead(shard, requests)) }
+        if error.contains("has lost its leadership") {
+            let loading: Instant? = Self.number(after: "node", in: error).flatMap { loadingAt[$0] }
+            return loading.map { $0 >= requests.since } == true
+                ? (.resyncingHost, true) : (.deposedHost, hasGivenUpRead(shard, requests))
+        }
         return (.shardWithoutLeader, node.contacts.wasOut(shard, since: sentAt))
     }
 

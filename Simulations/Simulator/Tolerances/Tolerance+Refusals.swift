@@ -1,7 +1,8 @@
 extension Tolerance {
     /// Errors that say that a command was not executed. `RefusalCauses` judges them for all clients.
     static let refusals: [Tolerance] = [
-        noLeader, shardWithoutLeader, deposedHost, hostDiskFull, forwardingQueueFull, noClusterPort, stoppingNode, lockTimeout,
+        noLeader, shardWithoutLeader, deposedHost, resyncingHost, hostDiskFull, forwardingQueueFull, noClusterPort, stoppingNode,
+        lockTimeout,
         valueExpiredInTransit,
         onceLookupFailed, shardQueueFull, loading, ownDiskFull, disksFull, busyScript, busyShard, justSharded, maxmemory,
         nodeMemory, crossShardBytes, earlierVersion, earlierVersionAtStart, unconfirmedChange, discardedTransaction,
@@ -23,6 +24,10 @@ extension Tolerance {
     static let deposedHost: Tolerance = Tolerance(
         "deposedHost",
         when: "CLUSTERDOWN: a node of the named shard has no leader after a read has waited for the grace period or a script.",
+        page: errors, says: namedCauses)
+    static let resyncingHost: Tolerance = Tolerance(
+        "resyncingHost",
+        when: "CLUSTERDOWN: the named node of another shard has diverged or was resyncing while the read waited.",
         page: errors, says: namedCauses)
     static let hostDiskFull: Tolerance = Tolerance(
         "hostDiskFull", when: "CLUSTERDOWN for a node's full disk: some disk was full within the last 5 s.",
