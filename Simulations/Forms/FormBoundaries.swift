@@ -96,11 +96,17 @@ package struct FormBoundaries: Sendable {
 
     private static func entryBytes(_ bytes: ByteView) -> Int { PackedEntry.totalBytes(PackedElement(raw: bytes)) }
 
+    /// The boundaries are probed once in a process. With a run's own chooser, its first run would get other random numbers.
+    private final class NoRareBranches: RareBranchChooser {
+        func takes(_ name: StaticString, seed: UInt64?) -> Bool { false }
+    }
+
     private static func document(withString count: Int) -> DocumentValue {
         let text: [UInt8] = [0x22] + sample[..<count] + [0x22]
-        guard let document = text.withView({ try? JSONDocument(text: $0, JSONContext(seed: 0)) }) else {
-            unreachable("a string is JSON")
+        let document: JSONDocument? = NoRareBranches().choose {
+            text.withView { try? JSONDocument(text: $0, JSONContext(seed: 0)) }
         }
+        guard let document else { unreachable("a string is JSON") }
         return DocumentValue(document)
     }
 

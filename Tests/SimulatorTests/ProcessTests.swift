@@ -108,6 +108,16 @@ import Testing
         expectEqual(output.split(separator: "\n").map(String.init).sorted(), here.sorted())
     }
 
+    /// A lazy constant that asks for rare branches would take random numbers from the first run only.
+    @Test func aRunDoesNotDependOnEarlierRunsOfItsProcess() throws {
+        let options = ["--duration", "300", "--faults", "0", "--nodes", "1", "--rare", "smallJSONPages,smallLeaves,narrowTrees"]
+        let lines = try [["4"], ["3", "--count", "2"]].map {
+            try Self.run($0 + options + ["--json"]).output.split(separator: "\n").last
+        }
+        #expect(lines[0]?.contains("\"hash\"") == true)
+        expectEqual(lines[0], lines[1])
+    }
+
     @Test func aFailureIsShrunkToARunThatFailsAgain() throws {
         let (code, output, _) = try Self.run(["1", "--duration", "400", "--fault", "secondLeader", "--shrink"])
         #expect(code == 1 && output.contains("last events of node 3:") && output.contains("is leader in term"))
