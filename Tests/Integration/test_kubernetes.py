@@ -351,12 +351,17 @@ class Deployment(Kubernetes):
         """Waits for a complete snapshot from a new backup pod."""
 
         def snapshots():
-            found = self.kubelet.claim("coracle-backups").glob("coracle/*/manifest")
-            return {path.parent for path in found if re.search(r"-\d+$", path.parent.name)}
+            # The old pod may still finish one, while its lock makes the new pod's container exit and restart.
+            reported = "".join(
+                Path(f"{name}.kvctl.log").read_text()
+                for name, pod in list(self.kubelet.pods.items())
+                if name.startswith("coracle-backup-") and "deletionTimestamp" not in pod.object["metadata"]
+            )
+            found = {path.parent for path in self.kubelet.claim("coracle-backups").glob("coracle/*/manifest")}
+            return {path for path in found if re.search(r"-\d+$", path.name) and f"/{path.name}'" in reported}
 
-        before = snapshots()
         self.shell("kubectl -n coracle delete pods --selector app.kubernetes.io/name=coracle,app.kubernetes.io/component=backup")
-        snapshot = max(until("a new backup exists", lambda: snapshots() - before, every=0.5))
+        snapshot = max(until("a new backup exists", snapshots, every=0.5))
         assert len(list(snapshot.glob("*.part"))) == nodes
         kvctl("snapshot", "verify", snapshot)
         return f"/backups/coracle/{snapshot.name}"
