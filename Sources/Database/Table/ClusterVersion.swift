@@ -18,6 +18,8 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
     @inlinable package static var sixth: Self { Self(rawValue: 6) }
     @inlinable package static var seventh: Self { Self(rawValue: 7) }
     @inlinable package static var eighth: Self { Self(rawValue: 8) }
+    /// The oldest version at which a node serves: that of the previous release. Older ones occur only in stored data.
+    @inlinable package static var floor: Self { eighth }
     /// The newest version that this build supports.
     package static let newest: Self = eighth
 
