@@ -17,7 +17,7 @@ import time
 from collections.abc import Iterator
 
 import redis
-from harness import BIN, RedisServer, run, until
+from harness import BIN, RedisServer, run
 from support import running_cluster
 
 VALUE: bytes = b"v" * 200
@@ -28,7 +28,6 @@ BATCH: int = 100
 def coracle(programs: str) -> Iterator[list[redis.Redis]]:
     """A client of each node, the leader's first."""
     with tempfile.TemporaryDirectory() as work, running_cluster(work, programs=programs) as cluster:
-        until("the cluster version supports eviction", lambda: int(cluster[1].info("coracle")["cluster_version"]) >= 4)
         yield [node.client() for node in (cluster.leader(), *cluster.followers())]
 
 

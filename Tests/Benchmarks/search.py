@@ -67,7 +67,6 @@ def create(connection: Connection, name: str, schema: list[str]) -> None:
 def serving(nodes: int) -> Iterator[tuple]:
     with directory_on_disk() as work, running_cluster(work, nodes=nodes) as cluster:
         leader = cluster.leader()
-        until("the cluster version has search", lambda: int(leader.info("coracle")["cluster_version"]) >= 8)
         with leader.connect(timeout=600) as connection:
             yield leader, connection, work
 

@@ -70,14 +70,6 @@ def test_a_failed_add_names_the_cause_and_leaves_the_cluster_unsharded(
         assert "shard 1 is in the cluster" in add(code=0).stdout
 
 
-def test_a_held_cluster_too_large_for_snapshots_needs_force(new_cluster):
-    cluster = new_cluster(nodes=1)
-    options = ["--detach", "--shards", 86, "--hold-version", 7]
-    error = cluster.kvctl("cluster", "up", *options, code=1).stderr
-    assert "258 nodes" in error and "--force" in error
-    assert not (cluster.directory / "cluster.json").exists()
-
-
 @pytest.mark.full
 def test_a_snapshot_has_the_part_of_a_follower_that_hung_at_its_start(
     new_cluster, tmp_path

@@ -1,23 +1,10 @@
 """Bloom filters with real processes and clients. `Tests/CommandsTests/Filter` has the replies."""
 
 import pytest
-import redis
 import test_rollback
-from harness import TAGS, kvctl, until
+from harness import TAGS, kvctl
 
 ITEMS = [f"item{number}" for number in range(500)]
-
-
-def reserve(client, key, *options):
-    def attempt():
-        try:
-            return client.execute_command("BF.RESERVE", key, *options)
-        except redis.ResponseError as error:
-            # Shards raise their cluster versions one by one.
-            if "kvctl member list" not in str(error):
-                raise
-
-    until("cluster version 8", attempt)
 
 
 @pytest.mark.parametrize("protocol", [2, 3])
@@ -25,11 +12,11 @@ def test_a_filter_is_used_through_any_shard_and_renamed_across_them(new_cluster,
     client = new_cluster(shards=3, nodes=1).start()[1].client(protocol=protocol)
     keys = [f"filter{{{tag}}}" for tag in TAGS]
     for key in keys:
-        reserve(client, key, 1e-9, 100)
+        client.execute_command("BF.RESERVE", key, 1e-9, 100)
         assert all(client.bf().madd(key, *ITEMS))
     client.delete(keys[1])
     # This one travels in fragments.
-    reserve(client, keys[1], 1e-9, 500_000)
+    client.execute_command("BF.RESERVE", keys[1], 1e-9, 500_000)
     client.bf().add(keys[1], "large")
     client.rename(keys[1], keys[2])
     client.rename(keys[0], keys[1])
@@ -39,10 +26,10 @@ def test_a_filter_is_used_through_any_shard_and_renamed_across_them(new_cluster,
 
 def test_filters_are_exported_imported_and_copied(new_cluster, tmp_path):
     source, target = (new_cluster(nodes=1).start()[1] for _ in range(2))
-    reserve(target.client(), "small", 0.1, 1)
+    target.client().execute_command("BF.RESERVE", "small", 0.1, 1)
     # The large one exceeds what an import sends in one RESTORE.
     for key, capacity in (("small", 10), ("large", 13_000_000)):
-        reserve(source.client(), key, 0.01, capacity)
+        source.client().execute_command("BF.RESERVE", key, 0.01, capacity)
         source.ask("BF.MADD", key, *ITEMS)
 
     def assert_copied():

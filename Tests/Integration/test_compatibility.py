@@ -15,6 +15,8 @@ from compatibility.releases import ARCHIVES, NAME_LISTS, SHARDED_ARCHIVES, extra
 from harness import BIN, ROOT, private_namespaces, run
 
 SHARED = ROOT.parent / "shared"
+# Released names that were removed on purpose. The changelog lists each.
+REMOVED_NAMES = ("config huge-pages ", "option kvd --huge-pages ")
 
 
 @pytest.fixture(params=ARCHIVES + SHARDED_ARCHIVES, ids=lambda path: path.name)
@@ -56,7 +58,8 @@ def released_names():
 
 
 def test_released_option_names_are_accepted():
-    assert not [name for name in released_names() if options.is_input(name) and not options.is_accepted(BIN, name)]
+    refused = [name for name in released_names() if options.is_input(name) and not options.is_accepted(BIN, name)]
+    assert refused == [name for name in released_names() if name.startswith(REMOVED_NAMES)]
 
 
 def test_released_output_names_are_printed_with_the_same_types(tmp_path):

@@ -390,7 +390,6 @@ def test_a_script_or_command_that_cannot_pause_costs_no_election(new_nodes, uses
     def after_a_write(field):
         return [client.incr("count") and client.info("coracle")[field] for client in clients]
 
-    until("all have cluster version 3", lambda: min(after_a_write("cluster_version")) >= 3)
     terms = after_a_write("raft_term")
     assert clients[0].eval("return type(loadstring('local x=0 ' .. string.rep('x=x+1 ', 2000000)))", 0) == b"function"
     assert after_a_write("raft_term") == terms

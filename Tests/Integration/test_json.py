@@ -21,14 +21,9 @@ def test_documents_of_several_shards_are_set_and_read_together(new_cluster, prot
         return client.execute_command(*words)
 
     def set_all(*triples):
-        try:
-            return ask("JSON.MSET", *(word for triple in triples for word in triple))
-        except redis.ResponseError as error:
-            # Shards raise their cluster versions one by one.
-            if "kvctl member list" not in str(error):
-                raise
+        return ask("JSON.MSET", *(word for triple in triples for word in triple))
 
-    until("JSON in all shards", lambda: set_all(*((key, "$", json.dumps({"n": number, "pad": "x" * 5000})) for number, key in enumerate(keys))))
+    assert set_all(*((key, "$", json.dumps({"n": number, "pad": "x" * 5000})) for number, key in enumerate(keys)))
     client.set("text", 1)
     client.expire(keys[2], 1000)
     for bad in [("text", "$", 1), (keys[0], "$.x.y", 1), ("none", "$.n", 1)]:

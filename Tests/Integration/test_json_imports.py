@@ -22,7 +22,6 @@ WRITES = """JSON.NUMINCRBY A $ 1; JSON.NUMINCRBY A $ 1; JSON.NUMINCRBY A $ 1; JS
 def start(new_cluster, new_redis, tmp_path, cleanup):
     def start(shards=1, arguments=()):
         cluster = new_cluster(nodes=1, shards=shards).start()
-        until("cluster version 7", lambda: all(int(node.info()["cluster_version"]) >= 7 for node in cluster.running()))
         module = preloadable("json_module", tmp_path)
         return Migration(cluster, lambda *options: new_redis(*options, "--loadmodule", module, *arguments), tmp_path, cleanup)
 

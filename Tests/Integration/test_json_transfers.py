@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 import test_rollback
-from harness import kvctl, until
+from harness import kvctl
 from harness.faults import preloadable
 from test_rollback import export_once
 
@@ -17,8 +17,6 @@ RECORDS = {"n": 0, "items": [{"id": number, "name": f"é{number}", "score": numb
 
 
 def store(node, key, value):
-    # A new cluster raises its version a moment after it has started.
-    until("cluster version 7", lambda: int(node.info()["cluster_version"]) >= 7)
     node.ask("JSON.SET", key, "$", json.dumps(value))
 
 
@@ -82,16 +80,6 @@ def dump(node, text):
     with node.connect() as connection:
         commands = [["MULTI"], ["JSON.SET", "scratch", "$", text], ["DUMP", "scratch"], ["DEL", "scratch"], ["EXEC"]]
         return connection.ask_all(commands)[-1][1]
-
-
-def test_version_6_imports_no_document(new_cluster, tmp_path):
-    source, target = new_cluster(nodes=1).start()[1], new_cluster(nodes=1, options=["--hold-version", 6]).start()[1]
-    store(source, "document", [1])
-    source.ask("SET", "text", "x")
-    kvctl("--server", source.endpoint, "export", tmp_path / "export.rdb")
-    report = kvctl("--server", target.endpoint, "import", tmp_path / "export.rdb", code=1).stdout
-    assert "skipped 1 as unsupported: values of module ReJSON-RL" in report
-    assert target.ask("KEYS", "*") == ["text"]
 
 
 def test_a_busy_document_moves_to_another_shard(new_cluster):

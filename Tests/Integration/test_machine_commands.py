@@ -4,7 +4,7 @@ import contextlib
 import shutil
 
 import pytest
-from compatibility.releases import HOLDABLE, programs_of
+from compatibility.releases import FLOOR
 from harness import Process, ReplyError, SmallDisk, built, run, until
 
 OPTIONS = ["--election-timeout-ms", "1000..2000"]
@@ -15,12 +15,12 @@ def on(cluster, number):
     return [node for node in cluster if node.id % 10000 == number]
 
 
-def three_machines(new_cluster, is_named=True):
+def three_machines(new_cluster):
     cluster = new_cluster(shards=2, options=OPTIONS, segment_bytes=1 << 20)
     for node in cluster:
         number = node.id % 10000
         node.ip = f"127.0.0.{number}"
-        node.options += ["--machine", f"db{number}", "--zone", f"zone{number}"] if is_named else []
+        node.options += ["--machine", f"db{number}", "--zone", f"zone{number}"]
     return cluster
 
 
@@ -115,25 +115,13 @@ def test_drain_needs_its_permission(new_cluster):
 def test_drain_moves_the_leaders_during_a_held_upgrade(new_cluster):
     cluster = three_machines(new_cluster)
     for node in cluster:
-        node.options += ["--hold-version", "7"]
+        node.options += ["--hold-version", FLOOR]
     cluster.start()
     lead_from(cluster, 1)
     report = cluster.kvctl("--json", "machine", "drain", "db1").json()
     assert report["drained"] == [1, 10001]
     assert machines(cluster)["db1"]["leaders"] == 0
     cluster.kvctl("machine", "undrain", "db1")
-
-
-@pytest.mark.full
-def test_drain_transfers_the_leaders_of_an_older_release(new_cluster):
-    cluster = three_machines(new_cluster, is_named=False)
-    for node in cluster:
-        node.programs = programs_of(HOLDABLE[7])
-    cluster.start()
-    lead_from(cluster, 3)
-    assert "only transferred" in cluster.kvctl("machine", "drain", "127.0.0.3").stdout
-    assert column(cluster, "leaders") == [1, 1, 0]
-    cluster.kvctl("machine", "undrain", "127.0.0.3")
 
 
 def test_empty_nodes_on_a_new_host_replace_a_machine(new_cluster, cleanup, tmp_path):

@@ -1,14 +1,13 @@
-"""Upgrades from the kvd of earlier releases. `programs_of` says where that comes from."""
+"""Upgrades from the kvd of earlier releases. `programs_of` says where that comes from. See also test_version_floor.py."""
 
 import contextlib
 import functools
-import itertools
 import json
 import random
 import shutil
 
 import pytest
-from compatibility.releases import HOLDABLE, programs_of
+from compatibility.releases import HOLDABLE, NEWEST, programs_of
 from failover import faults, workloads
 from failover.rounds import Clients
 from harness import BIN, Process, until
@@ -23,7 +22,8 @@ FAMILIES = {"set", "hset", "hexpire", "rpush", "sadd", "zadd", "xadd", "setbit",
 
 
 @pytest.mark.full
-@pytest.mark.parametrize(("release", "shards"), [("1b3f98f", 1), *itertools.product(["fcf4dfe2", *HOLDABLE.values()], [1, 3])])
+@pytest.mark.parametrize("shards", [1, 3])
+@pytest.mark.parametrize("release", HOLDABLE.values())
 def test_rolling_upgrade_with_a_rollback_loses_nothing(new_cluster, new_network, release, shards):
     old = programs_of(release)
     cluster = new_cluster(shards=shards, network=new_network(3 * shards))
@@ -32,7 +32,7 @@ def test_rolling_upgrade_with_a_rollback_loses_nothing(new_cluster, new_network,
     with Clients(cluster.start(), [workloads.Counter, workloads.Worker]) as clients:
         for node, programs in [(cluster[1], BIN), (cluster[1], old), *((node, BIN) for node in cluster)]:
             clients.survive(faults.restart_with(node, programs))
-    until("all nodes have the same cluster version", lambda: len({node.info()["cluster_version"] for node in cluster}) == 1)
+    until("all nodes have the new version", lambda: figures(cluster, "cluster_version") == {NEWEST})
 
 
 def figures(cluster, name):
@@ -137,7 +137,7 @@ def test_held_upgrade_goes_back_and_forward_and_loses_nothing(new_cluster, seed,
     old = programs_of(HOLDABLE[held])
     cluster = new_cluster(shards=shards, options=["--digest-check-seconds", 1])
     for node in cluster:
-        # The variable has no effect on the earlier release.
+        # The earlier release is at its newest version, so the variable has no effect on it.
         node.programs, node.environment = old, {"KVD_HOLD_VERSION": str(held)}
     upgrade = HeldUpgrade(cluster.start(), held, seed)
     until("all shards have their version", lambda: figures(cluster, "cluster_version") == {held})
@@ -181,8 +181,6 @@ def test_local_cluster_keeps_its_hold_and_its_backups_serve_the_earlier_release(
     assert f"the cluster is held at version {held} [upgrade-held]" in cluster.kvctl("status").stdout
     assert "hold-missing" not in findings(cluster)
     assert {node["heldClusterVersion"] for node in cluster.status().values()} == {held}
-    if held == 6:
-        assert "kvctl upgrade finalize" in cluster.kvctl("kv.top", code=None).output
 
     for name, programs in [("old", old), ("new", BIN)]:
         cluster.programs = programs
@@ -243,14 +241,12 @@ def test_earlier_release_restores_and_continues_the_schedule_of_a_held_cluster(n
             write()
         check_restore(old)
     assert len(list(backups.glob("2*"))) == 2
-    # Release 0.5.0 reads no compressed files.
-    assert bool(list(backups.rglob("*.zst"))) == (held > 6)
+    assert list(backups.rglob("*.zst"))
 
-    archives = ".log-*" if held == 6 else "0-log-*"
     with schedule(BIN, every="1s"):
         write()
         cluster.kvctl("upgrade", "finalize")
-        until("all backups are compressed", lambda: write() or len(list(backups.glob(archives + "/*.zst"))) >= shards)
+        until("all backups are compressed", lambda: write() or len(list(backups.glob("0-log-*/*.zst"))) >= shards)
         until("a snapshot is compressed", lambda: list(backups.glob("2*/state-1.zst")))
     check_restore(BIN)
 
@@ -287,43 +283,6 @@ def test_every_command_that_starts_a_node_takes_the_hold_from_the_variable(new_c
     assert "hold-missing" not in findings(cluster)
 
 
-@pytest.mark.full
-@pytest.mark.parametrize("new_shard", [0, 1], ids=["source", "target"])
-@pytest.mark.parametrize("release", HOLDABLE.values())
-def test_one_new_leader_keeps_replicas_of_version_6_equal_in_a_move(new_cluster, release, new_shard):
-    """Only the restarted replica must reallocate the string that grows and gets a TTL."""
-    cluster = new_cluster(shards=2, options=["--digest-check-seconds", 1])
-    for node in cluster:
-        node.programs, node.environment = programs_of(release), {"KVD_HOLD_VERSION": "6"}
-    leader, restarted = cluster.members(new_shard)[0], cluster.members(1)[2]
-    leader.programs = BIN
-    cluster.start()
-    until("all shards have their version", lambda: figures(cluster, "cluster_version") == {6})
-    until(f"{leader} leads", lambda: cluster.kvctl("transfer-leader", "--to", leader.id, code=None).code == 0)
-    source = cluster[1]
-    for text in ("x" * 400_000, "x"):
-        source.ask("APPEND", "{b}log", text)
-    with source.connect() as connection:
-        # It is copied second, and keeps the move open.
-        connection.ask_all([("SELECT", 1), ("SETRANGE", "{b}ballast", 30_000_000, "x")])
-    source.ask("KV.SHARD", "MOVE", 3300, 1, "RATE", 300_000)
-
-    def received():
-        status = restarted.ask("KV.SHARD", "STATUS")
-        return status[status.index("move-bytes") + 1]
-
-    until("the string has arrived", lambda: received() > 600_000)
-    assert restarted.ask("SAVE") == "OK"
-    assert restarted.stop() == 0
-    cluster.start()
-    source.ask("EVAL", "redis.call('APPEND', KEYS[1], ARGV[1]) redis.call('EXPIRE', KEYS[1], 3600)", 1, "{b}log", "x" * 20_000)
-    goal = received() + 600_000
-    until("the edits have arrived", lambda: received() > goal)
-    index = int(restarted.info("coracle")["raft_commit_index"])
-    until("the digests are compared", lambda: int(restarted.info("coracle")["digest_checked_index"]) >= index)
-    assert figures(cluster, "digest_mismatches") == figures(cluster, "digest_conflict") == {0}
-
-
 def contents(node):
     questions = (["DEBUG", "DIGEST-VALUE"], ["PEXPIRETIME"], ["OBJECT", "ENCODING"])
     with node.connect() as connection:
@@ -331,7 +290,7 @@ def contents(node):
 
 
 @pytest.mark.full
-@pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2", *HOLDABLE.values()])
+@pytest.mark.parametrize("release", ["85dbb67", "1b3f98f", "fcf4dfe2", "303c14ab", "541c7637", *HOLDABLE.values()])
 def test_old_log_replays_to_the_same_data(new_cluster, tmp_path, rounds, seed, release):
     """Today's kvd opens an old node's data twice: before SAVE it must replay the log, and after SAVE it loads the old result."""
     draw = random.Random(seed)

@@ -11,12 +11,25 @@ RELEASED = Path(__file__).resolve().parents[1] / "released"
 SHARDED_ARCHIVES: list[Path] = sorted(RELEASED.glob("*-sharded.tar.xz"))
 ARCHIVES = sorted(set(RELEASED.glob("*.tar.xz")) - set(SHARDED_ARCHIVES))
 NAME_LISTS = sorted(RELEASED.glob("*.names"))
-# The releases that a hold can return to, by cluster version.
-HOLDABLE = {6: "303c14ab", 7: "541c7637"}
+# The releases that can run beside this one, and that a hold can return to, by cluster version.
+HOLDABLE = {8: "7f0746df"}
+# The oldest and the newest cluster version at which a node serves.
+FLOOR: int = min(HOLDABLE)
+NEWEST: int = max(HOLDABLE) + 1
+
+
+def version_of(archive: Path) -> int:
+    return int(archive.name.partition("-")[0])
+
+
+def pack(archive: Path, directory: Path, *names: str) -> None:
+    reproducible = ["--use-compress-program=xz -9e", "--sort=name", "--owner=0", "--group=0", "--numeric-owner"]
+    excluded = [f"--exclude={pattern}" for pattern in ("data/node-*.log", "*.pid", "*.unfinished")]
+    run("tar", "--create", *reproducible, *excluded, "--file", archive, *names, cwd=directory)
 
 
 def extract(archive, directory):
-    """It has a stopped cluster in data/, a snapshot, export.rdb and summary.json."""
+    """A release's archive has a stopped cluster in data/, a snapshot, export.rdb and summary.json."""
     require("xz")
     run("tar", "--extract", "--no-same-owner", "--file", archive, "--directory", directory)
 

@@ -13,7 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-from harness import Cluster, Process, ReplyError, until
+from harness import Cluster, Process, until
 
 from . import faults, thief
 from .clients import CHANGING, WAITING
@@ -35,7 +35,7 @@ class Clients:
         setup = {
             "nodes": [node.address for node in servers.nodes],
             "sentinels": [] if self.is_coracle else [sentinel.address for sentinel in servers.sentinels],
-            "numbered": self.commands_with_once() if self.is_coracle else [],
+            "numbered": CHANGING + WAITING if self.is_coracle else [],
             "workloads": [workload.name for workload in workloads],
             "rate": rate,
         }
@@ -57,14 +57,6 @@ class Clients:
 
     def ask(self, *words):
         return (self.servers.nodes[0] if self.is_coracle else self.servers.leader()).ask(*words)
-
-    def commands_with_once(self):
-        """Earlier releases refuse blocking commands under KV.ONCE."""
-        try:
-            self.ask("KV.ONCE", "trial", "BLPOP", "nothing", 0.01)
-        except ReplyError:
-            return CHANGING
-        return CHANGING + WAITING
 
     def tell(self, order, argument=lambda _host: True):
         """Gives every worker an order, and waits until all have executed it."""

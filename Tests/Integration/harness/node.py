@@ -1,7 +1,6 @@
 """One kvd."""
 
 import contextlib
-import functools
 import os
 import re
 import signal
@@ -10,15 +9,10 @@ from pathlib import Path
 from .connection import Endpoint, ReplyError
 from .ports import STRIDE
 from .processes import Process, has_exited, tail
-from .programs import built, run
+from .programs import built
 from .waiting import until
 
 IDS_PER_SHARD = 10_000
-
-
-@functools.cache
-def has_protected_mode(kvd):
-    return "--protected-mode" in run(kvd, "--help").stdout
 
 
 class Node(Endpoint):
@@ -98,11 +92,7 @@ class Node(Endpoint):
             ]
         if cluster.network:
             # Clients come from other hosts without a password.
-            words = (
-                cluster.network.prefix(self.host)
-                + words
-                + (["--protected-mode", "no"] if has_protected_mode(kvd) else [])
-            )
+            words = [*cluster.network.prefix(self.host), *words, "--protected-mode", "no"]
         return [
             *words,
             *cluster.segment_options(*self.options, *options),
