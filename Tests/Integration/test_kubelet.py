@@ -21,7 +21,7 @@ from test_kubernetes import CERTIFICATES, CHART, FINALIZE, HELM_UPGRADE, KUSTOMI
 pytestmark = pytest.mark.manual
 
 SERVICE = ("coracle.coracle.svc", 6379)
-HELD_VERSION = 7
+HELD_VERSION = 8
 KEYS = {f"key:{number}": str(number) for number in range(200)}
 VALUES = {
     "image": IMAGE,

@@ -8,7 +8,6 @@ import contextlib
 import functools
 import hashlib
 import json
-import os
 import re
 import shutil
 import socket
@@ -19,17 +18,16 @@ from pathlib import Path
 import pytest
 import redis
 import yaml
+from compatibility.releases import FLOOR, HOLDABLE, NEWEST
 from containers.engine import Engine
 from containers.kubelet import expand, fetch
 from containers.kubernetes import MACHINES, Kubernetes, tool_environment
-from harness import ROOT, Namespaces, block, kvctl, run, shell, until
+from harness import ROOT, Namespaces, block, kvctl, shell, until
 
 pytestmark = pytest.mark.full
 
 guide = functools.partial(block, "containers.md")
 CHART, KUSTOMIZE = ROOT / "packaging/helm/coracle", ROOT / "packaging/kubernetes"
-RELEASES = {"0.4.0": "fcf4dfe2", "0.5.0": "303c14ab"}
-UPGRADE = "Upgrade from release 0.4.0 or 0.5.0"
 AUTHORITY = block("encryption.md", "Make certificates")
 SECRETS = guide("Create the secrets") + AUTHORITY + guide("Create the secrets", 1)
 CERTIFICATES = AUTHORITY + guide("Issue the certificates")
@@ -257,11 +255,11 @@ def test_only_shards_beyond_the_initial_ones_wait_to_be_added(tools):
 def test_hold_reaches_the_nodes_of_every_shard(tools, tmp_path):
     tools(f"cp -r {KUSTOMIZE}/. .; ./shards 3 >shards.yaml")
     append("kustomization.yaml", HOLD, tmp_path)
-    for text in (tools("kubectl kustomize ."), render(tools, "--set shards=3,holdVersion=7")):
+    for text in (tools("kubectl kustomize ."), render(tools, "--set shards=3,holdVersion=8")):
         nodes = [
             one["spec"]["template"]["spec"]["containers"][0] for (kind, _), one in objects(text).items() if kind == "StatefulSet"
         ]
-        assert [node["name"] for node in nodes if {"name": "KVD_HOLD_VERSION", "value": "7"} in node["env"]] == ["kvd"] * 3
+        assert [node["name"] for node in nodes if {"name": "KVD_HOLD_VERSION", "value": "8"} in node["env"]] == ["kvd"] * 3
 
 
 def test_guide_prints_the_certificates_for_kustomize(tools):
@@ -325,7 +323,7 @@ class Deployment(Kubernetes):
 
     def client(self, pod="coracle-0", port="client", kind=redis.Redis, **options):
         secret = self.kubelet.secret("coracle-client")
-        login = {"username": secret.get("username", b"default").decode(), "password": secret["password"].decode()}
+        login = {"username": secret["username"].decode(), "password": secret["password"].decode()}
         tls = {"ssl": True, "ssl_ca_data": secret["ca.crt"].decode(), "ssl_check_hostname": True}
         common = {"socket_timeout": 20, "socket_connect_timeout": 1, "decode_responses": True, "protocol": 2}
         retry = {"retry": None} if kind is redis.Redis else {}
@@ -793,56 +791,21 @@ def test_chart_values_take_effect_and_an_interrupted_restore_can_be_given_up(kub
     kubernetes.wait_for_backup(nodes=3)
 
 
-def deploy_release(kubernetes, commit, patches):
-    """Follows that release's guide. The programs are the current ones."""
-
-    def released(path):
-        return run("git", "show", f"{commit}:{path}", cwd=ROOT).stdout
-
-    for name in ("kustomization", "services", "nodes", "shards", "backup"):
-        Path(f"{name}.yaml").write_text(released(f"packaging/kubernetes/{name}.yaml"))
-    append("kustomization.yaml", patches)
-    section = released("docs/guides/containers.md").split("### Create the secrets\n")[1]
-    scripts = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)
-    last = next(index for index, script in enumerate(scripts) if "kubectl apply" in script)
-    authority = AUTHORITY if "node_certificate" in section else ""
-    kubernetes.shell(scripts[0] + authority + "".join(scripts[1 : last + 1]))
-    kubernetes.wait_until_healthy()
-
-
 @pytest.mark.first
-@pytest.mark.parametrize("release", RELEASES)
-def test_new_manifests_apply_over_a_release_without_locking_anyone_out(kubernetes, release):
-    # The current programs have the cluster version of 0.5.0 only if they are held from the start.
-    is_held = release == "0.5.0"
-    deploy_release(kubernetes, RELEASES[release], HOLD.replace('"7"', '"6"') if is_held else "")
-    pods = kubernetes.kubelet.pods
-    assert "manifests of an earlier release" in kubernetes.shell(guide("Restore a backup"), code=1)
+def test_new_manifests_apply_over_the_previous_release_without_locking_anyone_out(kubernetes):
+    # The programs are the current ones. They have the previous release's cluster version only if they are held from the start.
+    kubernetes.shell(f"git -C {ROOT} archive {HOLDABLE[FLOOR]}:packaging/kubernetes | tar -x")
+    append("kustomization.yaml", HOLD)
+    kubernetes.shell(SECRETS + RESTRICT + CERTIFICATES + APPLY)
+    kubernetes.wait_until_healthy()
     with Writer(kubernetes):
-        for path in KUSTOMIZE.iterdir():
-            if path.name != "kustomization.yaml":
-                shutil.copy(path, path.name)
+        shutil.copytree(KUSTOMIZE, ".", ignore=shutil.ignore_patterns("kustomization.yaml"), dirs_exist_ok=True)
         kubernetes.shell(APPLY)
         kubernetes.wait_for_rollout()
-        assert all("certificate" in pods[name].containers for name in NODES)
-        assert kubernetes.kvctl("acl whoami") == "default\n"
-        assert not kubernetes.api.ask("GET", "/apis/networking.k8s.io/v1/networkpolicies")["items"]
-        for port in (7201, 7401):
-            assert [fetch(address, "/ready")[0] for address in kubernetes.endpoints("coracle-nodes", port).values()] == [200] * 3
-        kubernetes.wait_for_backup(nodes=3)
-        if is_held:
-            assert kubernetes.client().info("coracle")["cluster_version"] == 6
-            kubernetes.shell(FINALIZE)
-            until("the upgrade is final", lambda: kubernetes.client().info("coracle")["cluster_version"] > 6)
-
-        kubernetes.shell(guide(UPGRADE) + guide("Create the secrets") + guide(UPGRADE, 1))
-        kubernetes.shell(guide("Restart or upgrade") + CERTIFICATES)
-        old = ",".join(f'"{name}": null' for name in os.listdir("nodes") if name != "cluster-id")
-        kubernetes.shell(f"""kubectl -n coracle patch secret coracle-nodes --patch '{{"data": {{{old}}}}}'""")
-        kubernetes.wait_for_rollout()
-        kubernetes.wait_until_served(NODES)
-        kubernetes.shell(guide(UPGRADE, 2))
         kubernetes.assert_default_is_disabled()
         kubernetes.assert_only_own_keys()
         kubernetes.wait_for_backup(nodes=3)
+        assert kubernetes.client().info("coracle")["cluster_version"] == FLOOR
+        kubernetes.shell(FINALIZE)
+        until("the upgrade is final", lambda: kubernetes.client().info("coracle")["cluster_version"] == NEWEST)
     kubernetes.assert_clean_exits()

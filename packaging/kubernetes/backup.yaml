@@ -45,10 +45,6 @@ spec:
             - sh
             - -c
             - |
-              set -eu
-              # Without the user's secret, as in a cluster from release 0.5.0, kvctl logs in as 'default'.
-              if [ -n "${KVCTL_USER:-}" ]; then login=user; else login=client; fi
-              ln -sf /run/coracle/$login/password /run/coracle/own/password
               # The secret coracle-rclone is optional.
               if [ -e /run/coracle/rclone/rclone.conf ]; then export RCLONE_CONFIG="${RCLONE_CONFIG:-/run/coracle/rclone/rclone.conf}"; fi
               exec kvctl --server "coracle-0.$DOMAIN:7001,coracle-1.$DOMAIN:7001,coracle-2.$DOMAIN:7001" "$@"
@@ -57,8 +53,8 @@ spec:
           env:
             - { name: NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
             - { name: DOMAIN, value: "coracle-nodes.$(NAMESPACE).svc" }
-            - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-backup, key: username, optional: true } } }
-            - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/own/password }
+            - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-backup, key: username } } }
+            - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/user/password }
             - { name: KVCTL_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
           resources:
             limits:
@@ -71,16 +67,14 @@ spec:
             - { name: tmp, mountPath: /var/tmp }
             - { name: client, mountPath: /run/coracle/client, readOnly: true }
             - { name: user, mountPath: /run/coracle/user, readOnly: true }
-            - { name: own, mountPath: /run/coracle/own }
             - { name: rclone, mountPath: /run/coracle/rclone, readOnly: true }
       volumes:
         - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
         # For 'kvctl import'.
         - { name: tmp, emptyDir: {} }
-        - { name: own, emptyDir: { medium: Memory } }
         # 288 is the mode 0440.
         - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
-        - { name: user, secret: { secretName: coracle-backup, defaultMode: 288, optional: true } }
+        - { name: user, secret: { secretName: coracle-backup, defaultMode: 288 } }
         - { name: rclone, secret: { secretName: coracle-rclone, defaultMode: 288, optional: true } }
 ---
 # This never runs by itself. The script 'restore' creates a Job from it, with the variable ARGUMENTS.
@@ -198,10 +192,6 @@ spec:
                 - sh
                 - -c
                 - |
-                  set -eu
-                  # Without the user's secret, as in a cluster from release 0.5.0, kvctl logs in as 'default'.
-                  if [ -n "${KVCTL_USER:-}" ]; then login=user; else login=client; fi
-                  ln -sf /run/coracle/$login/password /run/coracle/own/password
                   set -euf
                   rm -rf /backups/.job
                   mkdir -m 700 /backups/.job
@@ -210,8 +200,8 @@ spec:
                 - sh
               args: [--server, "$(SERVERS)", shard, replace, --into, /backups/.job/new]
               env:
-                - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-admin, key: username, optional: true } } }
-                - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/own/password }
+                - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-admin, key: username } } }
+                - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/user/password }
                 - { name: KVCTL_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
               resources:
                 limits:
@@ -223,7 +213,6 @@ spec:
                 - { name: backups, mountPath: /backups }
                 - { name: client, mountPath: /run/coracle/client, readOnly: true }
                 - { name: user, mountPath: /run/coracle/user, readOnly: true }
-                - { name: own, mountPath: /run/coracle/own }
           containers:
             # No pod can mount the volumes of several zones, so this waits while the script copies the data directories to the nodes.
             - name: files
@@ -247,7 +236,6 @@ spec:
                 - { name: backups, mountPath: /backups }
           volumes:
             - { name: backups, persistentVolumeClaim: { claimName: coracle-backups } }
-            - { name: own, emptyDir: { medium: Memory } }
             # 288 is the mode 0440.
             - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
-            - { name: user, secret: { secretName: coracle-admin, defaultMode: 288, optional: true } }
+            - { name: user, secret: { secretName: coracle-admin, defaultMode: 288 } }

@@ -65,15 +65,11 @@ spec:
             - -c
             - |
               set -eu
-              # Without the user's secret, as in a cluster from release 0.5.0, kvctl logs in as 'default'.
-              if [ -n "${KVCTL_USER:-}" ]; then login=user; else login=client; fi
-              ln -sf /run/coracle/$login/password /run/coracle/own/password
               trap 'exit 0' TERM
               if [ -n "${PAUSED:-}" ]; then echo "kvd is paused for a restore"; fi
               until [ -z "${PAUSED:-}" ] && [ -e "$KVD_TLS_KEY_FILE" ]; do sleep 1; done
-              # These files give a new cluster its users. They don't change those of an existing one.
-              if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"; fi
-              if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
+              # This file gives a new cluster its users. It doesn't change those of an existing one.
+              export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"
               export KVD_MACHINE="${KVD_MACHINE:-${MACHINE:-}}" KVD_ZONE="${KVD_ZONE:-${ZONE:-}}"
               # kvd takes this shell's process id, and reloads its certificates on SIGHUP.
               checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }
@@ -100,7 +96,6 @@ spec:
             - { name: KVD_DATA, value: /var/lib/coracle/data }
             - { name: KVD_LISTEN, value: "*:7001" }
             - { name: KVD_PEER_LISTEN, value: "*:7101" }
-            # Not the usual 7201, which was the HTTP port in release 0.4.0.
             - { name: KVD_CLUSTER_LISTEN, value: "*:7202" }
             - { name: KVD_HTTP, value: "*:7401" }
             - { name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN)" }
@@ -114,8 +109,8 @@ spec:
             - name: KVD_PEER_CERT_CLUSTER_ID
               valueFrom: { secretKeyRef: { name: coracle-nodes, key: certificate-cluster-id, optional: true } }
             # For 'kubectl exec POD -- kvctl'.
-            - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-admin, key: username, optional: true } } }
-            - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/own/password }
+            - { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: coracle-admin, key: username } } }
+            - { name: KVCTL_PASSWORD_FILE, value: /run/coracle/user/password }
             - { name: KVCTL_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
           ports:
             - { name: client, containerPort: 7001 }
@@ -125,7 +120,7 @@ spec:
           # The node keeps serving until the service has stopped sending it connections. On SIGTERM, it transfers its leadership.
           lifecycle:
             preStop: { exec: { command: [sleep, "5"] } }
-          # A node that loads its data passes /health for as long as it advances. The hour is for releases up to 0.5.0, which don't.
+          # A node that loads its data passes /health for as long as it advances. The hour is for a pod that is paused or has no certificate yet.
           startupProbe:
             httpGet: { scheme: HTTPS, port: https, path: /health }
             periodSeconds: 2
@@ -152,9 +147,9 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/coracle }
             - { name: tmp, mountPath: /var/tmp }
+            - { name: own, mountPath: /run/coracle/own }
             - { name: client, mountPath: /run/coracle/client, readOnly: true }
             - { name: user, mountPath: /run/coracle/user, readOnly: true }
-            - { name: own, mountPath: /run/coracle/own }
         # All pods of a StatefulSet mount the same secrets, and a subPath mount is never updated. So this container, which
         # opens no port, keeps copying the pod's own key to kvd.
         - name: certificate
@@ -172,8 +167,7 @@ spec:
               umask 077
               cd /run/coracle
               while true; do
-                  # Up to release 0.5.0, all certificates were in the secret coracle-nodes.
-                  if [ -s "certificates/$POD.crt" ]; then pair=certificates/$POD; else pair=nodes/$POD; fi
+                  pair=certificates/$POD
                   # The key and the certificate share a file, so that one rename replaces both.
                   if [ -s "$pair.crt" ] && { cat "$pair.key" && echo && cat "$pair.crt"; } >own/next.pem; then
                       mv own/next.pem own/node.pem
@@ -191,16 +185,14 @@ spec:
             limits: { memory: 128Mi }
           volumeMounts:
             - { name: certificates, mountPath: /run/coracle/certificates, readOnly: true }
-            - { name: nodes, mountPath: /run/coracle/nodes, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
       volumes:
         # For 'kvctl import'. In the data volume, its temporary files would take the space that kvd needs.
         - { name: tmp, emptyDir: {} }
-        - { name: own, emptyDir: { medium: Memory } }
         # 288 is the mode 0440.
         - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
-        - { name: user, secret: { secretName: coracle-admin, defaultMode: 288, optional: true } }
-        - { name: nodes, secret: { secretName: coracle-nodes, defaultMode: 288 } }
+        - { name: user, secret: { secretName: coracle-admin, defaultMode: 288 } }
+        - { name: own, emptyDir: { medium: Memory } }
         - name: certificates
           projected:
             defaultMode: 288

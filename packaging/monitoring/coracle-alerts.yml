@@ -2,39 +2,30 @@
 groups:
   - name: coracle
     rules:
-      # These alerts pass on the nodes' findings. A line that begins with 'or' and ends with 'coracle_node_findings' covers the nodes
-      # of older releases, which have none.
+      # These alerts pass on the nodes' findings.
       - alert: CoracleOutOfMemory
-        expr: |
-          max(coracle_node_findings{finding="out-of-memory"}) without (finding) > 0
-          or coracle_writes_refused_for_memory == 1 unless on (job, instance) coracle_node_findings
+        expr: max(coracle_node_findings{finding="out-of-memory"}) without (finding) > 0
         for: 1m
         labels: { severity: critical }
         annotations:
           summary: The cluster of {{ $labels.instance }} refuses writes with OOM
           description: "See 'memory_warning' in INFO for the limit that was reached."
       - alert: CoracleMemoryLow
-        expr: |
-          max(coracle_node_findings{finding="memory-low"}) without (finding) > 0
-          or coracle_node_memory_used_bytes > 0.65 * (coracle_node_memory_limit_bytes > 0) unless on (job, instance) coracle_node_findings
+        expr: max(coracle_node_findings{finding="memory-low"}) without (finding) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} uses more than 65 % of its memory limit, or 90 % of maxmemory
           description: Writes are refused when no quorum of the nodes is below 80 %. Delete data or add memory.
       - alert: CoracleStorageWarning
-        expr: |
-          max(coracle_node_findings{finding=~"storage-problem|disk-low"}) without (finding) > 0
-          or coracle_storage_warning == 1 unless on (job, instance) coracle_node_findings
+        expr: max(coracle_node_findings{finding=~"storage-problem|disk-low"}) without (finding) > 0
         for: 1m
         labels: { severity: warning }
         annotations:
           summary: Node {{ $labels.instance }} reports a storage or clock problem
           description: "See 'storage_warning' in INFO for details."
       - alert: CoracleReplicasDisagree
-        expr: |
-          max(coracle_node_findings{finding="replicas-disagree"}) by (job) > 0
-          or max(coracle_digest_conflict) by (job) == 1 unless on (job) coracle_node_findings
+        expr: max(coracle_node_findings{finding="replicas-disagree"}) by (job) > 0
         for: 2m
         labels: { severity: critical }
         annotations:
@@ -48,18 +39,14 @@ groups:
           summary: Cluster {{ $labels.job }} forgets KV.ONCE ids sooner than once-window-seconds
           description: "A late retry executes twice. 'kvctl health' shows the shard and its window. Add RAM or shards."
       - alert: CoracleImportActive
-        expr: |
-          max(coracle_node_findings{finding=~"import-active|import-abandoned"}) by (job) > 0
-          or max(coracle_import_active) by (job) == 1 unless on (job) coracle_node_findings
+        expr: max(coracle_node_findings{finding=~"import-active|import-abandoned"}) by (job) > 0
         for: 1h
         labels: { severity: warning }
         annotations:
           summary: Keys in cluster {{ $labels.job }} don't expire, because a live import is active
           description: "Finish the import with a cut-over, or cancel it with 'kvctl kv.import end'."
       - alert: CoracleCertificateExpiring
-        expr: |
-          max(coracle_node_findings{finding=~"certificate-expiring|certificate-expired"}) without (finding) > 0
-          or (coracle_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400 unless on (job, instance) coracle_node_findings
+        expr: max(coracle_node_findings{finding=~"certificate-expiring|certificate-expired"}) without (finding) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -99,10 +86,7 @@ groups:
           summary: Cluster {{ $labels.job }} has the warning {{ $labels.finding }}
           description: *advice
       - alert: CoracleHealthUnknown
-        # The nodes of an older release have no findings.
-        expr: |
-          max(coracle_findings{severity="unknown"}) by (job, finding) > 0
-          or count(coracle_node_info) by (job) unless count(coracle_findings) by (job)
+        expr: max(coracle_findings{severity="unknown"}) by (job, finding) > 0
         for: 10m
         labels: { severity: warning }
         annotations:

@@ -9,12 +9,12 @@ tests:
       - { series: 'coracle_raft_leader{job="coracle-well"}', values: 2x70 }
       - { series: 'coracle_peer_linked{job="coracle-ill"}', values: 0x70 }
       - { series: 'coracle_peer_linked{job="coracle-well"}', values: 1x70 }
-      - { series: 'coracle_storage_warning{job="coracle-ill"}', values: 1x70 }
-      - { series: 'coracle_storage_warning{job="coracle-well"}', values: 0x70 }
+      - { series: 'coracle_node_findings{job="coracle-ill",finding="storage-problem"}', values: 1x70 }
+      - { series: 'coracle_node_findings{job="coracle-well",finding="storage-problem"}', values: 0x70 }
       - { series: 'coracle_digest_mismatches_total{job="coracle-ill"}', values: 0x40 1x29 }
       - { series: 'coracle_digest_mismatches_total{job="coracle-well"}', values: 0x70 }
-      - { series: 'coracle_digest_conflict{job="coracle-ill"}', values: 1x70 }
-      - { series: 'coracle_digest_conflict{job="coracle-well"}', values: 0x70 }
+      - { series: 'coracle_node_findings{job="coracle-ill",finding="replicas-disagree"}', values: 1x70 }
+      - { series: 'coracle_node_findings{job="coracle-well",finding="replicas-disagree"}', values: 0x70 }
       - { series: 'coracle_disk_free_bytes{job="coracle-ill"}', values: 1000-1x70 }
       - { series: 'coracle_disk_free_bytes{job="coracle-well"}', values: 9000-1x70 }
       - { series: 'coracle_disk_reserve_bytes{job="coracle-ill"}', values: 100x70 }
@@ -27,10 +27,10 @@ tests:
       - { series: 'coracle_disk_write_seconds_bucket{job="coracle-ill",le="+Inf"}', values: 0+9x70 }
       - { series: 'coracle_disk_write_seconds_bucket{job="coracle-well",le="0.01"}', values: 0+9x70 }
       - { series: 'coracle_disk_write_seconds_bucket{job="coracle-well",le="+Inf"}', values: 0+9x70 }
-      - { series: 'coracle_import_active{job="coracle-ill"}', values: 1x70 }
-      - { series: 'coracle_import_active{job="coracle-well"}', values: 0x70 }
-      - { series: 'coracle_certificate_expiry_timestamp_seconds{job="coracle-ill"}', values: 86400x70 }
-      - { series: 'coracle_certificate_expiry_timestamp_seconds{job="coracle-well"}', values: 0x70 }
+      - { series: 'coracle_node_findings{job="coracle-ill",finding="import-active"}', values: 1x70 }
+      - { series: 'coracle_node_findings{job="coracle-well",finding="import-active"}', values: 0x70 }
+      - { series: 'coracle_node_findings{job="coracle-ill",finding="certificate-expiring"}', values: 1x70 }
+      - { series: 'coracle_node_findings{job="coracle-well",finding="certificate-expiring"}', values: 0x70 }
     promql_expr_test:
       - expr: count(ALERTS{alertstate="firing"}) by (job)
         eval_time: 70m
@@ -119,14 +119,12 @@ tests:
           - { labels: '{alertname="CoracleShardUnreachable",instance="2",shard="1"}', value: 1 }
           - { labels: '{alertname="CoracleShardHasNoLeader",shard="2"}', value: 1 }
           - { labels: '{alertname="CoracleBackupTooOld"}', value: 1 }
-          - { labels: '{alertname="CoracleHealthUnknown"}', value: 1 }
 
   - name: each lasting finding fires once, whichever nodes see it, and a notice never does
     interval: 1m
     input_series:
       - { series: 'up{job="coracle"}', values: 1x20 }
       - { series: 'coracle_node_info{job="coracle",instance="1"}', values: 1x20 }
-      - { series: 'coracle_node_info{job="old-release",instance="1"}', values: 1x20 }
       - { series: 'coracle_findings{job="coracle",instance="1",finding="shard-lost",severity="critical"}', values: 1x20 }
       - { series: 'coracle_findings{job="coracle",instance="2",finding="shard-lost",severity="critical"}', values: 1x20 }
       - { series: 'coracle_findings{job="coracle",instance="1",finding="no-quorum",severity="critical"}', values: 0x19 1 }
@@ -143,7 +141,6 @@ tests:
           - { labels: '{alertname="CoracleCritical",job="coracle",finding="shard-lost",severity="critical"}', value: 1 }
           - { labels: '{alertname="CoracleDegraded",job="coracle",finding="archive-stopped",severity="warning"}', value: 1 }
           - { labels: '{alertname="CoracleHealthUnknown",job="coracle",finding="not-visible",severity="warning"}', value: 1 }
-          - { labels: '{alertname="CoracleHealthUnknown",job="old-release",severity="warning"}', value: 1 }
 
   - name: a finding with an alert of its own fires only that, and a partitioned node's view fires none
     interval: 1m
@@ -152,7 +149,6 @@ tests:
       - { series: 'coracle_raft_leader{job="coracle",instance="1"}', values: 1x70 }
       - { series: 'coracle_raft_leader{job="coracle",instance="2"}', values: 0x70 }
       - { series: 'coracle_findings{job="coracle",instance="2",finding="no-quorum",severity="critical"}', values: 1x70 }
-      - { series: 'coracle_writes_refused_for_memory{job="coracle",instance="1"}', values: 1x70 }
       # This one concerns a node that is not scraped.
       - { series: 'coracle_findings{job="coracle",instance="1",finding="storage-problem",severity="warning"}', values: 1x70 }
       - { series: 'coracle_node_findings{job="coracle",instance="1",finding="storage-problem"}', values: 0x70 }

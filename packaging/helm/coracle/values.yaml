@@ -11,7 +11,7 @@ shards: 1
 initialShards: 1
 
 # During an upgrade: keep the cluster at this cluster version until 'kvctl upgrade finalize' (docs/guides/upgrading.md).
-# It is 6 or more, or 0 for no hold.
+# It is 8 for an upgrade from release 0.7.0, or 0 for no hold. A value that is left from an earlier upgrade has no effect.
 holdVersion: 0
 
 # These apply to all pods.

@@ -4,8 +4,7 @@ trap 'exit 0' TERM
 umask 077
 cd /run/coracle
 while true; do
-    # Up to release 0.5.0, all certificates were in the secret coracle-nodes.
-    if [ -s "certificates/$POD.crt" ]; then pair=certificates/$POD; else pair=nodes/$POD; fi
+    pair=certificates/$POD
     # The key and the certificate share a file, so that one rename replaces both.
     if [ -s "$pair.crt" ] && { cat "$pair.key" && echo && cat "$pair.crt"; } >own/next.pem; then
         mv own/next.pem own/node.pem

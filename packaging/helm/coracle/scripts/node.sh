@@ -1,10 +1,10 @@
 #!/bin/sh
+set -eu
 trap 'exit 0' TERM
 if [ -n "${PAUSED:-}" ]; then echo "kvd is paused for a restore"; fi
 until [ -z "${PAUSED:-}" ] && [ -e "$KVD_TLS_KEY_FILE" ]; do sleep 1; done
-# These files give a new cluster its users. They don't change those of an existing one.
-if [ -n "${KVCTL_USER:-}" ]; then export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"; fi
-if [ -z "${KVD_ACLFILE:-}" ]; then export KVD_REQUIREPASS_FILE="${KVD_REQUIREPASS_FILE:-/run/coracle/client/password}"; fi
+# This file gives a new cluster its users. It doesn't change those of an existing one.
+export KVD_ACLFILE="${KVD_ACLFILE:-/run/coracle/user/users}"
 export KVD_MACHINE="${KVD_MACHINE:-${MACHINE:-}}" KVD_ZONE="${KVD_ZONE:-${ZONE:-}}"
 # kvd takes this shell's process id, and reloads its certificates on SIGHUP.
 checksum() { cat "$KVD_TLS_CERT_FILE" "$KVD_TLS_CA_FILE" | cksum; }

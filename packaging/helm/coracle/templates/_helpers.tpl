@@ -129,24 +129,22 @@ securityContext:
   capabilities: { drop: [ALL] }
 {{- end }}
 
-{{/* The variables, mounts and volumes with which kvctl logs in (scripts/login.sh). They take the name of the user's secret. */}}
+{{/* The variables, mounts and volumes with which kvctl logs in. They take the name of the user's secret. */}}
 {{- define "coracle.login.env" -}}
-- { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: {{ . }}, key: username, optional: true } } }
-- { name: KVCTL_PASSWORD_FILE, value: /run/coracle/own/password }
+- { name: KVCTL_USER, valueFrom: { secretKeyRef: { name: {{ . }}, key: username } } }
+- { name: KVCTL_PASSWORD_FILE, value: /run/coracle/user/password }
 - { name: KVCTL_TLS_CA_FILE, value: /run/coracle/client/ca.crt }
 {{- end }}
 
 {{- define "coracle.login.mounts" -}}
 - { name: client, mountPath: /run/coracle/client, readOnly: true }
 - { name: user, mountPath: /run/coracle/user, readOnly: true }
-- { name: own, mountPath: /run/coracle/own }
 {{- end }}
 
 {{- define "coracle.login.volumes" -}}
-- { name: own, emptyDir: { medium: Memory } }
 # 288 is the mode 0440.
 - { name: client, secret: { secretName: coracle-client, defaultMode: 288 } }
-- { name: user, secret: { secretName: {{ . }}, defaultMode: 288, optional: true } }
+- { name: user, secret: { secretName: {{ . }}, defaultMode: 288 } }
 {{- end }}
 
 {{/* The mount and the volume of rclone's configuration (scripts/rclone.sh). */}}

@@ -20,7 +20,7 @@ spec:
       containers:
         - name: kvctl
           {{- include "coracle.container" . | nindent 10 }}
-          {{- include "coracle.command" (list . "login" "rclone" "backup") | nindent 10 }}
+          {{- include "coracle.command" (list . "rclone" "backup") | nindent 10 }}
           args: [snapshot, schedule, --every, {{ quote .Values.backup.every }}, {{ with .Values.backup.keep }}--keep, "{{ int . }}", {{ end }}{{ with .Values.backup.remote }}--remote, {{ quote . }}, {{ end }}{{ range .Values.backup.options }}{{ quote . }}, {{ end }}/backups/coracle]
           env:
             {{- $live := lookup "apps/v1" "Deployment" .Release.Namespace "coracle-backup" }}

@@ -25,7 +25,7 @@ spec:
             - name: kvctl
               {{- include "coracle.container" $ | nindent 14 }}
               {{- if $logsIn }}
-              {{- include "coracle.command" (list $ "login" "job") | nindent 14 }}
+              {{- include "coracle.command" (list $ "job") | nindent 14 }}
               args: [--server, "$(SERVERS)", shard, replace, --into, /backups/.job/new]
               {{- else }}
               {{- include "coracle.command" (list $ "rclone" "job") | nindent 14 }}

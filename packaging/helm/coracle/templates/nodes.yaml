@@ -60,7 +60,7 @@ spec:
       containers:
         - name: kvd
           {{- include "coracle.container" $ | nindent 10 }}
-          {{- include "coracle.command" (list $ "login" "node") | nindent 10 }}
+          {{- include "coracle.command" (list $ "node") | nindent 10 }}
           env:
             {{- $live := lookup "apps/v1" "StatefulSet" $.Release.Namespace $name }}
             {{- include "coracle.env" (list $live (include "coracle.node.env" (list $ $shard)) $.Values.nodes.env) | nindent 12 }}
@@ -72,7 +72,7 @@ spec:
           # The node keeps serving until the service has stopped sending it connections. On SIGTERM, it transfers its leadership.
           lifecycle:
             preStop: { exec: { command: [sleep, "5"] } }
-          # A node that loads its data passes /health for as long as it advances. The hour is for releases up to 0.5.0, which don't.
+          # A node that loads its data passes /health for as long as it advances. The hour is for a pod that is paused or has no certificate yet.
           startupProbe:
             httpGet: { scheme: HTTPS, port: https, path: /health }
             periodSeconds: 2
@@ -95,6 +95,7 @@ spec:
           volumeMounts:
             - { name: data, mountPath: /var/lib/coracle }
             - { name: tmp, mountPath: /var/tmp }
+            - { name: own, mountPath: /run/coracle/own }
             {{- include "coracle.login.mounts" . | nindent 12 }}
         # All pods of a StatefulSet mount the same secrets, and a subPath mount is never updated. So this container, which
         # opens no port, keeps copying the pod's own key to kvd.
@@ -106,13 +107,12 @@ spec:
           {{- include "coracle.shell.resources" . | nindent 10 }}
           volumeMounts:
             - { name: certificates, mountPath: /run/coracle/certificates, readOnly: true }
-            - { name: nodes, mountPath: /run/coracle/nodes, readOnly: true }
             - { name: own, mountPath: /run/coracle/own }
       volumes:
         # For 'kvctl import'. In the data volume, its temporary files would take the space that kvd needs.
         - { name: tmp, emptyDir: {} }
         {{- include "coracle.login.volumes" "coracle-admin" | nindent 8 }}
-        - { name: nodes, secret: { secretName: coracle-nodes, defaultMode: 288 } }
+        - { name: own, emptyDir: { medium: Memory } }
         - name: certificates
           projected:
             defaultMode: 288
@@ -174,7 +174,6 @@ spec:
 - { name: KVD_DATA, value: /var/lib/coracle/data }
 - { name: KVD_LISTEN, value: "*:7001" }
 - { name: KVD_PEER_LISTEN, value: "*:7101" }
-# Not the usual 7201, which was the HTTP port in release 0.4.0.
 - { name: KVD_CLUSTER_LISTEN, value: "*:7202" }
 - { name: KVD_HTTP, value: "*:7401" }
 - { name: KVD_ANNOUNCE, value: "$(POD).$(DOMAIN)" }

@@ -13,8 +13,6 @@ spec:
     - { name: peer, port: 7101 }
     - { name: cluster, port: 7202 }
     - { name: https, port: 7401, targetPort: https }
-    # The HTTP port of release 0.4.0. The service is headless, so this serves only clients that look up its endpoints.
-    - { name: https-old, port: 7201, targetPort: https }
 ---
 # The address for applications. It leads to any ready node, because every node serves every command.
 apiVersion: v1
