@@ -14,11 +14,11 @@ package struct FormSurvey {
     private let limits: CollectionLimits
 
     package init(_ machine: StateMachine) {
-        limits = machine.execution.limits
+        limits = machine.internals.limits
         if limits != CollectionLimits() { forms.insert(.changedParameter) }
         if machine.hasUnfinishedLargeCommand { forms.insert(.fragmentedCommand) }
-        if machine.execution.databases.count(where: { $0.count > 0 }) > 1 { forms.insert(.severalDatabases) }
-        for (number, keyspace) in machine.execution.databases.enumerated() where keyspace.count > 0 {
+        if machine.internals.databases.count(where: { $0.count > 0 }) > 1 { forms.insert(.severalDatabases) }
+        for (number, keyspace) in machine.internals.databases.enumerated() where keyspace.count > 0 {
             keyspace.forEachEntry { note($0, in: number) }
         }
     }

@@ -4,8 +4,6 @@ package struct Model: Sendable {
     package static let databases: [Int] = [8, 9]
     /// Commands that the model executes whichever client sends them, spelled as in the log.
     static let clusterWideCommands: Set<String> = ["KV.SET-PARAMETER", "SUBSCRIBE", "PSUBSCRIBE", "SSUBSCRIBE"]
-    /// The model describes the rules of this cluster version and later ones.
-    package static let firstClusterVersion: UInt64 = 5
 
     /// Who runs a command, and how.
     struct Caller {
@@ -25,7 +23,6 @@ package struct Model: Sendable {
 
     /// The last entry with commands that was applied.
     package private(set) var index: UInt64 = 0
-    package private(set) var clusterVersion: UInt64 = 1
     /// The replicated parameters that were set, by name.
     package private(set) var parameters: [String: String] = [:]
     package internal(set) var data: Databases = Databases()
@@ -48,8 +45,7 @@ package struct Model: Sendable {
     package init() {}
 
     /// A model without a log, for `executeAlone`. Its clock stays at this time, in milliseconds.
-    package init(frozenAt time: Int, knowsVersion: Bool = true) {
-        data.knowsVersion = knowsVersion
+    package init(frozenAt time: Int) {
         data.now = time
         data.hasClock = false
     }
@@ -75,7 +71,6 @@ package struct Model: Sendable {
     package mutating func apply(_ entry: LogEntry) -> [(client: ClientID, output: Output)] {
         index = entry.index
         data.now = max(data.now, entry.time / 1000)
-        data.clusterVersion = clusterVersion
         blocking.events = []
         usersByOperation = []
         pubSub.beginEntry(at: data.now)
@@ -102,7 +97,7 @@ package struct Model: Sendable {
         expireClaimTimers()
         data.removeExpired()
         settle()
-        if clusterVersion >= 6 { pubSub.history.endEntry(at: data.now) }
+        pubSub.history.endEntry(at: data.now)
         defer { outputs = [] }
         return outputs
     }
@@ -174,19 +169,13 @@ package struct Model: Sendable {
             return .ok
         case "DEBUG": return .ok
         case "ACL" where words[1] == "LOAD":
-            users.load(words[2], keepingIDs: clusterVersion >= 8)
+            users.load(words[2], keepingIDs: true)
             return .ok
         case "ACL": return users.execute(words)
         case "KV.ONCE": return executeOnce(words, &caller)
         case "SCRIPT", "FUNCTION": return scripts.manage(words)
         case let name where Scripts.runCommands.contains(name): return runScript(words, caller)
         case "KV.SET-PARAMETER":
-            let isNewer: (String) -> Bool = {
-                $0.hasPrefix("stream-idmp-") || $0 == "once-window-seconds" || $0 == "once-max-replies"
-            }
-            if data.clusterVersion < 7, let name = words.first(where: isNewer) {
-                return .error("ERR '\(name)' is not a parameter")
-            }
             for place in stride(from: 1, to: words.count - 1, by: 2) { parameters[words[place]] = words[place + 1] }
             pubSub.configure(parameters, at: data.now)
             data.streamSettings = Stream.Settings(parameters)
@@ -220,9 +209,6 @@ package struct Model: Sendable {
         case 32: watches.remove { $0 == client(0) }
         case 203: bounced.remove(client(0))
         case 79: scripts.cache(arguments[0].text)
-        case 96:
-            clusterVersion = max(clusterVersion, arguments[0].number)
-            data.clusterVersion = clusterVersion
         case 97: endIncarnations(of: arguments[0].number, before: .max)
         default: break
         }

@@ -99,7 +99,7 @@ struct FrameFuzz: FuzzTarget {
             let isSame: Bool = Array(listeners.text.utf8).withView { ListenerAddresses($0) == listeners }
             return isSame ? nil : "listener addresses changed in a round trip"
         case .keyUsage:
-            let execution: Execution = StateMachine(seed: 1).execution
+            let execution: Execution = StateMachine(seed: 1).internals
             _ = execution.usage.merge(frame.payload, into: execution, at: WallTime(microseconds: 0))
             return nil
         case .shardStatus:

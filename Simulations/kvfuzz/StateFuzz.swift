@@ -58,7 +58,7 @@ struct StateFuzz: FuzzTarget {
             }
             let machine = try loader.finish()
             loaded = machine
-            for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() }
+            for keyspace in machine.internals.keyspaces { keyspace.checkInvariants() }
             return digest == nil || machine.digest() == digest ? nil : "the loaded state has a different digest"
         } catch {
             return digest == nil ? nil : "a valid serialized state failed to load: \(error)"

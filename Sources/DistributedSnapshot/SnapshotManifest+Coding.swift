@@ -15,7 +15,7 @@ package func unknownVersion(_ bytes: ByteView, magic: UInt32, known: ClosedRange
 extension SnapshotManifest {
     /// "CRLM".
     private static let magic: UInt32 = 0x4D4C_5243
-    /// Version 2 adds the number of shards. An unsharded cluster writes version 1, which earlier releases can read.
+    /// Version 2 adds the number of shards. An unsharded cluster writes version 1.
     /// Version 3 counts the channels and contradictions in four bytes. It is written only for more than 64 nodes.
     /// Version 4 has the same layout, and is abridged. It is written only for more than 256 nodes.
     private static let versions: ClosedRange<UInt32> = 1...4
@@ -23,7 +23,8 @@ extension SnapshotManifest {
 
     private var version: UInt32 {
         if isAbridged { return 4 }
-        return max(shardCount, parts.count + missing.count) > SnapshotOptions.earlierParticipantsMax ? 3 : shardCount > 1 ? 2 : 1
+        return max(shardCount, parts.count + missing.count) > SnapshotOptions.smallManifestParticipantsMax
+            ? 3 : shardCount > 1 ? 2 : 1
     }
 
     /// The version of a manifest that this release cannot read. Nil for any other bytes.

@@ -13,14 +13,12 @@ package struct SnapshotOptions: Sendable {
     package var endedMax = 64
     /// The most nodes that a snapshot may ask for a part. It exceeds 250 shards of 15 members.
     package static let participantsMax: Int = 4096
-    /// The most nodes of a manifest that lists every channel, and of any snapshot before cluster version 8.
+    /// The most nodes of a manifest that lists every channel.
     package static let unabridgedParticipantsMax: Int = 256
-    /// The most nodes of a snapshot before cluster version 6.
-    package static let earlierParticipantsMax: Int = 64
+    /// The most nodes of a manifest of format 1 or 2.
+    package static let smallManifestParticipantsMax: Int = 64
     /// The most nodes that a marker or an opening may list. They include former members.
     package static let membersMax: Int = 8192
-    /// The same for releases before cluster version 8, which reset a link that brings them a longer list.
-    package static let earlierMembersMax: Int = 1024
     /// Bytes recorded on one channel for one snapshot. Beyond it the channel's content is dropped and marked as truncated.
     package var channelBytesMax: UInt64 = 64 << 20
     /// Bytes recorded on all channels for all snapshots.
@@ -66,8 +64,6 @@ package struct SnapshotRequest: Equatable, Sendable {
     package var allowsPartial = true
     /// The most bytes to record on one channel. Each node's own limit also applies.
     package var channelBytesMax = UInt64.max
-    /// Whether the limits from before cluster version 8 apply.
-    package var hasEarlierLimits: Bool = false
 
     package init(participants: [NodeID]) { self.participants = participants }
 }
@@ -76,7 +72,6 @@ package struct SnapshotRequest: Equatable, Sendable {
 package enum SnapshotRefusal: Error, Equatable, Sendable, CustomStringConvertible {
     case tooManyOpen(limit: Int)
     case tooManyParticipants(limit: Int)
-    case needsUpgrade(limit: Int)
     case tooManyMembers(limit: Int)
     case noParticipants
     case timeLimitOutOfRange
@@ -87,7 +82,6 @@ package enum SnapshotRefusal: Error, Equatable, Sendable, CustomStringConvertibl
         switch self {
         case .tooManyOpen(let limit): "\(limit) snapshots are open already, which is the limit"
         case .tooManyParticipants(let limit): "a snapshot can include at most \(limit) nodes"
-        case .needsUpgrade(let limit): "a snapshot can include at most \(limit) nodes until all shards are upgraded"
         case .tooManyMembers(let limit):
             "this node knows \(limit) current and former nodes, which is the limit; stop all nodes and start them again"
         case .noParticipants: "this node has no link to any node that the snapshot would include; retry, or use another node"

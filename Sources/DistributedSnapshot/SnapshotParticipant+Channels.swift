@@ -5,13 +5,9 @@ extension SnapshotParticipant {
     /// A link to this incarnation of `peer` is open, with a new, empty channel in each direction. The effects start with the
     /// opening, which must be the first frame after the handshake.
     ///
-    /// - Parameter hasEarlierLimits: the peer's release doesn't support cluster version 8.
-    ///
     /// - Parameter defersNews: the news of restarts waits for the channel's next frame, so the caller must send `takeNews` before each.
     ///   Most links of a large cluster are idle, and a machine's restart would otherwise put a frame for each of its nodes on all.
-    package mutating func channelOpened(
-        _ peer: NodeID, incarnation: Incarnation, hasEarlierLimits: Bool = false, defersNews: Bool = false, now: Instant
-    ) {
+    package mutating func channelOpened(_ peer: NodeID, incarnation: Incarnation, defersNews: Bool = false, now: Instant) {
         check(peer != node && incarnation.rawValue > 0, "a link leads to an incarnation of another node")
         advance(now)
         // A node links to its neighbours first. They would decline the snapshot of an initiator that hasn't heard of it.
@@ -21,7 +17,6 @@ extension SnapshotParticipant {
         guard let index = position(peer) else { unreachable("a peer that was just added is in the table") }
         check(peers[index].incoming == nil && peers[index].outgoing == nil, "a peer has one link at a time")
         peers[index].incoming = SnapshotPeer.Incoming(incarnation: incarnation)
-        peers[index].membersMax = hasEarlierLimits ? SnapshotOptions.earlierMembersMax : SnapshotOptions.membersMax
         peers[index].channelsOpened += 1
         peers[index].outgoing = SnapshotPeer.Outgoing(number: peers[index].channelsOpened, newsSent: defersNews ? newsCount : nil)
         let opening = SnapshotOpening(

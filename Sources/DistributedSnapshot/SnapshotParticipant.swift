@@ -83,9 +83,6 @@ package struct SnapshotParticipant: Sendable {
         if request.participants.isEmpty { throw .noParticipants }
         let count: Int = request.participants.count + request.unreachable.count
         if count > SnapshotOptions.participantsMax { throw .tooManyParticipants(limit: SnapshotOptions.participantsMax) }
-        if request.hasEarlierLimits && count > SnapshotOptions.unabridgedParticipantsMax {
-            throw .needsUpgrade(limit: SnapshotOptions.unabridgedParticipantsMax)
-        }
         if request.timeLimit.rawValue == 0 || request.timeLimit > options.timeLimitMax { throw .timeLimitOutOfRange }
         if node.rawValue > SnapshotID.nodeNumberMax { throw .nodeNumberTooLarge(limit: SnapshotID.nodeNumberMax) }
         if open.reduce(0, { $0 + ($1.part == nil ? 0 : 1) }) >= options.recordingsMax {
@@ -97,8 +94,7 @@ package struct SnapshotParticipant: Sendable {
             members.append(NodeIncarnation(participant, Incarnation(0)))
         }
         // A node with a full table no longer passes on all news of restarts.
-        let membersMax: Int = request.hasEarlierLimits ? SnapshotOptions.earlierMembersMax : SnapshotOptions.membersMax
-        if members.count >= membersMax { throw .tooManyMembers(limit: membersMax) }
+        if members.count >= SnapshotOptions.membersMax { throw .tooManyMembers(limit: SnapshotOptions.membersMax) }
         members = members.ordered { $0.node < $1.node }
         guard let id = SnapshotID.make(above: newest, wall: now.wall, node: node, incarnation: options.incarnation)
         else { throw .idsExhausted }
@@ -187,15 +183,14 @@ package struct SnapshotParticipant: Sendable {
     mutating func send(_ message: SnapshotMessage, to peer: NodeID) {
         guard let index = position(peer), peers[index].outgoing != nil else { return }
         if let news = takeNews(at: index) { effects.append(.send(to: peer, payload: news)) }
-        effects.append(.send(to: peer, payload: (message.shortened(to: peers[index].membersMax) ?? message).encoded()))
+        effects.append(.send(to: peer, payload: message.encoded()))
     }
 
     mutating func broadcast(_ message: SnapshotMessage, except source: NodeID? = nil) {
         let payload = message.encoded()
         for index in peers.indices where peers[index].outgoing != nil && peers[index].node != source {
             if let news = takeNews(at: index) { effects.append(.send(to: peers[index].node, payload: news)) }
-            let peer: SnapshotPeer = peers[index]
-            effects.append(.send(to: peer.node, payload: message.shortened(to: peer.membersMax)?.encoded() ?? payload))
+            effects.append(.send(to: peers[index].node, payload: payload))
         }
     }
 

@@ -13,8 +13,6 @@ struct SnapshotPeer: Sendable {
     /// Both are set while the link is open.
     var incoming: Incoming?
     var outgoing: Outgoing?
-    /// The longest list of nodes that its release can decode.
-    var membersMax: Int = SnapshotOptions.membersMax
     /// How many channels this incarnation has opened to the peer.
     var channelsOpened: UInt64 = 0
     var closedIncoming: [IncomingChannel] = []

@@ -63,5 +63,7 @@ final class NodeContext {
     /// How many bytes of replies the node may produce ahead of a client.
     @inline(__always) var aheadBytesMax: Int { min(options.limits.clientAheadBytesMax, account.shareBytes) }
 
-    func log(_ level: LogLine.Level, _ message: String) { effects.log.append(LogLine(level, message)) }
+    func log(_ level: LogLine.Level, _ message: String, as event: LogLine.Event? = nil) {
+        effects.log.append(LogLine(level, message, event: event))
+    }
 }

@@ -1,4 +1,5 @@
 import Base
+import Database
 import HTTP
 import Storage
 
@@ -85,11 +86,21 @@ package struct LogLine: Sendable {
         case debug, info, notice, warning, error
         package static func < (a: Level, b: Level) -> Bool { a.rawValue < b.rawValue }
     }
+    /// What a line reports, for a program that reacts to it. The message is only for people.
+    package enum Event: Equatable, Sendable {
+        case linked(NodeID), badFrame, nodeAbsent(NodeID)
+        case stateFileBegun, stateFileFailed(isCorrupt: Bool)
+        case downloadEnded(isComplete: Bool)
+        case laggingSubscriberClosed(address: String), feedGap(ShardID)
+    }
+
     package var level: Level
     package var message: String
-    package init(_ level: Level, _ message: String) {
+    package var event: Event?
+    package init(_ level: Level, _ message: String, event: Event? = nil) {
         self.level = level
         self.message = message
+        self.event = event
     }
 
     /// The message as a JSON string, in ASCII. A long one is cut short to fit `bytesMax`.

@@ -22,8 +22,19 @@ package struct Release: Equatable, Sendable {
         }
     }
 
-    /// The numbers that `--hold-version` takes. A lower one would hold nothing in a cluster of release 0.5.0.
-    package static let holdableVersions: ClosedRange<Int> = 6...Int(ClusterVersion.newest.rawValue)
+    /// The versions at which `--hold-version` can keep a cluster.
+    package static let holdableVersions: ClosedRange<Int> =
+        Int(ClusterVersion.floor.rawValue)...Int(ClusterVersion.newest.rawValue)
+    /// What to do with a cluster that is below the floor.
+    static let upgradeAdvice: String = "go through release \(Version.previous), or stop all nodes and upgrade them together"
+
+    /// Why the hold can't be kept in a cluster of that version; nil if it can, or if the cluster is past it.
+    package func holdProblem(at version: ClusterVersion) -> String? {
+        guard let held = heldVersion, held < .floor, version <= held else { return nil }
+        return
+            "--hold-version \(held) is below cluster version \(ClusterVersion.floor), the oldest at which this release serves: "
+            + "\(Release.upgradeAdvice), without that option"
+    }
 
     /// The newest cluster version that the release supports.
     var newest: ClusterVersion { ClusterVersion(rawValue: UInt8(semantics.count)) }
@@ -36,12 +47,14 @@ package struct Release: Equatable, Sendable {
 package enum Version {
     /// The release number. This is its only definition: packages and archives take it from `kvd --version`.
     package static let coracle: String = "0.7.0"
+    /// The release that introduced `ClusterVersion.floor`.
+    static let previous: String = "0.7.0"
     /// The Redis version that clients see. redis-py and Jedis refuse client-side caching below 7.4. Scripts see `RedisVersion`.
     package static let redis: String = "7.4.0"
 
     /// What `program --version` prints. Scripts read the release number from the second word.
     package static func line(program: String) -> String {
         "\(program) \(coracle) (compatible with Redis \(redis)), "
-            + "cluster versions \(ClusterVersion.first) to \(ClusterVersion.newest)"
+            + "cluster versions \(ClusterVersion.floor) to \(ClusterVersion.newest)"
     }
 }

@@ -21,7 +21,7 @@ package struct TransactionCompletion {
         guard let summary = TransactionSummary(machine) else { return }
         commits[summary.shard] = summary.sent.filter { $0.message.kind == .commit }
         if let known = machine.shard?.record.slots { slots = slots?.merging(known) ?? known }
-        rulesGenerations.append(machine.execution.rulesGeneration)
+        rulesGenerations.append(machine.sharding.rulesGeneration)
     }
 
     /// The shards that must be added before `complete` can finish all of this state's committed transactions, and knows

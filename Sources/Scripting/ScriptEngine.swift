@@ -223,7 +223,7 @@ final class ScriptEngine {
         randomAtStart = (engine.randomState, execution.random.state)
         if !execution.isRead {
             execution.scripting.quota.scriptBegins(execution.clusterVersion)
-        } else if host.isTentative || execution.polls.isScriptRunning {
+        } else if host.isTentative || execution.local.polls.isScriptRunning {
             execution.beginTentativeRun()
         }
         execution.origin.scriptBegins()
@@ -325,7 +325,7 @@ final class ScriptEngine {
     @inline(never)
     private func finishTentative(_ progress: Engine.Progress, _ execution: Execution) -> Bool {
         let hasTime: Bool = execution.origin.clock.hasScriptTime
-        if !execution.polls.isScriptRunning {
+        if !execution.local.polls.isScriptRunning {
             let needsLog: Bool =
                 (hasTime || hasDrawn(execution)) && !host.hasInspectedNode && label.withView { execution.scriptMayCallWrite($0) }
             if needsLog { return false }
@@ -333,7 +333,7 @@ final class ScriptEngine {
             return false
         } else if hasTime {
             let client: ReplyWriter = reply
-            let agreed: ByteView? = execution.polls.timeProbe.take(version: client.version) { probe in
+            let agreed: ByteView? = execution.local.polls.timeProbe.take(version: client.version) { probe in
                 reply = probe
                 finish(progress)
             }
@@ -353,14 +353,14 @@ final class ScriptEngine {
     /// A poll goes through the log instead, where it can't hold up this node's entries and then turn out to write.
     @inline(never)
     private func suspend(_ execution: Execution) {
-        if execution.polls.isScriptRunning { abandon(execution) } else { execution.suspend() }
+        if execution.local.polls.isScriptRunning { abandon(execution) } else { execution.suspend() }
     }
 
     /// Ends a read without a reply, because the script must run again through the log.
     @inline(never)
     private func abandon(_ execution: Execution) {
         wasAbandoned = true
-        execution.polls.isAbandoned = execution.polls.isScriptRunning
+        execution.local.polls.isAbandoned = execution.local.polls.isScriptRunning
         execution.endTentativeRun(isDiscarded: true)
         end(execution)
     }

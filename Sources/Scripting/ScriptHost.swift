@@ -258,7 +258,7 @@ final class ScriptHost {
             if execution.clusterVersion < .scriptCallsOfRedis72 { return Execution.nodeSpecificError }
             writer.ok()
         default:
-            if execution.polls.isScriptRunning { return abandonPoll() }
+            if execution.local.polls.isScriptRunning { return abandonPoll() }
             guard execution.isRead, node?.answerScript(command, arguments, version, into: reply) == true else {
                 return nodeSpecificError
             }
@@ -287,7 +287,7 @@ final class ScriptHost {
             }
         }
         if isReadOnly {
-            let isPoll: Bool = execution.polls.isScriptRunning
+            let isPoll: Bool = execution.local.polls.isScriptRunning
             if isRefusedInReadOnlyScript(command) {
                 return isPoll && isTentative ? poll(command, execution) : rejectWrite(command)
             }

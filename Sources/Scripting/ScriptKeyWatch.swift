@@ -45,7 +45,7 @@ struct ScriptKeyWatch {
             firstKey.append(arguments[index])
             hasFirstKey = true
         }
-        execution.workload.note(
+        execution.local.workload.note(
             call: command, arguments, declared: 3..<3 + declaredCount, firstKey: hasFirstKey ? firstKey.view : nil, execution)
     }
 }

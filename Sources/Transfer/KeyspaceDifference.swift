@@ -89,7 +89,7 @@ package struct KeyspaceDifference: Equatable, Sendable {
         from before: StateMachine, to after: StateMachine, in slots: (before: SlotSet, after: SlotSet) = (.all, .all), limit: Int
     ) {
         func isCompared(_ key: ByteView) -> Bool {
-            slots.before.contains(key, before.execution.rules) && slots.after.contains(key, after.execution.rules)
+            slots.before.contains(key, before.sharding.rules) && slots.after.contains(key, after.sharding.rules)
         }
         // Any seed works, as long as both sides use the same one.
         let seed = before.seed

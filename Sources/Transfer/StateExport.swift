@@ -23,7 +23,7 @@ package struct StateExport {
             ("coracle-tool", tool),
         ]
         indexes = OmittedIndexes(
-            names: SearchCatalog(machine.execution).all(.index).map { String(decoding: $0.name, as: UTF8.self) })
+            names: machine.search.catalog.all(.index).map { String(decoding: $0.name, as: UTF8.self) })
         let format = RDBViewFormat(of: machine, auxiliaryFields: fields, keepsFieldExpiries: keepsFieldTTLs)
         guard let view = machine.openView(as: format) else { unreachable("a restored state has no open views") }
         let keys: Int = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }

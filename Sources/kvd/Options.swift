@@ -158,8 +158,9 @@ extension Options {
         help: "Keep the cluster at this cluster version until 'kvctl upgrade finalize', so that the previous release can still "
             + "run. Set it on all nodes. It has no effect once the cluster has a later version.",
         problem: {
+            // A lower number may be left over from an earlier upgrade. `Startup` refuses it unless the data is past it.
             let range: ClosedRange<Int> = Release.holdableVersions
-            return range.contains($0) ? nil : "a cluster version from \(range.lowerBound) to \(range.upperBound)"
+            return (1...range.upperBound).contains($0) ? nil : "a cluster version from \(range.lowerBound) to \(range.upperBound)"
         })
     private static let http = Option<Address>(
         "http", placeholder: "host:port",
@@ -215,8 +216,6 @@ extension Options {
         "disk-mode", default: .auto, placeholder: "mode",
         help: "How the log is written: with io_submit ('async', needs direct I/O), by the event loop ('inline') or by a writer "
             + "thread ('thread'). 'auto' picks the best available mode. If io_submit blocks, 'async' and 'auto' use the thread.")
-    private static let hugePages: Option<Switch> = Option(
-        "huge-pages", default: .on, placeholder: "on|off", help: "Has no effect. Earlier releases used it.")
     private static let directIO = Option<Switch>(
         "direct-io", default: .on, placeholder: "on|off",
         help: "Write the log with O_DIRECT, if the file system supports it.")
@@ -253,7 +252,7 @@ extension Options {
             heartbeat,
             segmentBytes,
             stateFileLogBytes, stateRate, digestCheckSeconds, network, ioThreads, diskMode,
-            directIO, hugePages, clientsMax, memoryLimit,
+            directIO, clientsMax, memoryLimit,
             AccessFlags.passwordFile, AccessFlags.usersFile, AccessFlags.resetUsers, AccessFlags.resetUser,
             AccessFlags.protectedMode,
         ] + ListenerFlags.all + LeaderFlags.all + SecurityFlags.all + ParameterFlags.all,

@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Base
+import Database
 import Glibc
 import Node
 import Posix
@@ -43,6 +44,8 @@ struct Startup {
             TimerSlack.shorten()
             ServiceManager.notify("READY=1\nSTATUS=")
             return code(of: serve())
+        } catch let problem as Options.Problem {
+            logger.log(.error, "can't start: \(problem.message)")
         } catch let error as StorageError {
             logger.log(.error, "can't start: \(error); \(advice(on: error))")
         } catch {
@@ -55,6 +58,7 @@ struct Startup {
     ///
     /// - Returns: the event loop.
     private mutating func start() throws -> () -> ServerEnd {
+        if access(options.dataPath + "/identity", F_OK) != 0 { try requireHold(at: .first) }
         let signals = try SignalInbox()
         raiseLimits()
         memoryLimit = MemoryLimits(override: options.server.memoryLimitBytes).measure()?.limitBytes
@@ -94,6 +98,7 @@ struct Startup {
         // Never released: freeing every key would make the exit take as long as the data is large.
         _ = Unmanaged.passRetained(node)
         endLoading()
+        try requireHold(at: node.machine.clusterVersion)
         directory.endRecovery()
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
         if given.ids.count == 1 && node.raft.configuration.members.count > 1 {
@@ -151,6 +156,10 @@ struct Startup {
         }
         warnOfOpenPeerPort(peers)
         return serve
+    }
+
+    private func requireHold(at version: ClusterVersion) throws(Options.Problem) {
+        if let problem = options.node.release.holdProblem(at: version) { throw Options.Problem(message: problem) }
     }
 
     private mutating func beginLoading(_ listeners: LoadingServer.Listeners, _ credentials: Credentials, _ signals: SignalInbox)

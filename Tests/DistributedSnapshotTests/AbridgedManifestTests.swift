@@ -121,31 +121,4 @@ import Testing
         expectEqual(audit.contradictions.sorted(), expected.sorted())
         expectEqual([expected.count, audit.channelCount], [3, 12])
     }
-
-    @Test func anEarlierReleaseGetsNoListThatItCannotDecode() throws {
-        let (old, new): (NodeID, NodeID) = (NodeID(2), NodeID(3))
-        var node: SnapshotParticipant = SnapshotParticipant(
-            options: SnapshotOptions(node: NodeID(1), incarnation: Incarnation(1)), now: now.instant)
-        node.channelOpened(old, incarnation: Incarnation(1), hasEarlierLimits: true, now: now.instant)
-        node.channelOpened(new, incarnation: Incarnation(1), now: now.instant)
-        _ = node.takeEffects()
-        node.learn(Self.largest.map(owner), except: NodeID(4))
-        let id: SnapshotID = try node.initiate(SnapshotRequest(participants: Self.largest), now: now)
-        for peer in [old, new] {
-            node.channelClosed(peer, now: now.instant)
-            node.channelOpened(peer, incarnation: Incarnation(1), hasEarlierLimits: peer == old, now: now.instant)
-        }
-        let effects: [SnapshotEffect] = node.takeEffects()
-        func lengths(_ message: SnapshotMessage) -> [Int] {
-            switch message {
-            case .incarnations(let list): [list.count]
-            case .marker(let marker, _): [marker.members.count]
-            case .opening(let opening): [opening.incarnations.count] + opening.open.map(\.members.count)
-            case .floor, .report, .end: []
-            }
-        }
-        expectEqual(messages(effects, to: new).map(lengths), [[3747], [3750], [3750, 3750]])
-        expectEqual(messages(effects, to: old).map(lengths), [[1024], [0], [1024, 0]])
-        #expect(messages(effects, to: old).contains(.marker(.ended(id), previous: .none)))
-    }
 }

@@ -102,7 +102,6 @@ import Testing
                 { $0.timeLimit = Nanoseconds(3_600_000_000_000 + UInt64(extra)) },
                 { $0.timeLimit = Nanoseconds(UInt64(1 - extra)) },
                 { $0.participants = (1...4096 + extra).map { NodeID($0) } },
-                { ($0.participants, $0.hasEarlierLimits) = ((1...256 + extra).map { NodeID($0) }, true) },
             ]
             for edit in edits {
                 var member: Member = Member()

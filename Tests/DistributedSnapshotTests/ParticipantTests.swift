@@ -63,11 +63,6 @@ import Testing
         expectEqual(refusal(&one) { $0.timeLimit = Nanoseconds(0) }, .timeLimitOutOfRange)
         expectEqual(refusal(&one) { $0.timeLimit = Nanoseconds(.max) }, .timeLimitOutOfRange)
         expectEqual(refusal(&one) { $0.participants = (1...4097).map { NodeID($0) } }, .tooManyParticipants(limit: 4096))
-        let tooMany: SnapshotRefusal? = refusal(&one) { request in
-            request.unreachable = (2...257).map { NodeID($0) }
-            request.hasEarlierLimits = true
-        }
-        expectEqual(tooMany, .needsUpgrade(limit: 256))
         var high = participant { $0.node = NodeID(5000) }
         expectEqual(refusal(&high) { _ in }, .nodeNumberTooLarge(limit: 4095))
         let value1 = one.takeEffects()
@@ -83,7 +78,6 @@ import Testing
             one.channelClosed(node, now: Instant(nanoseconds: 0))
             let effects = one.takeEffects()
             if node == NodeID(100) { #expect(refusal(&one) { _ in } == nil) }
-            if node == NodeID(1_024) { expectEqual(refusal(&one) { $0.hasEarlierLimits = true }, .tooManyMembers(limit: 1024)) }
             guard node == NodeID(8_200) else { continue }
             guard case .send(_, let opening) = effects.first else {
                 return #expect(Bool(false), "a channel begins with an opening")

@@ -77,7 +77,7 @@ import Testing
         (#"-Ounchecked"#, "checks stay on"),
         (#"^\s*(open|public)\s+(final\s+)?(class|struct|enum|protocol|func|var|let|init|extension)"#, "use `package`"),
         (
-            #"(<|>|[<>]=) (ClusterVersion)?\.(second|third|fourth|fifth|sixth|seventh|eighth)\b"#,
+            #"(<|>|[<>]=) (ClusterVersion)?\.(second|third|fourth|fifth|sixth|seventh|eighth|ninth)\b"#,
             "name the cluster version's feature"
         ),
     ]
@@ -178,6 +178,43 @@ import Testing
         let modules = LintTests.pure + ["Server", "kvd"]
         let files = try Tree.files(modules.map { "Sources/\($0)" }).filter { !$0.path.hasSuffix("/ErrorCode.swift") }
         let found = files.flatMap { LintTests.violations($0, LintTests.undeclaredErrors) }
+        #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
+    }
+
+    /// The modules that never replay a log entry or read an old file.
+    static let serving = ["Node", "Server", "kvd", "Administration", "Transfer", "Client", "Health", "DistributedSnapshot"]
+
+    /// The patterns that name a cluster version at or below the floor.
+    static func oldVersionChecks() throws -> [(pattern: String, reason: String)] {
+        let text = try Tree.files(["Sources/Database/Table"]).flatMap(\.lines).joined(separator: "\n")
+        let numbered = text.matches(of: #/var (\w+): Self \{ Self\(rawValue:/#).map(\.1)
+        let floor = try #require(text.firstMatch(of: #/var floor: Self \{ (\w+) \}/#)?.1)
+        let old = numbered.prefix { $0 != floor } + [floor]
+        let features = text.matches(of: #/var (\w+): Self \{ (\w+) \}/#).filter { old.contains($0.2) && $0.1 != "floor" }
+        let names = (features.map(\.1) + old.dropFirst()).joined(separator: "|")
+        return [
+            (
+                #"([<>]=? |[vV]ersion\??( [=!]=| \?\?|:) )\.(\#(names))\b|ClusterVersion\.(\#(names))\b"#,
+                "every serving node has it"
+            )
+        ]
+    }
+
+    @Test func onlyReplayAndFileReadingCheckForOldVersions() throws {
+        let rules = try LintTests.oldVersionChecks()
+        let found = try Tree.files(LintTests.serving.map { "Sources/\($0)" }).flatMap { LintTests.violations($0, rules) }
+        #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
+        let planted = SourceFile(
+            path: "Sources/Node/Planted.swift",
+            lines: [
+                "if replica.clusterVersion >= .json {}", "let a = ClusterVersion.sixth", "refusal(version: .search)",
+                "if version < .floor || version >= .typedOutcomes || kind == .search {}",
+            ])
+        expectEqual(LintTests.violations(planted, rules).count, 3)
+    }
+
+    @Test func theProductUsesOnlyTheViewsOfTheStateMachine() throws {
+        let found = try Tree.files(["Sources"]).flatMap { LintTests.violations($0, [(#"\.internals\b"#, "add to a view")]) }
         #expect(found.isEmpty, "\(found.joined(separator: "\n"))")
     }
 

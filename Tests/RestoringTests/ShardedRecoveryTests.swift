@@ -226,14 +226,6 @@ import Testing
         #expect(loaded.time == time && loaded.causalTime == mark)
     }
 
-    @Test func olderReleaseGetsNoCausalTime() throws {
-        let cluster = try MiniCluster.serving(shards: 2) { options in
-            if options.id.shard != .first { options.release.semantics.removeLast(options.release.semantics.count - 5) }
-        }
-        try #require(cluster.call("MSET b 1 a 1") == "+OK")
-        expectEqual(cluster.machines.map { $0.node!.context.causalClock.latest.microseconds > 0 }, [true, false])
-    }
-
     @Test func idleShardAdvancesWhileItsLogIsRead() throws {
         let cluster = try start()
         for _ in 0..<20 {

@@ -83,7 +83,6 @@ import Testing
         (["--peers", "1=a:1,1=b:2"], "ID=HOST:PORT"),
         (["--disk-mode", "fast"], "'auto', 'async', 'inline', 'thread'"),
         (["--direct-io", "maybe"], "'on', 'off'"),
-        (["--huge-pages", "always"], "'on', 'off'"),
         (["--log-level", "loud"], "'debug', 'info'"),
         (["--election-timeout-ms", "500..250"], "MIN..MAX"),
         (["--heartbeat-ms", "200"], "at most half of the lower bound (125)"),

@@ -142,12 +142,3 @@ func violation(_ body: () throws(Violation) -> Void) -> Violation.Kind? {
         expectEqual(ledger([("a;", .reply(.integer(4))), ("b;", .unknown)], final: "b;a;"), .exactlyOnce)
     }
 }
-
-@Suite struct MemoryLimitCheckTests {
-    @Test func onlyDataFromBeforeTheBudgetMayTakeTheReserve() {
-        expectEqual(BallastWorkload.bytesMax(limit: 100, data: 95, withoutBudget: 0), 100)
-        expectEqual(BallastWorkload.bytesMax(limit: 100, data: 95, withoutBudget: 80), 100)
-        expectEqual(BallastWorkload.bytesMax(limit: 100, data: 95, withoutBudget: 93), 113)
-        expectEqual(BallastWorkload.bytesMax(limit: 100, data: 70, withoutBudget: 93), 100, "it has been deleted")
-    }
-}

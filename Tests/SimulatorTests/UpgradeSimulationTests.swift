@@ -1,6 +1,5 @@
 import Base
 import Database
-import Node
 import Testing
 
 @testable import Simulator
@@ -11,7 +10,7 @@ import Testing
         expectEqual(
             KnownFormats.previousRelease.version.rawValue, ClusterVersion.newest.rawValue - 1,
             "add the formats of the last release to KnownFormats.previousRelease")
-        expectEqual(Int(KnownFormats.oldestRelease.version.rawValue), Release.holdableVersions.lowerBound)
+        expectEqual(KnownFormats.previousRelease.version, .floor, "raise ClusterVersion.floor")
     }
 
     @Test(arguments: ["frame 3", "internal command 96", "system key 21", "message", "the parameter cluster-version"])
@@ -59,14 +58,12 @@ import Testing
         #expect(isFound)
     }
 
-    @Test(.long, arguments: [KnownFormats.oldestRelease.version, KnownFormats.previousRelease.version])
-    func shardsRunAtDifferentVersions(earlier: ClusterVersion) {
+    @Test(.long) func shardsRunAtDifferentVersions() {
         let drawn = (1...300).lazy.map { RunOptions.sharded(seed: $0, duration: .milliseconds(800)) }.filter(\.mixesReleases)
         let isFound = drawn.contains { options in
-            if options.earlierRelease.version != earlier { return false }
             let report = options.run()
             #expect(report.violation == nil, "\(report.summary)")
-            return Set(report.statistics.versions) == [earlier, .newest]
+            return Set(report.statistics.versions) == [.floor, .newest]
         }
         #expect(isFound)
     }

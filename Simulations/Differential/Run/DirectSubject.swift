@@ -90,7 +90,7 @@ package final class DirectSubject: Subject {
 
     /// Checks the invariants of all data structures, and stops the process if one fails.
     package func checkInvariants() {
-        for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() }
+        for keyspace in machine.internals.keyspaces { keyspace.checkInvariants() }
     }
 
     /// Answers a command that does not go through the log.

@@ -26,9 +26,6 @@ package struct Databases: Sendable {
     package internal(set) var now: Int = 0
     /// False if `now` is not the cluster's time. The model has no log then, and doesn't know the cluster's parameters either.
     package internal(set) var hasClock: Bool = true
-    var clusterVersion: UInt64 = .max
-    /// False if a command may run under cluster version 7 or a later one, as in shards that are being upgraded.
-    package internal(set) var knowsVersion: Bool = true
     var streamSettings: Stream.Settings = Stream.Settings()
     /// Whether commands bypass the log. They then measure durations with their node's clock, which is not behind `now`.
     var bypassesLog: Bool = false

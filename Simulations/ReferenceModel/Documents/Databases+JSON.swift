@@ -2,21 +2,11 @@
 extension Databases {
     static let noDocument: Failure = Failure(text: "ERR could not perform this operation on a key that doesn't exist")
 
-    private static let overflow: Failure = Failure(text: "ERR integer overflow")
-    private static let notFinite: Failure = Failure(text: "ERR the result is not a finite number")
-    private static let newerTexts: [String: String] = [
-        overflow.text: "ERR numeric overflow", notFinite.text: "ERR result is not a number",
-    ]
+    private static let overflow: Failure = Failure(text: "ERR numeric overflow")
+    private static let notFinite: Failure = Failure(text: "ERR result is not a number")
+    static let noPath: Failure = Failure(text: "ERR Path does not exist")
 
     private static func named(_ path: String) -> Failure { Failure(text: "ERR Path '\(path.prefix { $0.isASCII }.prefix(100))") }
-
-    func noPath(_ path: String) -> Failure { failure(Databases.named(path), fromVersion8: "ERR Path does not exist") }
-
-    /// An error whose text has changed.
-    func failure(_ older: Failure, fromVersion8 newer: String) -> Failure {
-        if knowsVersion { return clusterVersion >= 8 ? Failure(text: newer) : older }
-        return Failure(text: String(zip(older.text, newer).prefix { $0.0 == $0.1 }.map { $0.0 }))
-    }
 
     /// Nil if the key is absent.
     mutating func document(at key: String, writes: Bool) throws -> Document? {
@@ -50,11 +40,8 @@ extension Databases {
             return .integer(count)
         }
         let change: (inout Document) throws -> Document? = Databases.change(for: words)
-        let results: [Document?]
-        do { results = try Databases.edit(&document, at: path, change) } catch let older as Failure {
-            throw failure(older, fromVersion8: Databases.newerTexts[older.text] ?? older.text)
-        }
-        if path.isLegacy && results.allSatisfy({ $0 == nil }) { throw noPath(pathText) }
+        let results: [Document?] = try Databases.edit(&document, at: path, change)
+        if path.isLegacy && results.allSatisfy({ $0 == nil }) { throw Databases.noPath }
         // Only an empty array gives JSON.ARRPOP the result null, because an element comes as text.
         if results.contains(where: { $0 != nil && $0 != .null }) { update(key, to: .json(document), words[0].lowercased()) }
         return Databases.answer(to: words[0], with: results, isLegacy: path.isLegacy)
@@ -107,7 +94,7 @@ extension Databases {
         return try value.roundingNumberArrays { number in
             let rounded: Double = format == "FP32" ? Double(Float(number)) : format == "FP16" ? Double(Float16(number)) : number
             if !rounded.isFinite { throw Failure(text: "ERR value out of range for " + format) }
-            if clusterVersion < 8 || format == "FP64" || format == "FP16" && rounded == rounded.rounded() { return rounded }
+            if format == "FP64" || format == "FP16" && rounded == rounded.rounded() { return rounded }
             return Double(format == "FP32" ? Float(number).description : Float16(number).description) ?? rounded
         }
     }

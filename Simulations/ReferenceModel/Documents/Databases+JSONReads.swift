@@ -22,17 +22,17 @@ extension Databases {
         if document == nil {
             if words[0] == "JSON.RESP" || path.isLegacy && words[0] != "JSON.ARRINDEX" { return .null }
             if words[0] != "JSON.ARRINDEX" && words[0] != "JSON.OBJLEN" { throw Databases.noDocument }
-            throw failure(Databases.noDocument, fromVersion8: "ERR Path does not exist")
+            throw Databases.noPath
         }
         guard path.isLegacy else { return .array(values.map { Databases.inspect($0, words) ?? .null }) }
         guard let first = values.first else {
             if words[0].hasPrefix("JSON.OBJ") { return .null }
-            throw noPath(pathText)
+            throw Databases.noPath
         }
         if let answer = Databases.inspect(first, words) { return answer }
         let wrongType: Failure = Failure(text: "WRONGTYPE wrong type of path value")
         if words[0] != "JSON.ARRLEN" && words[0] != "JSON.OBJKEYS" { throw wrongType }
-        throw failure(wrongType, fromVersion8: "ERR Path does not exist or not an ")
+        throw Failure(text: "ERR Path does not exist or not an ")
     }
 
     /// The result for one match; nil if it has another type.
@@ -62,7 +62,7 @@ extension Databases {
         var results: [Document.Member] = []
         for path in paths.isEmpty ? ["."] : paths where !results.contains(where: { $0.name == path }) {
             let values: [Document] = DocumentPath(path).matches(in: document).map(\.value)
-            guard let result = isLegacy ? values.first : .array(values) else { throw noPath(path) }
+            guard let result = isLegacy ? values.first : .array(values) else { throw Databases.noPath }
             results.append(Document.Member(path, result))
         }
         let style: Document.Style = Document.Style(

@@ -72,7 +72,7 @@ extension Databases {
         let pages: Int = stream.pages.count
         var fields: [(String, Answer)] = [
             ("length", .integer(stream.entries.count)), ("radix-tree-keys", hasClock ? .integer(pages) : .any),
-            ("radix-tree-nodes", hasClock && clusterVersion >= 7 ? .integer(pages + 1) : .any),
+            ("radix-tree-nodes", hasClock ? .integer(pages + 1) : .any),
             ("last-generated-id", stream.lastID.answer), ("max-deleted-entry-id", stream.maxDeletedID.answer),
             ("entries-added", .integer(stream.entriesAdded)), ("recorded-first-entry-id", stream.firstID.answer),
         ]

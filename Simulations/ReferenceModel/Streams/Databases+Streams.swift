@@ -108,8 +108,8 @@ extension Databases {
     private func setPosition(of stream: inout Stream, _ words: Words) throws {
         let (id, added): (Stream.ID, Int?) = (Stream.ID(words[2]), words.number(after: "ENTRIESADDED"))
         let isBeforeTop: Bool = id < stream.entries.last?.id ?? id
-        // From cluster version 6 on, a deleted entry counts for as long as its page exists.
-        if id < stream.maxDeletedID || clusterVersion >= 6 && !isBeforeTop && id < stream.pages.last?.lastID ?? id {
+        // A deleted entry counts for as long as its page exists.
+        if id < stream.maxDeletedID || !isBeforeTop && id < stream.pages.last?.lastID ?? id {
             throw Failure(text: "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id")
         }
         if isBeforeTop { throw Failure(text: "ERR The ID specified in XSETID is smaller than the target stream top item") }

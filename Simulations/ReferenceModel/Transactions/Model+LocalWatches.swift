@@ -30,7 +30,7 @@ extension Model {
     /// Whether a node may answer it without the log.
     package func isLocalWatch(_ operation: StoreOperation) -> Bool {
         guard case .command(let words) = operation.content else { return false }
-        return clusterVersion >= 7 && (words[0] == "WATCH" || words[0] == "UNWATCH")
+        return words[0] == "WATCH" || words[0] == "UNWATCH"
     }
 
     package func watchStart(of name: String, in database: Int) -> WatchStart {

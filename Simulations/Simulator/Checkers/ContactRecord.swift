@@ -26,7 +26,7 @@ struct ContactRecord {
     mutating func observe(_ node: Node, at now: Instant, grace: Nanoseconds) {
         note(at: now, grace: grace)
         let current: [ShardContact] = shards.count > 1 ? node.shardContacts : []
-        if current == contacts && node.machine.clusterVersion == ownVersion { return }
+        if current == contacts && max(node.machine.clusterVersion, .floor) == ownVersion { return }
         for old in contacts where !current.contains(where: { $0.shard == old.shard }) {
             shards[old.shard.rawValue] = Shard(detachedAt: now, outAt: now)
         }
@@ -36,7 +36,7 @@ struct ContactRecord {
             if contact.isAttached { shards[number].wasReached = true }
         }
         contacts = current
-        ownVersion = node.machine.clusterVersion
+        ownVersion = max(node.machine.clusterVersion, .floor)
         note(at: now, grace: grace)
     }
 

@@ -26,7 +26,7 @@ final class ReadRuleChecker {
     /// The start of each of its own requests without a lease, with the granted index.
     private var confirmations: [(requestedAt: Instant, index: LogIndex)] = []
     /// The node after its previous turn.
-    private var earlier: (configuration: Configuration, lastIndex: LogIndex, version: ClusterVersion)
+    private var earlier: (configuration: Configuration, lastIndex: LogIndex)
 
     // As a leader.
     private var sent: (term: Term, round: UInt64) = (.zero, 0)
@@ -45,7 +45,7 @@ final class ReadRuleChecker {
     init(_ world: World, _ machine: Machine, _ node: Node) {
         self.world = world
         self.machine = machine
-        earlier = (node.raft.configuration, node.lastIndex, node.machine.clusterVersion)
+        earlier = (node.raft.configuration, node.lastIndex)
         promisedUntil = node.raft.lease.promisedUntil
         startedAt = machine.clock.now(at: world.time).instant
         node.readEvents = log
@@ -71,7 +71,7 @@ final class ReadRuleChecker {
         if promisedUntil < startedAt + Lease.promiseMax, !world.options.changesMembers, raft.configuration.voters.count > 1 {
             throw Violation(.lease, "node \(machine.id) has started without assuming that it had just made a promise")
         }
-        earlier = (raft.configuration, raft.lastIndex, node.machine.clusterVersion)
+        earlier = (raft.configuration, raft.lastIndex)
         if !leaseExpiries.isEmpty && raft.holdsLease(at: now) { try checkLease(raft) }
     }
 
@@ -156,10 +156,10 @@ final class ReadRuleChecker {
                 "node \(machine.id) serves reads at index \(service.appliedIndex), but \(known.index) was committed when they arrived"
             )
         }
-        guard service.readsKeys, earlier.version >= .distinctCommandTimes, let due = service.nextExpiryTime else { return }
+        guard service.readsKeys, let due = service.nextExpiryTime else { return }
         try check(service, after: due, tolerance: Self.expiryTolerance)
         // While the leader batches expiries, a read must wait for its own key.
-        guard earlier.version >= .pacedExpiry, service.expiryObservedUntil <= service.wall, let own = service.keyExpiryTime,
+        guard service.expiryObservedUntil <= service.wall, let own = service.keyExpiryTime,
             own >= due.milliseconds, own <= service.wall.milliseconds
         else { return }
         try check(service, after: WallTime(microseconds: own * 1000), tolerance: 0)

@@ -25,7 +25,7 @@ final class RefusalCauses: Component {
     /// By the number of a cluster version: a leader has served with it.
     private var ledAt: [Instant?] = Array(repeating: nil, count: Int(ClusterVersion.newest.rawValue) + 1)
     /// The newest cluster version that any node has had.
-    private var newestVersion: ClusterVersion = .first
+    private var newestVersion: ClusterVersion = .floor
     /// By node: when a leader last declared it absent.
     private var absentAt: [Int: Instant] = [:]
     /// The values of `cross-shard-timeout-ms`.
@@ -45,14 +45,14 @@ final class RefusalCauses: Component {
         if own.held(.busy, since: now) { busyAt[machine.shard.rawValue] = time }
         if own.held(.leaderless, since: now) { leaderlessAt[machine.shard.rawValue] = time }
         if own.held(.loading, since: now) { loadingAt[Int(machine.id.rawValue)] = time }
-        let limit: Int = state.execution.memory.limit
+        let limit: Int = state.internals.memory.limit
         if limit > 0 && state.keyBytes > limit / 4 { nearMaxmemoryAt = time }
         // A new shard serves nobody until it has met the others.
         if node.raftRole == .leader && state.appliedTerm == machine.seen.term && state.shard?.knowsAllShards != false {
             ledAt[Int(earlierVersion.rawValue)] = time
         }
         guard options.isSharded else { return }
-        let limits: CrossShardParameters = state.execution.crossShard
+        let limits: CrossShardParameters = state.internals.crossShard
         if limits.bytesMax < Self.defaults.bytesMax { smallValuesAt = time }
         if let place = timeouts.firstIndex(where: { $0.milliseconds == limits.timeoutMilliseconds }) {
             timeouts[place].at = time
@@ -153,17 +153,13 @@ final class RefusalCauses: Component {
     private func cause(ofLimit error: String, _ requests: OpenRequests) -> Cause? {
         if error.contains("(cross-shard-max-bytes)") {
             let isLowered: Bool = Self.number(after: "limit of", in: error).map { $0 < Self.defaults.bytesMax } ?? false
-            let appliesNow: Bool = error.contains("the scripts of") || lacks(.fragmentedValues, requests)
-            return (.crossShardBytes, isLowered && appliesNow)
+            return (.crossShardBytes, isLowered && error.contains("the scripts of"))
         }
-        if error.contains("have cluster version 7") { return (.earlierVersion, lacks(.seventh, requests)) }
         return error.contains("does not know one of the commands") ? cause(ofNewCommandIn: requests) : nil
     }
 
     private func cause(ofPlain error: String, _ requests: OpenRequests) -> Cause? {
         if error.hasPrefix("ERR the change is committed") { return (.unconfirmedChange, requests.age >= requests.node.grace) }
-        // A shard can't gather a value that only a later version has.
-        if error.hasPrefix("ERR the values from shard ") { return (.earlierVersion, lacks(.newest, requests)) }
         let isNew: Bool =
             error.hasPrefix(World.upgradeError) || error.hasPrefix("ERR '") && error.contains("needs cluster version")
         return isNew ? cause(ofNewCommandIn: requests) : nil
@@ -201,12 +197,7 @@ final class RefusalCauses: Component {
                 + "\(seconds(requests.since)) that could lose a reply")
     }
 
-    func noteLogged(_ message: String) {
-        guard message.hasSuffix("its blocked clients are skipped"), let id = Self.number(after: "node", in: message) else {
-            return
-        }
-        absentAt[id] = time
-    }
+    func noteAbsent(_ node: NodeID) { absentAt[Int(node.rawValue)] = time }
 
     /// Whether the node may close the connection because an element that it has popped was requeued.
     func mayHaveLostElement(on link: Link) -> Bool {

@@ -28,7 +28,7 @@ final class ReplacementChecker: Component {
     /// - Parameter cut: the restored state of each shard. It is not changed.
     func check(_ cut: [StateMachine], of id: some CustomStringConvertible) throws(Violation) {
         guard count < Self.countMax,
-            cut.allSatisfy({ $0.clusterVersion >= .shardReplacement && $0.shard?.knowsAllShards == true }),
+            cut.allSatisfy({ $0.clusterVersion >= .floor && $0.shard?.knowsAllShards == true }),
             random.chance(1, in: 3)
         else { return }
         // Snapshots may complete out of order, but a real backup is never newer than the healthy shards.
@@ -69,8 +69,8 @@ final class ReplacementChecker: Component {
         let plan: ReplacementPlan
         do { plan = try ReplacementPlan(replacing: lost, healthy: descriptions, source: source) } catch {
             let changing: [StateMachine] = healthy.filter { $0.shard?.isChangingRules == true }
-            let newest: UInt64 = healthy.map(\.execution.rulesGeneration).max() ?? 0
-            let isChangingRules: Bool = changing.contains { $0 === states[0] || $0.execution.rulesGeneration < newest }
+            let newest: UInt64 = healthy.map(\.internals.rulesGeneration).max() ?? 0
+            let isChangingRules: Bool = changing.contains { $0 === states[0] || $0.internals.rulesGeneration < newest }
             if world.tolerates(.replacementDuringRuleChange, if: isChangingRules) { return nil }
             throw Violation(.restoration, error.reason)
         }
@@ -126,7 +126,7 @@ final class ReplacementChecker: Component {
                     if first > box.last { continue }
                     if first <= box.acknowledged { throw Violation(.restoration, "shard \(target) lacks acknowledged messages") }
                     let items: ByteBuffer = ByteBuffer()
-                    for number in first...box.last { items.append(sender.execution.message(number, to: target)) }
+                    for number in first...box.last { items.append(sender.internals.message(number, to: target)) }
                     apply(
                         items, count: Int(box.last - first + 1), of: shard.record.shard.sender,
                         Incarnation(shard.record.generation),

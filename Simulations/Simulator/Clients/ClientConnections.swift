@@ -5,7 +5,6 @@ final class ClientConnections: Component {
     private let network: SimulatedNetwork
     private let keyWorkload: KeyWorkload
     let refusals: RefusalCauses
-    private var hasAllCommands: Bool = false
 
     init(_ world: World, network: SimulatedNetwork, keyWorkload: KeyWorkload, refusals: RefusalCauses) {
         self.network = network
@@ -24,11 +23,6 @@ final class ClientConnections: Component {
     }
 
     func connect(_ client: Client, to machine: Int? = nil) {
-        // A cluster that starts unsharded lacks the applications' commands until it has raised its version.
-        hasAllCommands =
-            hasAllCommands || !options.addsShard
-            || machines.contains { $0.node?.machine.clusterVersion ?? .first >= .placementRules }
-        if !hasAllCommands && phase == .safety { return schedule(client, after: .milliseconds(20)) }
         if world.holdsClients && !client.setsRules { return schedule(client, after: .milliseconds(20)) }
         let machine: Int? = machine ?? client.nextMachine.take()
         var target = machine ?? client.random.index(below: machines.count)

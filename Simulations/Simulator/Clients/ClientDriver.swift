@@ -358,8 +358,7 @@ final class ClientDriver: Component, ClientEndpoint {
     private func mayRetire(_ client: Client) -> Bool {
         switch client.role {
         // A named subscriber must resubscribe first. Its node may have refused that so far because it was resyncing.
-        case .subscriber:
-            workloads.composed.namedSubscribers.isSubscribed(client) || workloads.composed.namedSubscribers.canNeverSubscribe
+        case .subscriber: workloads.composed.namedSubscribers.isSubscribed(client)
         case .memory: workloads.memory.isDone
         case .application: !world.holdsClients
         case .archiver: phase != .settling || workloads.archive.isDone

@@ -34,10 +34,9 @@ struct OpenRequests {
         guard let outer = words.first?.withView({ table.find($0) }) else { return .first }
         let command: Command = words.dropFirst().first?.withView { table.find($0, in: outer) } ?? outer
         if isLocal && command.scope != .local { return .first }
-        if command.runsScript { return .newest }
         var version: ClusterVersion = max(outer.definition.version, command.definition.version)
         if command.kind == .once { version = max(version, Self.version(of: words.dropFirst(2), isLocal: isLocal)) }
         guard command.fullName == "config|set" || command.access == .setParameter else { return version }
-        return words.reduce(max(version, .fourth)) { max($0, $1.withView { ClusterParameter.named($0) }?.version ?? .first) }
+        return words.reduce(version) { max($0, $1.withView { ClusterParameter.named($0) }?.version ?? .first) }
     }
 }

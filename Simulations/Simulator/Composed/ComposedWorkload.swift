@@ -221,10 +221,10 @@ final class ComposedWorkload: Component {
     /// For `PlantedFault.readWithinScript`: what GET would return in the middle of a suspended script.
     private func replyWithinScript(to words: Words, in database: Int) -> TypedReply? {
         guard words.count == 2, words[0] == "GET", let node = machines.compactMap(\.node).first(where: \.machine.isSuspended),
-            let entry = Array(words[1].utf8).withView({ node.machine.execution.keyspace(at: Int64(database))?.find($0) }),
+            let entry = Array(words[1].utf8).withView({ node.machine.internals.keyspace(at: Int64(database))?.find($0) }),
             entry.type == .string
         else { return nil }
-        return TypedReply(reply: .bulk(node.machine.execution.text(of: entry).array), types: [UInt8(ascii: "$")])
+        return TypedReply(reply: .bulk(node.machine.internals.text(of: entry).array), types: [UInt8(ascii: "$")])
     }
 
     private func drawBatch(_ draw: Draw) -> [Words] {
@@ -232,7 +232,6 @@ final class ComposedWorkload: Component {
         if !Model.databases.contains(draw.conversation.session.database) {
             return (draw.oneIn(2) ? [["HELLO", "3"]] : []) + [["SELECT", "\(draw.choice(Model.databases))"]]
         }
-        if draw.model.clusterVersion < Model.firstClusterVersion { return [["ECHO", draw.client.nextToken()]] }
         if let urgent = drawUrgentBatch(draw) { return urgent }
         var batch: Batch = Batch(after: draw.conversation.session)
         for _ in 0..<draw.number(1...min(options.pipelineMax, 6)) { batch.add(drawStep(draw)) }

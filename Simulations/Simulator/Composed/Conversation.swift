@@ -16,7 +16,6 @@ final class Conversation {
         /// Its node's clock and applied index at that time, and whether the node could already ask its peers about their logs.
         var sentAt: Instant
         var applied: LogIndex
-        var knowsProbes: Bool
     }
 
     let link: Link
@@ -52,8 +51,7 @@ final class Conversation {
         if Conversation.credentials(in: words) != nil { link.hasSentLogin = true }
         requests.append(
             Request(
-                words: words, version: timeline.latestVersion, sentAt: conditions.now, applied: conditions.applied,
-                knowsProbes: conditions.clusterVersion >= .logProbes))
+                words: words, version: timeline.latestVersion, sentAt: conditions.now, applied: conditions.applied))
     }
 
     func dropRequest() { _ = requests.popFirst() }

@@ -55,7 +55,7 @@ struct DataDraw {
     /// Any command, usually on a key of this type. JSON and filters are not among `types`, because older cluster versions
     /// lack them.
     static func command(of usual: String, _ draw: any Drawing) -> Words {
-        let type: String = draw.hasJSON && draw.oneIn(8) ? "json" : draw.hasFilters && draw.oneIn(10) ? "filter" : usual
+        let type: String = draw.oneIn(8) ? "json" : draw.oneIn(10) ? "filter" : usual
         let data: DataDraw = DataDraw(draw, key: DataDraw.key(of: type, draw))
         if draw.oneIn(3) { return draw.oneIn(5) ? data.databaseCommand() : data.keyCommand() }
         // RENAME and wrong types can leave any value under a name. Most commands should still succeed.
@@ -65,8 +65,8 @@ struct DataDraw {
         case "hash": return data.hashCommand()
         case "set": return data.setCommand()
         case "zset": return data.sortedSetCommand()
-        case "json", "ReJSON-RL": return draw.hasJSON ? DocumentDraw(draw, key: data.key).command() : data.keyCommand()
-        case "filter", "MBbloom--": return draw.hasFilters ? FilterFeature.command(on: data.key, draw) : data.keyCommand()
+        case "json", "ReJSON-RL": return DocumentDraw(draw, key: data.key).command()
+        case "filter", "MBbloom--": return FilterFeature.command(on: data.key, draw)
         default: return StreamDraw(draw, key: data.key).command()
         }
     }

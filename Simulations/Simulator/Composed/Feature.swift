@@ -36,9 +36,6 @@ protocol Drawing {
     var client: Client { get }
     var model: Model { get }
     var database: Int { get }
-    /// Whether the cluster version has the JSON commands.
-    var hasJSON: Bool { get }
-    var hasFilters: Bool { get }
 }
 
 extension Drawing {
@@ -61,8 +58,6 @@ struct Draw: Drawing {
     var isReaction: Bool = false
 
     var database: Int { conversation.session.database }
-    var hasJSON: Bool { conversation.conditions.clusterVersion >= .json }
-    var hasFilters: Bool { conversation.conditions.clusterVersion >= .filters }
 
     /// For a feature that nests commands but can't be nested in itself.
     func without(_ feature: any Feature) -> Draw {

@@ -21,7 +21,7 @@ struct ModelAudit {
 
     /// Reads every value and expiry time. The reads count in the state's statistics, so no client may use it afterwards.
     func compare(_ state: StateMachine, named name: @autoclosure () -> String) throws(Violation) {
-        guard let model = timeline.state(at: state.appliedIndex), model.clusterVersion >= Model.firstClusterVersion else {
+        guard let model = timeline.state(at: state.appliedIndex), state.clusterVersion >= .floor else {
             return
         }
         for database in Model.databases {
@@ -51,7 +51,7 @@ struct ModelAudit {
     private func compareCounts(_ state: StateMachine, named name: @autoclosure () -> String) throws(Violation) {
         // An entry removes a limited number of expired keys (docs/design.md, 4.7).
         guard state.appliedIndex.rawValue % 8 == 0, !state.hasExpiredKeys, let model = timeline.state(at: state.appliedIndex),
-            model.clusterVersion >= Model.firstClusterVersion
+            state.clusterVersion >= .floor
         else { return }
         for database in Model.databases {
             let counts: [Int] = [state.keyCount(database), state.expiringKeyCount(database), state.expiringHashCount(database)]

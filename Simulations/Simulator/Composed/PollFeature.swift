@@ -6,7 +6,7 @@ final class PollFeature: Component, Feature {
     static let name: String = "polls"
 
     func drawCommand(_ draw: Draw) -> Words? {
-        if draw.oneIn(3) { return draw.hasJSON && draw.oneIn(2) ? drawDocumentCommand(draw) : drawStreamCommand(draw) }
+        if draw.oneIn(3) { return draw.oneIn(2) ? drawDocumentCommand(draw) : drawStreamCommand(draw) }
         let token: String = draw.client.nextToken()
         if draw.oneIn(8) {
             return draw.choice([
@@ -31,7 +31,7 @@ final class PollFeature: Component, Feature {
         case 0: return ["XAUTOCLAIM", "stream3", "group0", consumer, idleMin, "0"] + draw.choice([[], ["COUNT", "1"]])
         case 1: return ["XREAD", "COUNT", "2", "BLOCK", "5", "STREAMS", "stream3", draw.choice(["0", "+", found.lastID.text])]
         default:
-            let claim: Words = draw.hasJSON && draw.oneIn(2) ? ["CLAIM", idleMin] : []
+            let claim: Words = draw.oneIn(2) ? ["CLAIM", idleMin] : []
             return ["XREADGROUP", "GROUP", "group0", consumer] + claim + ["STREAMS", "stream3", draw.oneIn(10) ? "0" : ">"]
         }
     }

@@ -112,7 +112,7 @@ package enum FaultTarget: String, CaseIterable, Sendable {
             return world.options.shards.reduce(1) { $0 + (node.machine.lastApplied(of: $1.sender)?.number ?? 0) }
         case .lockHolder: return raft.role == .leader ? UInt64(node.machine.shard?.transactions.lockCount ?? 0) : 0
         case .mover: return raft.role == .leader ? UInt64(node.machine.shard?.moves.move.phase.rawValue ?? 0) : 0
-        case .ruleChanger: return raft.role == .leader ? UInt64(node.machine.execution.ruleChange.phase.rawValue) : 0
+        case .ruleChanger: return raft.role == .leader ? UInt64(node.machine.internals.ruleChange.phase.rawValue) : 0
         case .parker:
             return UInt64(
                 node.machine.shard?.transactions.parkedClients.count { raft.role == .leader || $0.owner == machine.id } ?? 0)

@@ -63,15 +63,12 @@ extension Visit {
     /// Commands whose replies hardly depend on the node's state.
     func checkFixedReplies() {
         let wire: Wire = open()
-        let hasJSON: Bool = node.machine.clusterVersion >= .json
-        var module: String = hasJSON ? "module:name=ReJSON,ver=80800\r\n" : ""
-        if node.machine.clusterVersion >= .search { module += "module:name=search,ver=80800\r\n" }
-        if node.machine.clusterVersion >= .filters { module += "module:name=bf,ver=80800\r\n" }
+        let module: String = ["ReJSON", "search", "bf"].map { "module:name=\($0),ver=80800\r\n" }.joined()
         converse(
             wire,
             [
                 "INFO cluster modules": "# Modules\r\n\(module)\r\n# Cluster\r\ncluster_enabled:0\r\n",
-                "MODULE LIST": hasJSON ? "[[name ReJSON ver…" : "[]",
+                "MODULE LIST": "[[name ReJSON ver…",
                 "MODULE LOAD a": "-ERR MODULE is not", "MIGRATE a 1 k 0 1": "-ERR MIGRATE is not",
                 "FAILOVER": "-ERR FAILOVER is not",
                 "REPLICAOF no one": "-ERR REPLICAOF is not", "MEMORY MALLOC-STATS": "Stats not supported…", "LOLWUT x": "-ERR",

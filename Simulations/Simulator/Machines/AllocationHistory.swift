@@ -28,7 +28,7 @@ final class AllocationHistory {
         if defragmenter.isFinished { defragmenter = Defragmenter() }
         for _ in 0..<48 { _ = defragmenter.step(in: state, with: EagerMover()) }
         copies.removeAll()
-        for keyspace in state.execution.databases where keyspace.count > 0 {
+        for keyspace in state.internals.databases where keyspace.count > 0 {
             var strings: [[UInt8]] = []
             keyspace.forEachEntry { entry in
                 guard random.chance(1, in: 2), entry.memoryBytes <= Self.valueBytesMax, isAll || keyspace.hides(entry.key) else {

@@ -80,16 +80,16 @@ final class Machine {
     var seen = Seen()
     var logLineCount: UInt64 = 0
     /// Kept only in a procedure's cluster.
-    var logLines: [String] = []
+    var logLines: [LogLine] = []
     /// The logged addresses of the subscribers that were closed because the node learned of a move too late.
-    var laggingSubscribers: [Substring] = []
+    var laggingSubscribers: [String] = []
     /// When it notices the links that a peer's power loss has left half-open for longer than `absenceTimeout`.
     var longHalfOpenLinkEnds: [Instant] = []
     /// When it last began a state file, and whether its last stop came within one keepalive between shards after that.
     var saveBeganAt: Instant?
     var stoppedJustAfterSave: Bool = false
     /// The shards whose feeds had a gap in its last turn.
-    var feedGaps: [Substring] = []
+    var feedGaps: [ShardID] = []
     var whiteBox = WhiteBoxState()
     /// The highest term and commit index of any of its incarnations.
     var furthest = (term: Term.zero, commit: LogIndex.zero)
@@ -110,7 +110,7 @@ final class Machine {
     /// Whether it has the current release. If not, it gets it at its first start from `upgradesAt` on.
     var isUpgraded: Bool = true
     var upgradesAt: Instant = .never
-    /// Whether it was last started with `--hold-version`, which the previous release ignores.
+    /// Whether it was last started with `--hold-version`.
     var hasHoldOption: Bool = false
     var allocations: AllocationHistory?
     /// Frames that were in flight in the cut that the run continues from. They are sent in the turn in which their link opens.

@@ -311,31 +311,21 @@ final class NodeDriver: Component {
         try checkers.holds.check(machine, logged: machine.effects.log)
         var effects = NodeEffects()
         swap(&effects, &machine.effects)
+        machine.feedGaps = []
+        machine.logLineCount += UInt64(effects.log.count)
+        if options.belongsToProcedure { machine.logLines += effects.log }
         for line in effects.log {
             observer.noteLogged(line.message, by: machine)
-            checkers.refusals.noteLogged(line.message)
-            if line.message.hasPrefix("writing a state file") { machine.saveBeganAt = time }
-        }
-        machine.feedGaps = effects.log.filter { $0.message.hasSuffix("for them may have been lost") }.map {
-            $0.message.split(separator: " ")[8].dropLast()
-        }
-        machine.logLineCount += UInt64(effects.log.count)
-        if options.belongsToProcedure { machine.logLines += effects.log.map(\.message) }
-        for line in effects.log where line.level >= .warning {
-            if line.message.hasPrefix("a state file failed verification") { noteCorruptFile(machine) }
-            if line.message.hasPrefix("a state file could not be written") {
-                world.phases.noteRetry(at: time + options.stateFiles.retryDelay)
-            }
-            if line.message.hasSuffix("overtaken the subscription")
-                || line.message.hasSuffix("changed while this node was lagging")
-            {
-                machine.laggingSubscribers.append(line.message.split(separator: " ")[2])
-            }
+            switch line.event {
+            case .nodeAbsent(let node): checkers.refusals.noteAbsent(node)
+            case .stateFileBegun: machine.saveBeganAt = time
+            case .stateFileFailed(isCorrupt: true): noteCorruptFile(machine)
+            case .stateFileFailed(isCorrupt: false): world.phases.noteRetry(at: time + options.stateFiles.retryDelay)
+            case .feedGap(let shard): machine.feedGaps.append(shard)
+            case .laggingSubscriberClosed(let address): machine.laggingSubscribers.append(address)
             // The network never damages data. A new link would hide the wrong encoding.
-            if line.message.hasPrefix("closed the"),
-                line.message.hasSuffix("malformed") || line.message.hasSuffix("unexpected")
-            {
-                throw Violation(.droppedConnection, "node \(machine.id) \(line.message)")
+            case .badFrame: throw Violation(.droppedConnection, "node \(machine.id) \(line.message)")
+            case .linked, .downloadEnded, nil: break
             }
         }
         let goesDown = machine.crashPoint != nil && triggers.truncateEffects(&effects, machine)

@@ -134,9 +134,9 @@ final class InterleavingProcedure: Procedure {
     private func writeAfterRuleCheck() throws(Violation) {
         let key: String = "checked{\(newTag(in: one))}"
         try pin(key, to: newTag(in: other))
-        try run { $0.execution.ruleChange.phase == .checking }
+        try run { $0.internals.ruleChange.phase == .checking }
         holdMessages(from: .first, to: one)
-        try run { $0.execution.ruleChange.phase == .checked }
+        try run { $0.internals.ruleChange.phase == .checked }
         try expectSurvival(of: key, writtenBy: start("SET \(key) kept", in: one))
     }
 
@@ -144,7 +144,7 @@ final class InterleavingProcedure: Procedure {
         let key: String = "drained{\(newTag(in: one))}"
         let writer: Client = try beginTransaction("MSET home{\(newTag(in: other))} 1 \(key) kept", home: other)
         try pin(key, to: newTag(in: .first))
-        try run { $0.execution.ruleChange.phase == .draining || $0.execution.ruleChange.phase == .holding }
+        try run { $0.internals.ruleChange.phase == .draining || $0.internals.ruleChange.phase == .holding }
         try expectSurvival(of: key, writtenBy: writer)
     }
 
@@ -180,7 +180,7 @@ final class InterleavingProcedure: Procedure {
         try wait(for: "a rule for \(pinned)") { () throws(Violation) in
             try pin(pinned, to: tag)
             try waitForLayout()
-            return World.pinnedTag(of: Array(pinned.utf8), world.finalState(of: .first).execution.rules.all) != nil
+            return World.pinnedTag(of: Array(pinned.utf8), world.finalState(of: .first).internals.rules.all) != nil
         }
         try increment(plain, times: random.choice(of: [1, 4]))
         hasFaults = true

@@ -31,7 +31,7 @@ final class MaintenanceProcedure: Procedure {
         try expect("EVAL \"redis.log(redis.LOG_WARNING, 'line', 1)\" 1 \(key("any", in: machine.shard))", "null", at: [machine])
         try settle()
         for member in members {
-            let count: Int = member.logLines.count { $0 == "script log: line 1" }
+            let count: Int = member.logLines.count { $0.message == "script log: line 1" }
             try require(count == (member === machine ? 1 : 0), "node \(member.id) logs a script's line \(count) times")
         }
         noteReached("scriptLogged")
@@ -71,9 +71,10 @@ final class MaintenanceProcedure: Procedure {
         _ = try replies(of: client)
         let bytes: [UInt8] = client.download ?? []
         if bytes.starts(with: Array("$EOF:".utf8) + bytes.suffix(40)) {
-            try require(machine.logLines.contains { $0.hasPrefix("sent an RDB file") }, "a failed download looks complete")
+            try require(
+                machine.logLines.contains { $0.event == .downloadEnded(isComplete: true) }, "a failed download looks complete")
         }
-        if machine.logLines.contains(where: { $0.hasPrefix("the RDB download of") }) { noteReached("downloadFailed") }
+        if machine.logLines.contains(where: { $0.event == .downloadEnded(isComplete: false) }) { noteReached("downloadFailed") }
     }
 
     /// A follower stalls in the turn that has queued a local read, for longer than the read's staleness bound.
@@ -123,7 +124,7 @@ final class MaintenanceProcedure: Procedure {
         let machine: Machine = random.choice(of: members)
         let (client, counter): (Client, String) = (try connect(to: machine), key("count", in: machine.shard))
         func command(_ id: Int) -> String { "KV.ONCE \(id) INCR \(counter)" }
-        for node in members.compactMap(\.node) { OnceRetention(node.machine.execution).setFallbackShare(bytes: 4_000) }
+        for node in members.compactMap(\.node) { OnceRetention(node.machine.internals).setFallbackShare(bytes: 4_000) }
         for ids in [1...1, 2...200, 201...220] {
             write(ids.map(command), to: client)
             for id in ids { try receive("\(id)", by: client, after: "KV.ONCE") }

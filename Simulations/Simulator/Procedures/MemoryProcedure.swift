@@ -27,7 +27,7 @@ final class MemoryProcedure: Procedure {
         try expect("SETRANGE \(large) \(Self.valueBytes - 1) x", "\(Self.valueBytes)")
         try expect("KV.ONCE first RPUSH \(jobs) a", "1")
         try wait(for: "the memory budgets") {
-            members.allSatisfy { $0.node?.machine.execution.budget.nodeLimitBytes == Self.memoryLimit }
+            members.allSatisfy { $0.node?.machine.internals.budget.nodeLimitBytes == Self.memoryLimit }
         }
         try performSome(of: [sendLargeCommand, stopTransactions, holdReply, runScriptsAtMaxmemory, exceedShares, evictChannels])
         // Each of these costs as much as all the others.
@@ -138,11 +138,11 @@ final class MemoryProcedure: Procedure {
         )
         try expect("MSET \(spare) a \(other) b", "OK")
         try expect("CONFIG SET maxmemory 100000", "OK")
-        try wait(for: "a full shard") { world.finalState(of: shard).execution.budget.isExhausted }
+        try wait(for: "a full shard") { world.finalState(of: shard).internals.budget.isExhausted }
         try expect("EVAL \"return redis.call('RPUSH', KEYS[2], 'b')\" 2 \(other) \(jobs)", "-OOM")
         try expect("EVAL \"return redis.call('DEL', KEYS[1], KEYS[2])\" 2 \(other) \(spare)", "2")
         try expect("CONFIG SET maxmemory 0", "OK")
-        try wait(for: "free memory") { world.finalStates.allSatisfy { !$0.execution.budget.isExhausted } }
+        try wait(for: "free memory") { world.finalStates.allSatisfy { !$0.internals.budget.isExhausted } }
     }
 
     /// When the replies of KV.ONCE exceed their share, the oldest are dropped. No id is refused, and none executes twice.

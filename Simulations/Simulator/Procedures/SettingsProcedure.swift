@@ -151,7 +151,7 @@ final class SettingsProcedure: Procedure {
                 try ask("KV.SHARD PLACE " + rule.words.joined(separator: " "), at: world.group(.first))
                 try settle()
                 return options.shards.allSatisfy {
-                    let execution: Execution = world.finalState(of: $0).execution
+                    let execution: Execution = world.finalState(of: $0).internals
                     return execution.rules.all.map(\.onHashTag) == [rule] && execution.ruleChange.phase == .finished
                 }
             }

@@ -54,7 +54,7 @@ final class FailureAudit: Component {
             throw Violation(.transaction, "gets \(error), but changes \(change)")
         }
         // Expired keys that make room for the request raise events.
-        let statistics: DatabaseStatistics = state.execution.statistics
+        let statistics: DatabaseStatistics = state.internals.local.statistics
         if isCompound && statistics.expiredKeys + statistics.expiredFields == 0 && messageBytes > messages {
             throw Violation(.transaction, "gets \(error), but publishes a message")
         }
@@ -62,7 +62,7 @@ final class FailureAudit: Component {
 
     private var messageBytes: Int {
         var bytes: Int = 0
-        state.execution.forEachSystemKey(.history) { (_, value: ByteView, _) in bytes += value.count }
+        state.internals.forEachSystemKey(.history) { (_, value: ByteView, _) in bytes += value.count }
         return bytes
     }
 }

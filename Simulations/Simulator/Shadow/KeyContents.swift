@@ -73,7 +73,7 @@ final class KeyContents {
     private func forEachEntry(in snapshot: Snapshot, _ body: (Key, StoredKey) -> Void) {
         func visit(_ entry: StoredKey, _ database: Int) { body(Key(entry, in: database), entry) }
         guard let scope = snapshot.scope else {
-            for (database, keyspace) in state.execution.databases.enumerated() where keyspace.count > 0 {
+            for (database, keyspace) in state.internals.databases.enumerated() where keyspace.count > 0 {
                 keyspace.forEachEntry { visit($0, database) }
             }
             return

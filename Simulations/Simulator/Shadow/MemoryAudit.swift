@@ -53,8 +53,8 @@ final class MemoryAudit: Component {
 
     func willExecute() {
         before = nil
-        guard state.clusterVersion >= .memoryBudget, !state.isResumed, let request = currentRequest() else { return }
-        before = Before(request: request, budget: state.execution.budget, bytes: size(of: request.keys), otherWork: otherWork)
+        guard !state.isResumed, let request = currentRequest() else { return }
+        before = Before(request: request, budget: state.internals.budget, bytes: size(of: request.keys), otherWork: otherWork)
     }
 
     func didExecute(reply: ByteView) throws(Violation) {
@@ -68,7 +68,7 @@ final class MemoryAudit: Component {
 
     /// Expiry and the blocked clients that the item serves change the budget too.
     private var otherWork: UInt64 {
-        let statistics: DatabaseStatistics = state.execution.statistics
+        let statistics: DatabaseStatistics = state.internals.local.statistics
         return statistics.expiredKeys + statistics.expiredFields + statistics.waitersTried
     }
 
@@ -77,7 +77,7 @@ final class MemoryAudit: Component {
     private func checkGrowth(_ before: Before) throws(Violation) {
         let (request, budget): (Request, MemoryBudget) = (before.request, before.budget)
         let growth: Int = size(of: request.keys) - before.bytes
-        let charge: Int = state.execution.budget.charged - budget.charged
+        let charge: Int = state.internals.budget.charged - budget.charged
         let storesName: Bool = request.names.contains(where: Self.growsWhenFull.contains)
         // A string that is no argument, such as an empty HyperLogLog, is charged without its overhead.
         if growth > charge + Self.overheadBytes * request.keys.count + (storesName ? request.argumentBytes : 0) {
@@ -103,7 +103,7 @@ final class MemoryAudit: Component {
             if remaining > 0 && !world.tolerates(.argumentsUseUpBudget, if: isUsedUp) {
                 throw Violation(.memory, "gets \(error), but the budget is \(budget)")
             }
-            if request.onlyDrains && state.clusterVersion >= .drainingAtMemoryLimit {
+            if request.onlyDrains {
                 throw Violation(.memory, "adds no data, but gets \(error)")
             }
             return
@@ -128,7 +128,7 @@ final class MemoryAudit: Component {
         for var range in state.current.kind == .transaction ? TransactionItem.Reader(all)?.ranges ?? [] : [0..<all.count] {
             if range.count > 2 && all[range.lowerBound].equalsIgnoringCase("kv.once") { range = range.dropFirst(2) }
             inner.take(all.views, from: range.lowerBound, count: range.count)
-            guard case .command(let command) = state.execution.table.resolve(inner) else { continue }
+            guard case .command(let command) = state.internals.table.resolve(inner) else { continue }
             request.names.append(command.fullName)
             request.hasScript = request.hasScript || command.runsScript
             for key in command.keys(in: inner) ?? [] where key.index < inner.count {
@@ -149,7 +149,7 @@ final class MemoryAudit: Component {
     /// In all databases, because MOVE, COPY and SELECT reach others.
     private func size(of keys: [[UInt8]]) -> Int {
         var bytes: Int = 0
-        for keyspace in state.execution.databases where keyspace.count > 0 {
+        for keyspace in state.internals.databases where keyspace.count > 0 {
             for key in keys { bytes += key.withView(keyspace.find).map(size) ?? 0 }
         }
         return bytes

@@ -11,8 +11,8 @@ final class PollAudit: Component {
         var misses: UInt64
 
         init(_ state: StateMachine) {
-            hits = state.execution.statistics.hits
-            misses = state.execution.statistics.misses
+            hits = state.internals.local.statistics.hits
+            misses = state.internals.local.statistics.misses
         }
     }
 
@@ -103,11 +103,11 @@ final class PollAudit: Component {
         writer.array(ranges.count)
         for range in ranges {
             inner.replace(with: range.map { arguments[$0].array })
-            guard case .command(let queued) = state.execution.table.resolve(inner) else { return false }
+            guard case .command(let queued) = state.internals.table.resolve(inner) else { return false }
             if queued.scope(of: inner) == .write {
                 state.answerPoll(queued, inner, context, tracksAccess: true, reply: writer)
             } else {
-                read(state.execution.variant(of: queued), inner, .multi)
+                read(state.internals.variant(of: queued), inner, .multi)
             }
         }
         return true

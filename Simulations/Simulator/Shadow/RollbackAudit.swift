@@ -61,7 +61,7 @@ final class RollbackAudit: Component {
         for var range in state.current.kind == .transaction ? TransactionItem.Reader(all)?.ranges ?? [] : [0..<all.count] {
             if range.count > 2 && all[range.lowerBound].equalsIgnoringCase("kv.once") { range = range.dropFirst(2) }
             inner.take(all.views, from: range.lowerBound, count: range.count)
-            guard range.count <= Self.wordsMax, case .command(let command) = state.execution.table.resolve(inner),
+            guard range.count <= Self.wordsMax, case .command(let command) = state.internals.table.resolve(inner),
                 command.flags.contains(.write), !command.runsScript
             else { continue }
             found.writes.append(range.map { all[$0].array })

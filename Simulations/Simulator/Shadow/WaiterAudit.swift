@@ -84,7 +84,7 @@ final class WaiterAudit: Component {
 
     private var waiters: [(command: Blocked?, timeout: Int64?)] {
         var all: [(command: Blocked?, timeout: Int64?)] = []
-        state.execution.forEachSystemKey(.waiter) { (_, record: ByteView, timeout: Int64?) in
+        state.internals.forEachSystemKey(.waiter) { (_, record: ByteView, timeout: Int64?) in
             all.append((Blocked(record), timeout))
         }
         return all
@@ -146,10 +146,10 @@ final class WaiterAudit: Component {
     /// Whether a lock has kept the key's clients from being served, so that the next unlock retries them.
     private func isSkipped(_ key: [UInt8], _ database: Int) -> Bool {
         var (isListed, hasLocks): (Bool, Bool) = (false, false)
-        state.execution.forEachSystemKey(.skippedKey) { (name: ByteView, _, _) in
+        state.internals.forEachSystemKey(.skippedKey) { (name: ByteView, _, _) in
             isListed = isListed || name.array == [UInt8(database)] + key
         }
-        state.execution.forEachSystemKey(.share) { _, _, _ in hasLocks = true }
+        state.internals.forEachSystemKey(.share) { _, _, _ in hasLocks = true }
         return isListed && hasLocks
     }
 }

@@ -32,11 +32,8 @@ struct RuleStatus {
 extension Application {
     final func askForRules(from client: Client, to buffer: ByteBuffer, _ check: @escaping (RuleStatus) throws(Violation) -> Void)
     {
-        let version: ClusterVersion? = client.link?.machines[1].flatMap { machines[$0].node?.machine.clusterVersion }
         send(["KV.SHARD", "RULES"], from: client, to: buffer) { [unowned self] reply throws(Violation) in
-            // A new cluster may lack the command until it has raised its version.
             guard let reply else { return }
-            if world.tolerates(.earlierVersionAtStart, if: reply.isError && version ?? .first < .placementRules) { return }
             guard let status = RuleStatus(reply) else { throw unexpected(reply, to: "KV.SHARD RULES") }
             try check(status)
         }
@@ -49,7 +46,7 @@ extension Application {
         /// Nil unless the node has the rule. Two later changes could have removed and restored it.
         func generation() -> UInt64? {
             guard let state = origin.node?.machine, !state.isSuspended else { return nil }
-            return World.pinnedTag(of: Array(key.utf8), state.execution.rules.all).map { _ in state.execution.rulesGeneration }
+            return World.pinnedTag(of: Array(key.utf8), state.internals.rules.all).map { _ in state.internals.rulesGeneration }
         }
         let earlier: UInt64? = generation()
         return { [unowned self] reply throws(Violation) in

@@ -17,11 +17,6 @@ final class BankApplication: Application {
     private static let undeclaredTransfer: String =
         "redis.call('MGET',unpack(ARGV,2)) redis.call('DECRBY',ARGV[2],ARGV[1]) redis.call('INCRBY',ARGV[3],ARGV[1]) "
         + undeclaredRead
-    /// The errors for such a script while the origin knows of a shard below cluster version 7, or the home is one.
-    private static let versionErrors: [String] = [
-        "CROSSSLOT a script can use undeclared keys", "ERR across shards a script may only use",
-        "ERR in a sharded cluster a script may only use the keys that it declares or, if",
-    ]
 
     private lazy var banks: [[String]] = Self.banks(world)
     /// By connection: the accounts that it watches, and their balances.
@@ -46,7 +41,7 @@ final class BankApplication: Application {
         client.random.permute(&accounts)
         let count: Int = accounts.count
         switch client.random.index(below: 5) {
-        case 4 where machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .newest >= .severalScriptTags }):
+        case 4:
             useUndeclared(accounts, amount, from: client, to: buffer)
         case 0:
             let keys: [String] = accounts + (client.random.chance(1, in: 3) ? ["receipt" + client.random.choice(of: tags)] : [])
@@ -73,12 +68,9 @@ final class BankApplication: Application {
         let call: [String] =
             client.random.chance(1, in: 2) ? ["EVAL", Self.undeclaredTransfer] : ["EVAL_RO", Self.undeclaredRead]
         let keys: [String] = accounts.map { $0 + ":lock" }
-        let mayBeRefused: Bool = options.mixesReleases && options.earlierRelease.version < .severalScriptTags
         send(call + ["\(keys.count)"] + keys + ["\(amount)"] + accounts, from: client, to: buffer) {
-            [unowned self] reply throws(Violation) in
+            reply throws(Violation) in
             guard let reply else { return }
-            let isVersionError: Bool = Self.versionErrors.contains(where: reply.isError)
-            if isVersionError && world.tolerates(.undeclaredKeysNeedUpgrade, if: mayBeRefused) { return }
             _ = try Self.balances(in: reply, count: accounts.count)
         }
     }

@@ -44,11 +44,11 @@ final class ChangeApplication: Application {
         guard isCreated, aimsLeft > 0, let shard = state.shard, case let move = shard.moves.transfer, move.isSource,
             move.phase != .finished && move.phase != .cleaning, aimedMoves.updateValue(move.id, forKey: machine.shard) != move.id
         else { return }
-        let (slots, rules): (SlotMap, PlacementRules) = (shard.record.slots, state.execution.rules)
+        let (slots, rules): (SlotMap, PlacementRules) = (shard.record.slots, state.internals.rules)
         func leaves(_ key: ByteView) -> Bool {
             if !move.isForRules { return move.slots.contains(key, rules) }
             return slots.owner(of: key, rules) == machine.shard
-                && slots.owner(of: key, state.execution.ruleChange.proposed) != machine.shard
+                && slots.owner(of: key, state.internals.ruleChange.proposed) != machine.shard
         }
         guard let tag = (tags + otherTags).first(where: { Array("c:n\($0)".utf8).withView(leaves) }) else { return }
         (aim, aimsLeft) = ((tag, Self.aimedWrites), aimsLeft - 1)
@@ -119,7 +119,7 @@ final class ChangeApplication: Application {
     /// A run can end above `maxmemory`. The stream's shard then takes other shards' entries only once the stream is empty.
     override func helpToSettle() {
         guard consumer?.isRetired ?? true, world.phases.hasLasted(.milliseconds(2_000), at: time), missing != nil,
-            leader(ofKey: stream)?.node?.machine.execution.budget.isExhausted == true
+            leader(ofKey: stream)?.node?.machine.internals.budget.isExhausted == true
         else { return }
         if let consumer { connections.disconnect(consumer) }
         consumer = addClient(waitsForever: true)
@@ -127,7 +127,7 @@ final class ChangeApplication: Application {
     }
 
     override var missing: String? {
-        world.finalStates.contains { $0.execution.storedBytes(of: .changes) > 0 } ? "entries wait for their change stream" : nil
+        world.finalStates.contains { $0.internals.storedBytes(of: .changes) > 0 } ? "entries wait for their change stream" : nil
     }
 
     override func checkFinalState() throws(Violation) {

@@ -35,7 +35,7 @@ final class IndexAudit: Component {
     }
 
     func compare(_ state: StateMachine, named name: String) throws(Violation) {
-        for index in ["hashes", "json"] where SearchCatalog(state.execution).value(.index, Array(index.utf8)) != nil {
+        for index in ["hashes", "json"] where SearchCatalog(state.internals).value(.index, Array(index.utf8)) != nil {
             let documents: [(key: String, fields: Fields)] = keys.compactMap { key in
                 fields(of: key, isJSON: index == "json", in: state).map { (key, $0) }
             }
@@ -58,7 +58,7 @@ final class IndexAudit: Component {
         // A cluster that has no shards yet owns all keys.
         let isOwn: Bool =
             state.shard.map(\.record).map { record in
-                Array(key.utf8).withView { record.slots.owner(of: $0, state.execution.rules) } == record.shard
+                Array(key.utf8).withView { record.slots.owner(of: $0, state.internals.rules) } == record.shard
             } ?? true
         guard isOwn,
             reader.ask("TYPE \(key)", in: 0) == .simple(Array((isJSON ? "ReJSON-RL" : "hash").utf8))
@@ -74,12 +74,12 @@ final class IndexAudit: Component {
     /// Asks as the node of a client would, if this were the only shard.
     private func search(_ index: String, _ query: String, in state: StateMachine, adding added: [UInt8] = []) -> Reply {
         let words: [[UInt8]] = ["FT.SEARCH", index, query, "NOCONTENT", "LIMIT", "0", "10000"].map { Array($0.utf8) }
-        state.execution.search.isPart = true
+        state.internals.local.search.isPart = true
         let reply: Reply = StateReader(state).ask(words + [added])
-        state.execution.search.isPart = false
+        state.internals.local.search.isPart = false
         guard case .bulk(let part) = reply else { return reply }
         let output: ByteBuffer = ByteBuffer()
-        switch state.execution.searchEngine.merge([Array("$\(part.count)\r\n".utf8) + part + Array("\r\n".utf8)], asked: added) {
+        switch state.internals.searchEngine.merge([Array("$\(part.count)\r\n".utf8) + part + Array("\r\n".utf8)], asked: added) {
         case .reply(let write): write(ReplyWriter(output))
         case .askAgain(let next) where added.isEmpty: return search(index, query, in: state, adding: next)
         case .askAgain, .mixed: return reply

@@ -41,7 +41,7 @@ struct LayoutHistory {
         let old: Layout? = layouts[machine.shard]
         // A suspended script leaves its entry half applied.
         if let old, state.appliedIndex < old.index || state.appliedIndex == old.index && !state.isSuspended { return }
-        let (move, change): (SlotMove, RuleChange) = (shard.moves.move, state.execution.ruleChange)
+        let (move, change): (SlotMove, RuleChange) = (shard.moves.move, state.internals.ruleChange)
         layouts[machine.shard] = Layout(
             index: state.appliedIndex, slots: shard.record.slots, move: move, rulesID: change.id,
             isChangingRules: shard.isChangingRules)
@@ -51,7 +51,7 @@ struct LayoutHistory {
         }
         if change.id == old?.rulesID && shard.isChangingRules == old?.isChangingRules { return }
         ruleSteps += 1
-        for rules in [state.execution.rules.all] + (shard.isChangingRules ? [change.proposed.all] : [])
+        for rules in [state.internals.rules.all] + (shard.isChangingRules ? [change.proposed.all] : [])
         where !ruleLists.contains(rules) {
             ruleLists.append(rules)
         }
@@ -63,7 +63,7 @@ struct LayoutHistory {
         let state: StateMachine? = origin.node?.machine
         let knowsRules: Bool =
             state?.shard?.isChangingRules != true
-            && layouts.values.allSatisfy { !$0.isChangingRules && $0.rulesID <= state?.execution.ruleChange.id ?? 0 }
+            && layouts.values.allSatisfy { !$0.isChangingRules && $0.rulesID <= state?.internals.ruleChange.id ?? 0 }
         return Watch(
             keys: keys, origin: origin, installs: origin.node?.stateFilesInstalled ?? 0, wasSharded: state?.shard != nil,
             switchCount: switches.count,

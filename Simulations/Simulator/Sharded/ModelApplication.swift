@@ -30,9 +30,7 @@ final class ModelApplication: Application {
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard !link.pipes[0].isUnused, let keys = keySets[client.index] else {
-            let keys: PrivateKeys = PrivateKeys(
-                client, owner: link.number, tags: tags + otherTags, hasJSON: allShards(have: .json, link),
-                hasFilters: allShards(have: .filters, link), knowsVersion: allShards(have: .redisJSONReplies, link))
+            let keys: PrivateKeys = PrivateKeys(client, owner: link.number, tags: tags + otherTags)
             if options.dropsOnceReplies { _ = keys.execute(.command(["KV.SET-PARAMETER", "once-max-replies", "1"])) }
             keySets[client.index] = keys
             client.send("HELLO \(keys.usesRESP3 ? 3 : 2)", .setup, to: buffer)
@@ -41,15 +39,6 @@ final class ModelApplication: Application {
             return client.send("SELECT \(keys.database)", .setup, to: buffer)
         }
         for _ in 0..<keys.number(1...3) { sendStep(keys, to: buffer) }
-    }
-
-    private func allShards(have version: ClusterVersion, _ link: Link) -> Bool {
-        guard let node = link.machines[1].flatMap({ machines[$0].node }), node.machine.clusterVersion >= version else {
-            return false
-        }
-        return options.shards.allSatisfy { shard in
-            world.group(shard).contains { $0.node?.machine.clusterVersion ?? .first >= version }
-        }
     }
 
     private func sendStep(_ keys: PrivateKeys, to buffer: ByteBuffer) {

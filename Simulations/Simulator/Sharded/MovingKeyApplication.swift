@@ -110,7 +110,7 @@ final class MovingKeyApplication: Application {
         guard let entry = key.withView({ state.entry(of: $0, Self.database) }) else { return nil }
         let destination: ShardID? = state.destination(of: entry.key)
         let neighbour: String? = (0..<8).lazy.map { "{neighbour\($0)}" }.first { (name: String) in
-            Array(name.utf8).withView { state.shard?.record.slots.owner(of: $0, state.execution.rules) } == destination
+            Array(name.utf8).withView { state.shard?.record.slots.owner(of: $0, state.internals.rules) } == destination
         }
         return Target(key: key, type: entry.type, hasExpiry: entry.expiryTime != nil, neighbour: neighbour)
     }

@@ -20,17 +20,13 @@ final class PrivateKeys: Drawing {
     let client: Client
     let database: Int = Model.databases[0]
     let usesRESP3: Bool
-    let hasJSON: Bool
-    let hasFilters: Bool
     private(set) var model: Model
     /// Few types, so that a short connection also finds keys that exist.
     private let types: [String]
     private var sentNames: [String: String] = [:]
 
-    init(_ client: Client, owner: Int, tags: [String], hasJSON: Bool, hasFilters: Bool, knowsVersion: Bool) {
-        self.hasJSON = hasJSON
-        self.hasFilters = hasFilters
-        model = Model(frozenAt: PrivateKeys.now, knowsVersion: knowsVersion)
+    init(_ client: Client, owner: Int, tags: [String]) {
+        model = Model(frozenAt: PrivateKeys.now)
         (self.client, usesRESP3) = (client, client.random.chance(1, in: 2))
         types = (0..<2).map { _ in client.random.choice(of: DataDraw.types) }
         for name in Self.names.sorted() { sentNames[name] = "\(name)@\(owner)" + (oneIn(2) ? choice(tags) : "") }
@@ -72,7 +68,7 @@ final class PrivateKeys: Drawing {
         case "set": command(["SMEMBERS", key])
         case "zset": command(["ZRANGE", key, "0", "-1", "WITHSCORES"])
         case "json": command(["JSON.GET", key])
-        case "filter" where hasFilters:
+        case "filter":
             command(["BF.MEXISTS", key, "absent"] + (model.data.live(key, in: database)?.value.names ?? []))
         case "stream": command(StreamDraw(self, key: key).readBack())
         default: command(["PEXPIRETIME", key])

@@ -71,7 +71,7 @@ final class ReshardingApplication: Application {
 
     /// A part of the slots, so that no shard collects them all, or only one that the applications use.
     private func draw(from own: SlotSet, _ random: inout RandomGenerator) -> SlotSet {
-        let rules: [PlacementRule] = world.leader()?.node?.machine.execution.rules.all ?? world.rules
+        let rules: [PlacementRule] = world.leader()?.node?.machine.internals.rules.all ?? world.rules
         let used: [[UInt8]] = (tags + tags + otherTags).map { Array($0.utf8) }
         let busy: [Int] = (used.map { World.slot(of: $0, rules) } + rules.compactMap(\.tag).map { World.slot(of: $0) }).filter(
             own.contains)

@@ -58,7 +58,7 @@ final class RuleApplication: Application {
         // A snapshot doesn't tell which patterns its run had changed.
         let changed: Set<[UInt8]> =
             world.startingPoint == nil ? world.changedPatterns : Set(options.changingPatterns.map { Array($0.utf8) })
-        let stored: [PlacementRule] = world.finalState(of: .first).execution.rules.all.filter {
+        let stored: [PlacementRule] = world.finalState(of: .first).internals.rules.all.filter {
             !$0.pattern.starts(with: RuleChangeApplication.prefix.utf8) && !changed.contains($0.pattern)
         }
         if stored.isEmpty && world.awaitsRules { return }

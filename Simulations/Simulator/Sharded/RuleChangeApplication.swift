@@ -138,7 +138,7 @@ final class RuleChangeApplication: Application {
         let stem: String = "\(Self.prefix)\(current):"
         let pattern: String = stem + random.choice(of: ["*", "*", "*", "*", "a", "b*"])
         let exists: Bool =
-            world.leader()?.node?.machine.execution.rules.all.contains { $0.pattern == Array(pattern.utf8) } == true
+            world.leader()?.node?.machine.internals.rules.all.contains { $0.pattern == Array(pattern.utf8) } == true
         let removes: Bool = random.chance(exists ? 8 : 1, in: 16)
         let rule: PlacementRule = PlacementRule(pattern, tag: random.chance(1, in: 6) ? nil : random.choice(of: options.pinTags))
         let moment: RuleChange.Phase? = random.choice(of: Self.moments)
@@ -152,11 +152,8 @@ final class RuleChangeApplication: Application {
     }
 
     private func drawOthers(_ random: inout RandomGenerator) -> [PlacementRule] {
-        // Without moves, the other checks expect each key in its first shard. At cluster version 6 the change would fail.
-        let movesKeys: Bool = world.shards.allSatisfy { shard in
-            world.group(shard).contains { $0.node?.machine.clusterVersion ?? .first >= .movingRuleChanges }
-        }
-        guard options.movesSlots, !world.awaitsRules, movesKeys else { return [] }
+        // Without moves, the other checks expect each key in its first shard.
+        guard options.movesSlots, !world.awaitsRules else { return [] }
         var rules: [PlacementRule] = []
         for _ in 0..<random.choice(of: [0, 1, 2, 2, 3, 4]) {
             let pattern: String = random.choice(of: options.changingPatterns)
@@ -195,14 +192,14 @@ final class RuleChangeApplication: Application {
 
     /// Call after a node's turn. The first write follows within a few commits of the drawn phase, in any shard.
     func observe(_ machine: Machine) {
-        if let state = machine.node?.machine, state.execution.ruleChange.phase == .holding, !state.isSuspended,
+        if let state = machine.node?.machine, state.internals.ruleChange.phase == .holding, !state.isSuspended,
             state.hiddenKeyCount > 0
         {
-            movingChanges.insert(state.execution.ruleChange.id)
+            movingChanges.insert(state.internals.ruleChange.id)
             world.statistics.movingRuleChanges = movingChanges.count
         }
         guard attempt?.sentAt != nil, let moment = attempt?.writesBeginIn, moment != .finished,
-            groups[current].writesBeginAt == .never, machine.node?.machine.execution.ruleChange.phase == moment,
+            groups[current].writesBeginAt == .never, machine.node?.machine.internals.ruleChange.phase == moment,
             let writer = writers.first(where: { $0.link != nil && $0.waiting.isEmpty })
         else { return }
         let wait: Nanoseconds = writer.random.duration(in: Nanoseconds(0)...commits(writer.random.choice(of: [0, 1, 4])))

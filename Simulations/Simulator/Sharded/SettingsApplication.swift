@@ -31,15 +31,9 @@ final class SettingsApplication: Application {
     private func script(_ number: Int) -> String { "return \(number)" }
 
     override func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
-        if client === administrator && !awaitsClusterVersion(on: link) { return change(from: client, to: buffer) }
+        if client === administrator { return change(from: client, to: buffer) }
         guard let newest = acknowledged.last else { return client.send("PING", .any, to: buffer) }
         for change in [newest, client.random.choice(of: acknowledged)] { use(change, from: client, link, to: buffer) }
-    }
-
-    /// A new, unsharded cluster has no users or shared parameters until its leader has had a link to every node.
-    private func awaitsClusterVersion(on link: Link) -> Bool {
-        guard changeCount == 0, options.addsShard, case .server(let index, _, _) = link.ends[1] else { return false }
-        return machines[index].node?.machine.clusterVersion ?? .first < .shards
     }
 
     private func change(from client: Client, to buffer: ByteBuffer) {
@@ -105,7 +99,7 @@ final class SettingsApplication: Application {
     private func settings(of shard: ShardID) -> [String] {
         let state: StateMachine = world.finalState(of: shard)
         let scripts: [Int] = (0...changeCount).filter { number in
-            state.execution.isScriptLoaded(Array(script(number).utf8).withView { SHA1.hash($0) })
+            state.internals.isScriptLoaded(Array(script(number).utf8).withView { SHA1.hash($0) })
         }
         return [
             "the users \(state.users.all.map { "\($0.id): " + String(decoding: $0.line, as: UTF8.self) })",

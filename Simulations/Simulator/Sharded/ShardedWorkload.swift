@@ -139,14 +139,14 @@ final class ShardedWorkload: Component {
             world.tolerates(.closeOfWaiter, if: link.awaitsPushes)
             return
         }
-        let isOvertaken: Bool = options.movesSlots && machine.laggingSubscribers.contains("client:\(link.number):")
+        let isOvertaken: Bool = options.movesSlots && machine.laggingSubscribers.contains("client:\(link.number)")
         // A restarted leader has declared this node absent, and has put back the elements of its blocked clients.
         let wasAbsent: Bool = machine.longHalfOpenLinkEnds.contains { $0 <= time && time < $0 + .milliseconds(20) }
         if world.tolerates(.closeOfLaggingSubscriber, if: isOvertaken) || world.tolerates(.closeAfterAbsence, if: wasAbsent) {
             return
         }
         let hasLostFeeds: Bool = machines.contains {
-            $0.stoppedJustAfterSave && $0.seen.role == .leader && machine.feedGaps.contains("\($0.shard)")
+            $0.stoppedJustAfterSave && $0.seen.role == .leader && machine.feedGaps.contains($0.shard)
         }
         if world.tolerates(.closeAfterLeaderRestart, if: hasLostFeeds) { return }
         throw Violation(.availability, "only leaders fail, but node \(machine.id) closes connection \(link.number)")
@@ -191,7 +191,7 @@ final class ShardedWorkload: Component {
             world.unsettledReason = missing
             return false
         }
-        if let shard = world.shards.first(where: { world.finalState(of: $0).execution.ruleChange.phase != .finished }) {
+        if let shard = world.shards.first(where: { world.finalState(of: $0).internals.ruleChange.phase != .finished }) {
             world.unsettledReason = "shard \(shard) is still changing the placement rules"
             return false
         }
@@ -234,8 +234,8 @@ final class ShardedWorkload: Component {
     func checkFinalState() throws(Violation) {
         if !options.isSharded || exchange(&isChecked, with: true) { return }
         checkedThrough = world.finalStates.map(\.appliedIndex)
-        let rules: [PlacementRule] = world.finalState(of: .first).execution.rules.all
-        if let shard = world.shards.first(where: { world.finalState(of: $0).execution.rules.all != rules }) {
+        let rules: [PlacementRule] = world.finalState(of: .first).internals.rules.all
+        if let shard = world.shards.first(where: { world.finalState(of: $0).internals.rules.all != rules }) {
             throw Violation(.placement, "shard \(shard) has other placement rules than shard 0")
         }
         for shard in world.shards where !options.movesSlots {

@@ -48,7 +48,7 @@ extension World {
     func owner(of key: [UInt8], in states: [StateMachine]) -> ShardID {
         let maps: [SlotMap] = states.compactMap { $0.shard?.record.slots }
         guard let first = maps.first else { return .first }
-        return maps.dropFirst().reduce(first) { $0.merging($1) }.owner(ofSlot: World.slot(of: key, states[0].execution.rules.all))
+        return maps.dropFirst().reduce(first) { $0.merging($1) }.owner(ofSlot: World.slot(of: key, states[0].internals.rules.all))
     }
 
     /// Reads a key's shard, given the state of each.

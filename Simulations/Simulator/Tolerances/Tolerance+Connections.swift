@@ -56,6 +56,6 @@ extension Tolerance {
         "stalePermissions", when: "A command is allowed or denied by outdated users, and its node was isolated.",
         page: "internals/access.md", says: "some commands fall back to the users that the node has applied")
     static let earlyWait: Tolerance = Tolerance(
-        "earlyWait", when: "WAIT ends early: the node stops, the client has quit, or the cluster version is below 5.",
+        "earlyWait", when: "WAIT ends early: the node stops, or the client has quit.",
         page: "reference/differences.md", says: "They end early if the node stops or the client has closed its sending side.")
 }

@@ -1,7 +1,7 @@
 extension Tolerance {
     /// Memory limits and eviction.
     static let memory: [Tolerance] = [
-        rareRefusal, newerCommandUnknown, memoryStepsInterrupted, evictedJobs, unansweredJobs, dataWithoutBudget,
+        rareRefusal, newerCommandUnknown, memoryStepsInterrupted, evictedJobs, unansweredJobs,
         argumentsUseUpBudget,
     ]
 
@@ -21,9 +21,6 @@ extension Tolerance {
     static let unansweredJobs: Tolerance = Tolerance(
         "unansweredJobs", when: "Jobs are missing, but no more than the requests without a reply may have taken.",
         page: "guides/memory.md", says: "and drops its replies")
-    static let dataWithoutBudget: Tolerance = Tolerance(
-        "dataWithoutBudget", when: "A node exceeds its memory limit with data that it got below cluster version 4.",
-        page: "internals/memory.md", says: "All of this applies from cluster version 4.")
     static let argumentsUseUpBudget: Tolerance = Tolerance(
         "argumentsUseUpBudget", when: "GEOSEARCHSTORE gets `OOM`, and no more is left than the charge for its arguments.",
         page: "internals/memory.md", says: "GEOSEARCHSTORE is also refused if the charge for its arguments reaches a ceiling.")

@@ -2,7 +2,7 @@ extension Tolerance {
     /// Replies that are older or less exact than those of a single server.
     static let reads: [Tolerance] = [
         staleLocalRead, overdueKey, jumpedClock, expiredInNewOwner, expiryByOtherClock, abortWithoutChange, forgottenScript,
-        forgottenOnceID, droppedOnceReply, idsByOtherClock, innerPagesOfCopy,
+        forgottenOnceID, droppedOnceReply, idsByOtherClock,
     ]
 
     static let staleLocalRead: Tolerance = Tolerance(
@@ -25,9 +25,6 @@ extension Tolerance {
     static let idsByOtherClock: Tolerance = Tolerance(
         "idsByOtherClock", when: "Two copies of a stream store the same idempotent ids, and the later state tracks fewer.",
         page: "reference/shard-differences.md", says: "a stream's idempotent ids expire by the new shard's clocks")
-    static let innerPagesOfCopy: Tolerance = Tolerance(
-        "innerPagesOfCopy", when: "Two copies of a stream differ in `radix-tree-nodes`, and one is below cluster version 7.",
-        page: "reference/shard-differences.md", says: "Below cluster version 7, a move can change `radix-tree-nodes`")
     static let abortWithoutChange: Tolerance = Tolerance(
         "abortWithoutChange", when: "EXEC is aborted: the node has replaced its state since WATCH, or WATCH had no reply.",
         page: "reference/differences.md",

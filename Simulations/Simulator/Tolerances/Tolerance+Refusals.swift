@@ -83,9 +83,8 @@ extension Tolerance {
         says: "The nodes are near their memory limit.")
     static let crossShardBytes: Tolerance = Tolerance(
         "crossShardBytes",
-        when: "A lowered `cross-shard-max-bytes` is exceeded by scripts, or by anything else while `earlierVersion` holds for 7.",
-        page: "guides/upgrading.md",
-        says: "A command that would copy more than `cross-shard-max-bytes` in one direction gets `CROSSSLOT`.")
+        when: "A lowered `cross-shard-max-bytes` is exceeded by scripts.",
+        page: "reference/across-shards.md", says: "the scripts from EVAL that it needs in other shards")
     static let earlierVersion: Tolerance = Tolerance(
         "earlierVersion",
         when: "The command needs a cluster version that a shard has lacked since the node's start. The node has not applied it, "

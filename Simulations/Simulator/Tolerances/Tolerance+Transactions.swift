@@ -1,7 +1,7 @@
 extension Tolerance {
     /// Commands and transactions across shards.
     static let transactions: [Tolerance] = [
-        watchedKeyMoved, localWatchLost, watchedWriteUndone, watchBrokenByCopy, undeclaredKeysNeedUpgrade, modelledIDExpired,
+        watchedKeyMoved, localWatchLost, watchedWriteUndone, watchBrokenByCopy, modelledIDExpired,
         deliveredByFailedNode, deliveredByAbsentNode, pendingForAbsentNode, groupReplyLost,
     ]
 
@@ -26,11 +26,6 @@ extension Tolerance {
         when: "EXEC returns nil after a script, or an XREADGROUP on copies, that may write to several watched keys",
         page: "reference/shard-differences.md",
         says: "also breaks watches and invalidates caches by a write without effect")
-
-    static let undeclaredKeysNeedUpgrade: Tolerance = Tolerance(
-        "undeclaredKeysNeedUpgrade",
-        when: "a script across shards is refused its undeclared keys, in a run that began below cluster version 7",
-        page: "guides/upgrading.md", says: "A script across shards can't use undeclared keys of another shard.")
 
     static let modelledIDExpired: Tolerance = Tolerance(
         "modelledIDExpired",

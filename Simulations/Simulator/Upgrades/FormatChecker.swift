@@ -4,7 +4,7 @@ import Database
 import Node
 import RESP
 
-/// Rejects what the run's earlier release could not read. A node of that release runs today's code, which would accept it.
+/// Rejects what the previous release could not read. A node of that release runs today's code, which would accept it.
 /// During a hold, every node may go back to that release, so the log and the state of all nodes are checked.
 final class FormatChecker: Component {
     /// The position in one direction of a peer link.
@@ -13,7 +13,7 @@ final class FormatChecker: Component {
         var payloadBytesLeft: Int = 0
     }
 
-    lazy var known: KnownFormats = options.earlierRelease
+    lazy var known: KnownFormats = .previousRelease
     private var streams: [Int: Stream] = [:]
     /// By shard. Its replicas have the same entries and states, so each is checked once.
     private var checkedEntries: [ShardID: (term: Term, index: LogIndex)] = [:]
@@ -69,9 +69,9 @@ final class FormatChecker: Component {
                 if arguments.count - 1 > known.internalCommands[code] ?? -1 {
                     return "internal command \(code) with \(arguments.count - 1) arguments"
                 }
-                if let kinds = known.messageKinds[code], !kinds.contains(arguments[1][0]),
-                    known.ignoredMessageKinds[code]?.contains(arguments[1][0]) != true
-                {
+                // The options of a transaction begin after its kind and connection, and 252 marks their tagged form.
+                if code == 198 && arguments[1][0] & 1 != 0 && arguments[1][9] == 252 { return "tagged options" }
+                if let kinds = known.messageKinds[code], !kinds.contains(arguments[1][0]) {
                     return "message \(arguments[1][0]) of internal command \(code)"
                 }
             }
@@ -86,7 +86,7 @@ final class FormatChecker: Component {
         if state.appliedIndex <= checkedStates[machine.shard] ?? .zero { return }
         checkedStates[machine.shard] = state.appliedIndex
         var kind: UInt8?
-        state.execution.keyspaces[Execution.databases].forEachEntry {
+        state.internals.keyspaces[Execution.databases].forEachEntry {
             if !known.systemKeys.contains($0.key[0]) { kind = $0.key[0] }
         }
         if let kind { throw unknown("system key \(kind)", at: machine) }

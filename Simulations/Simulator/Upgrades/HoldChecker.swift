@@ -9,7 +9,7 @@ import Node
 /// hold ends when shard 0 has a later version, and without a hold every shard reaches the newest one.
 final class HoldChecker: Component {
     private let upgrade: RollingUpgrade
-    private lazy var held: ClusterVersion = options.earlierRelease.version
+    private let held: ClusterVersion = .floor
     private var hasFirstShardRisen: Bool = false
 
     // These describe the shard in which no node has the option.
@@ -53,10 +53,8 @@ final class HoldChecker: Component {
         if machine.isUpgraded { everUpgraded.insert(machine.index) }
         var heard: Set<NodeID> = heardHolds[machine.index].flatMap { $0.generation == machine.generation ? $0.nodes : nil } ?? []
         var hadNone: Bool = heard.isEmpty
-        for line in lines where line.message.hasPrefix("linked with node ") {
-            guard let other = UInt32(line.message.split(separator: " ")[3]).flatMap({ world.machine(NodeID($0)) }) else {
-                continue
-            }
+        for case .linked(let id) in lines.map(\.event) {
+            guard let other = world.machine(id) else { continue }
             if hasSentHold(other) { heard.insert(other.id) } else { heard.remove(other.id) }
             if heard.isEmpty { hadNone = true }
         }

@@ -14,8 +14,8 @@ final class RollingUpgrade: Component {
 
     /// The names are fixed, so that a new release number does not change the trace hash of every seed.
     private static let current: Release = Release(name: "0.1.0", semantics: Release(commands: .standard).semantics)
-    private lazy var previous: Release = Release(
-        name: "0.0.9", semantics: Array(Self.current.semantics.prefix(Int(options.earlierRelease.version.rawValue))))
+    private let previous: Release = Release(
+        name: "0.0.9", semantics: Array(RollingUpgrade.current.semantics.prefix(Int(ClusterVersion.floor.rawValue))))
 
     private let network: SimulatedNetwork
     private let activeFaults: ActiveFaults
@@ -47,7 +47,7 @@ final class RollingUpgrade: Component {
 
     func release(of machine: Machine) -> Release {
         var release: Release = machine.isUpgraded ? Self.current : previous
-        if machine.hasHoldOption && machine.isUpgraded { release.heldVersion = options.earlierRelease.version }
+        if machine.hasHoldOption && machine.isUpgraded { release.heldVersion = .floor }
         return release
     }
 

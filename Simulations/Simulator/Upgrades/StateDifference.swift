@@ -30,7 +30,7 @@ package enum StateDifference {
     private static func contents(of state: StateMachine) -> [Name: String] {
         var contents: [Name: String] = [:]
         let scratch: ByteBuffer = ByteBuffer(capacity: 32)
-        for (database, keyspace) in state.execution.keyspaces.enumerated() {
+        for (database, keyspace) in state.internals.keyspaces.enumerated() {
             keyspace.forEachEntry { (entry: StoredKey) in
                 let key: [UInt8] = entry.key.array
                 let digest: String = String(keyspace.content(entry, scratch).low & 0xFFFF_FFFF, radix: 16)

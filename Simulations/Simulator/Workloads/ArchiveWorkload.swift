@@ -65,14 +65,9 @@ final class ArchiveWorkload: Component {
     /// Returns whether the archive has advanced.
     private func take(_ reply: Reply, from machine: Machine, to client: Client) throws(Violation) -> Bool {
         if world.isRefusal(reply) { return false }
-        let isUnknown: Bool =
-            reply.isError("ERR unknown subcommand")
-            && client.openRequests.map { $0.node.contacts.hadOwnVersion(below: .fifth, since: $0.sentAt) } == true
         let isUnreadable: Bool =
             reply.isError("ERR this node's log can't be read") && (options.disk.failedReadsOneIn > 0 || machine.isDiskDamaged)
-        if world.tolerates(.earlierVersionAtStart, if: isUnknown)
-            || world.tolerates(.failedLogRead, if: isUnreadable || reply.isError("ERR 8 reads of the log"))
-        {
+        if world.tolerates(.failedLogRead, if: isUnreadable || reply.isError("ERR 8 reads of the log")) {
             return false
         }
         guard let fields = reply.elements, fields.count == 5, let first = fields[0].wholeNumber,

@@ -12,10 +12,6 @@ final class BallastWorkload: Component {
     private static let hotKeyCount: Int = 4
     private static let valueBytes: Int = 200_000
 
-    /// A member that is cut off from the start keeps the cluster below version 4, which has no memory budget.
-    private var grewWithoutBudget: Bool = false
-    /// The most data that a node has had below version 4.
-    private var bytesWithoutBudget: Int = 0
     private lazy var tag: String = options.isSharded ? world.tag(in: ShardID(Int(options.seed % 2))) : ""
 
     private lazy var queue: JobQueue = JobQueue(world, tag: tag)
@@ -78,23 +74,13 @@ final class BallastWorkload: Component {
         return bytes
     }
 
-    /// The most that a node may hold. Its replies need the fifth of its memory that the budget keeps free. Data that got into this
-    /// reserve before there was a budget is not held against the node, for as long as it is there.
-    static func bytesMax(limit: Int, data: Int, withoutBudget: Int) -> Int {
-        limit + max(0, min(data, withoutBudget) - (limit - limit / 5))
-    }
-
     /// Call at the end of a turn, before its output is sent.
     func checkMemory(of node: Node, on machine: Machine) throws(Violation) {
         guard let limit = options.memoryLimit, phase == .safety else { return }
         let used: Int = usedBytes(of: node, on: machine)
         world.statistics.memoryPercent = max(world.statistics.memoryPercent, used * 100 / limit)
         let data: Int = node.machine.dataBytes
-        if node.machine.clusterVersion < .memoryBudget { bytesWithoutBudget = max(bytesWithoutBudget, data) }
         if used <= limit { return }
-        let isWithinReserve: Bool = used <= Self.bytesMax(limit: limit, data: data, withoutBudget: bytesWithoutBudget)
-        if !isWithinReserve && node.machine.clusterVersion < .memoryBudget { grewWithoutBudget = true }
-        if world.tolerates(.dataWithoutBudget, if: isWithinReserve || grewWithoutBudget) { return }
         throw Violation(
             .memory,
             "node \(machine.id) holds \(used) bytes, over its limit of \(limit); its state has \(node.machine.usedMemory), "

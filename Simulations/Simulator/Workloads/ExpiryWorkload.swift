@@ -5,8 +5,6 @@ import Node
 /// Sets and reads keys with a TTL, and checks when they expire.
 final class ExpiryWorkload: Component {
     private(set) var expiries: ExpiryChecker
-    /// When a node first had cluster version 4 or later. Every later read sees that version.
-    private var upgradedAt: Instant = .never
 
     override init(_ world: World) {
         expiries = world.startingPoint == nil ? ExpiryChecker() : ExpiryChecker(prefix: "expiring:\(world.options.seed):")
@@ -59,14 +57,14 @@ final class ExpiryWorkload: Component {
         guard options.sendsPTTL, expiries.wasSet(number, before: sentAt),
             case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
             let state = machines[index].node?.machine, !state.isSuspended,
-            !expiries.name(number).withView(state.execution.keyspaces[0].hides),
+            !expiries.name(number).withView(state.internals.keyspaces[0].hides),
             StateReader(state).ask([Array("EXISTS".utf8), expiries.name(number)]) != .integer(0)
         else { return }
         // A node that has not applied a move yet may know the new owner already, and forward the read there.
         let epoch: UInt64 = state.shard?.record.slots.epoch ?? .max
         let lacksMove: Bool = machines.contains { $0.node?.machine.shard?.record.slots.epoch ?? 0 > epoch }
         let lacksRules: Bool = machines.contains {
-            $0.node?.machine.execution.rulesGeneration ?? 0 > state.execution.rulesGeneration
+            $0.node?.machine.internals.rulesGeneration ?? 0 > state.internals.rulesGeneration
         }
         if world.tolerates(.expiredInNewOwner, if: lacksMove || lacksRules) { return }
         throw Violation(
@@ -78,7 +76,6 @@ final class ExpiryWorkload: Component {
     /// While only a minority of clocks has jumped, the log's time must not be far ahead of the correct clocks. Otherwise keys
     /// would expire early.
     func observeTime(_ machine: Machine, _ node: Node) throws(Violation) {
-        if upgradedAt == .never && node.machine.clusterVersion >= .distinctCommandTimes { upgradedAt = realTime }
         // The bound below assumes a drift that this fault exceeds.
         if options.planted == .driftBeyondBound { return }
         let group: [Machine] = world.group(machine.shard)
@@ -106,9 +103,8 @@ final class ExpiryWorkload: Component {
     func takeExpiryGet(_ number: Int, _ reply: Reply, sentAt: Instant, _ client: Client) throws(Violation) {
         if world.isRefusal(reply) { return }
         let seen = options.planted == .expireEarly && world.triggersPlantedBug() ? .null : reply
-        // docs/internals/read-path.md allows 100 ms, from cluster version 4 on.
-        let lateness: Nanoseconds? = sentAt > upgradedAt ? .milliseconds(102) : nil
-        try expiries.read(number, seen, sentAt: sentAt, at: realTime, slack: slack, lateness: lateness)
+        // docs/internals/read-path.md allows 100 ms.
+        try expiries.read(number, seen, sentAt: sentAt, at: realTime, slack: slack, lateness: .milliseconds(102))
         world.tolerates(
             slack == nil ? .jumpedClock : .overdueKey, if: slack == nil || reply != .null && expiries.isDue(number, at: sentAt))
         if reply == .null { try checkExpired(number, sentAt: sentAt, client) }

@@ -8,7 +8,7 @@ final class GeneratedWorkload: Component {
     /// The number of commands that have requested a state file.
     private(set) var savesAsked = 0
     private static let newerAsUnknown: [String] = CommandTable.standard.commands
-        .filter { $0.definition.version > KnownFormats.oldestRelease.version }
+        .filter { $0.definition.version > .floor }
         .flatMap { ["\($0.name)".lowercased(), "\($0.name)".uppercased()] }.map { "ERR unknown command '\($0)'" }
 
     private(set) lazy var rollbacks: RollbackWorkload = RollbackWorkload(world)

@@ -46,21 +46,19 @@ final class JobQueue {
     }
 
     /// Whether all shards admit replies as a whole.
-    var isGuaranteed: Bool { isGuaranteed(from: .wholeReplies) }
-
-    private func isGuaranteed(from version: ClusterVersion) -> Bool {
+    var isGuaranteed: Bool {
         world.shards.allSatisfy { shard in
             let states: [StateMachine] = world.group(shard).compactMap { $0.node?.machine }
             return !states.isEmpty
                 && states.allSatisfy {
-                    $0.clusterVersion >= version && $0.execution.budget.workBytes != MemoryBudget.unlimited
+                    $0.internals.budget.workBytes != MemoryBudget.unlimited
                 }
         }
     }
 
     /// A view counts the whole list, although it shares the pages of the jobs that are still there. This is a bound for those.
     func bytesCountedTwice(in state: StateMachine) -> Int {
-        let bytes: Int = Array(key.utf8).withView { state.execution.keyspaces[0].find($0)?.memoryBytes } ?? 0
+        let bytes: Int = Array(key.utf8).withView { state.internals.keyspaces[0].find($0)?.memoryBytes } ?? 0
         return min(bytes, state.bytesHeldForViews - state.bytesChargedForViews)
     }
 
@@ -84,7 +82,7 @@ final class JobQueue {
             for words in [["MULTI"]] + commands + other { client.send(words, .any, to: buffer) }
             client.send(once + ["EXEC"], expectation(jobsMax: jobsMax, at: position), to: buffer)
         }
-        if client.random.chance(1, in: 4) && isGuaranteed(from: .savepoints) {
+        if client.random.chance(1, in: 4) && isGuaranteed {
             let large: [String] =
                 client.random.chance(1, in: 2)
                 ? ["EVAL", Self.consumer, "1", key, "\(Self.lengthMax)"]

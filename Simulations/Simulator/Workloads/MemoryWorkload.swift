@@ -47,10 +47,6 @@ final class MemoryWorkload: Component {
     /// Returns the client that runs the steps; nil if the run has none or they have started.
     func start() -> Client? {
         guard !hasStarted, !options.evictionPolicies.isEmpty else { return nil }
-        // `maxmemory` needs cluster version 4.
-        if world.isClusterVersionStuck, machines.allSatisfy({ $0.node?.machine.clusterVersion ?? .first < .memoryBudget }) {
-            return nil
-        }
         (hasStarted, stepBegan, elections) = (true, time, Int(world.statistics.elections))
         let client: Client = world.addClient(.memory, waitsForever: true)
         if options.isSharded {
@@ -59,7 +55,7 @@ final class MemoryWorkload: Component {
         }
         // The leader may still have reports of little memory from before the healing.
         add("the nodes report their memory", after: 1_000, eventually: true, ["PING"]) { [self] _ in
-            world.leader(of: shard)?.node?.machine.execution.budget.nodeRemaining ?? 0 > 1 << 20
+            world.leader(of: shard)?.node?.machine.internals.budget.nodeRemaining ?? 0 > 1 << 20
         }
         var policies: [CachePolicy] = CachePolicy.all
         client.random.permute(&policies)

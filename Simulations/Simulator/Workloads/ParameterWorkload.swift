@@ -149,10 +149,10 @@ final class ParameterWorkload: Component {
         let places: [Place] = positions.map { place(of: parameters[$0], at: node) }
         let words: [String] = ["CONFIG", "SET"] + zip(places, values).flatMap { [$0.name, $1] }
         for (place, value) in zip(places, values) { unconfirmed[place, default: []].append(value) }
-        let needed: ClusterVersion = places.reduce(.fourth) { version, place in
+        let needed: ClusterVersion = places.reduce(.floor) { version, place in
             max(version, Array(place.name.utf8).withView { ClusterParameter.named($0) }?.version ?? .first)
         }
-        let isUpgrading: Bool = machines[Int(node[0])].node.map { $0.machine.clusterVersion < needed } ?? true
+        let isUpgrading: Bool = machines[Int(node[0])].node.map { max($0.machine.clusterVersion, .floor) < needed } ?? true
         let check: Client.Expectation = .checked { [self] reply throws(Violation) in
             note("\(words.joined(separator: " ")) → \(reply)")
             for place in places { unconfirmed[place]?.removeLast() }

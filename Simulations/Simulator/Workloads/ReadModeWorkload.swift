@@ -40,12 +40,11 @@ final class ReadModeWorkload: Component {
     func sendBatch(_ client: Client, _ link: Link, to buffer: ByteBuffer) {
         let session: Session = link.pipes[0].isUnused ? Session() : sessions[client.index] ?? Session()
         sessions[client.index] = session
-        let hasModes: Bool = link.machines[1].flatMap { machines[$0].node?.machine.clusterVersion } ?? .first >= .leaseReads
         // A write at an isolated leader would keep the client from reading there.
         let writes: Bool = options.planted == nil || client.index % 2 == 0
-        if hasModes, writes, link.pipes[0].isUnused || client.random.chance(1, in: 40) { sendParameters(client, to: buffer) }
+        if writes, link.pipes[0].isUnused || client.random.chance(1, in: 40) { sendParameters(client, to: buffer) }
         for _ in 0..<client.random.choice(of: [1, 1, 2, 6]) {
-            if hasModes, client.random.chance(1, in: 12) { sendMode(client, session, to: buffer) }
+            if client.random.chance(1, in: 12) { sendMode(client, session, to: buffer) }
             if writes, client.random.chance(1, in: 4), let own = counters.first(where: { $0.client == client.index })?.counter {
                 own.incrementsSent += 1
                 send("INCR", own, client, session, to: buffer)

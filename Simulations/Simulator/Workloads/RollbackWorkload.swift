@@ -200,7 +200,6 @@ final class RollbackWorkload: Component {
     private func transact(_ commands: [Words], once: Words, from client: Client, to buffer: ByteBuffer) {
         let isAtomic: Bool =
             !options.isSharded && !commands.contains { $0[0].starts(with: "kv.".utf8) }
-            && machines.contains { $0.node?.machine.clusterVersion ?? .first >= .savepoints }
         client.send("MULTI", .queued, to: buffer)
         for command in commands { client.send(command, .any, to: buffer) }
         let expectation: Client.Expectation = .checked { [unowned self] reply throws(Violation) in

@@ -46,7 +46,7 @@ enum SnapshotDiff {
             for other in second.manifest.shards.filter({ $0 == shard }) + second.manifest.shards.filter({ $0 != shard }) {
                 if haveSameRules && (sides[1][other]?.slots ?? .all).intersection(remaining).isEmpty { continue }
                 let (after, slots): (StateMachine, SlotSet) = try load(other, of: 1)
-                if before.execution.rules != after.execution.rules { haveSameRules = false }
+                if before.sharding.rules != after.sharding.rules { haveSameRules = false }
                 let part = KeyspaceDifference(from: before, to: after, in: (haveSameRules ? remaining : own, slots), limit: limit)
                 difference.add(part, limit: limit)
                 remaining = remaining.subtracting(slots)

@@ -169,9 +169,9 @@ enum HyperLogLogCommands {
         if let count = HyperLogLog.cachedCount(bytes) { return execution.reply.integer(Int64(bitPattern: count)) }
         // Redis caches the count in the value. Here a read must change nothing, so this node caches it by the value's version.
         let version = entry.version
-        if let count = execution.hyperLogLogCounts[version] { return execution.reply.integer(Int64(bitPattern: count)) }
+        if let count = execution.local.hyperLogLogCounts[version] { return execution.reply.integer(Int64(bitPattern: count)) }
         guard let count = HyperLogLog.count(bytes) else { return replyDamaged(execution) }
-        execution.hyperLogLogCounts[version] = count
+        execution.local.hyperLogLogCounts[version] = count
         execution.reply.integer(Int64(bitPattern: count))
     }
 

@@ -46,14 +46,14 @@ enum SearchCommands {
 
     private static func answer(_ execution: Execution, _ body: (Execution) throws(SearchError) -> ShardPart?) {
         // Its node has sent it as if the cluster were not sharded. A shard's log may store the reply, so that must not run it.
-        if execution.isSharded && !execution.search.isPart && !(execution.isRead && execution.hasAllKeys) {
+        if execution.isSharded && !execution.local.search.isPart && !(execution.isRead && execution.hasAllKeys) {
             return execution.reply.error(text: ErrorText.justSharded)
         }
         // In the log, only the client's node needs the result.
         if execution.reply.discards { return }
         do {
             guard let part = try body(execution) else { return }
-            if execution.search.isPart {
+            if execution.local.search.isPart {
                 part.encoded.withView { execution.reply.bulk($0) }
             } else {
                 part.write(to: execution.reply)
@@ -86,7 +86,7 @@ enum SearchCommands {
 
     private static func search(_ execution: Execution) throws(SearchError) -> ShardPart? {
         var arguments: [[UInt8]] = words(execution, from: 2)
-        let shared: [UInt8]? = execution.search.isPart ? arguments.popLast() : nil
+        let shared: [UInt8]? = execution.local.search.isPart ? arguments.popLast() : nil
         let request: SearchRequest = try SearchRequest(arguments: arguments)
         // A part is copied twice before it is a reply, and is one bulk string.
         let bytesMax: Int = min(execution.budget.workBytes / 2, 256 << 20)

@@ -199,7 +199,7 @@ extension Execution {
         origin.setItem(retried)
         if checksPermissions && refuses(waiter) { return true }
         select(waiter.database)
-        statistics.waitersTried += 1
+        local.statistics.waitersTried += 1
         blocking.beginRetry()
         executeBlockedCommand(waiter)
         if blocking.isRetryBounced {

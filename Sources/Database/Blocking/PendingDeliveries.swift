@@ -114,19 +114,6 @@ extension Execution {
         }
     }
 
-    /// The behaviour of `removePendingDeliveries` in cluster version 1: unconfirmed deliveries are dropped, and so count as lost.
-    private func dropPendingDeliveries(from database: Int) {
-        for (sequence, client) in indexes.pendingDeliveries.newestFirst() {
-            guard let record = systemValue(.pendingDelivery, sequenceKey(sequence)) else { continue }
-            var reader = ByteReader(record)
-            guard ClientReference(&reader) != nil, reader.integer(UInt64.self) != nil,
-                reader.integer(UInt8.self) == UInt8(database)
-            else { continue }
-            indexes.pendingDeliveries.remove(sequence, of: client)
-            removeSystemKey(.pendingDelivery, sequenceKey(sequence))
-        }
-    }
-
     /// Calls `change` for each pending delivery with the offset of the database byte (the command count follows it) and a copy of
     /// the stored value. Stores the copy if `change` returns true.
     private func rewritePendingDeliveries(_ change: (Int, ByteBuffer) -> Bool) {

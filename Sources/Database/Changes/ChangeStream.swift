@@ -119,7 +119,7 @@ package struct ChangeStream: Equatable {
             stream.append(id, $0, from: 0, limits: execution.limits)
         }
         execution.charge(bytes: entry.chargedBytes)
-        execution.statistics.changeEntries += 1
+        execution.local.statistics.changeEntries += 1
     }
 
     private static func isLoss(_ entry: StreamEntry?) -> Bool {

@@ -60,8 +60,8 @@ extension Execution {
 
     func noteLostChanges(_ count: Int) {
         if count <= 0 { return }
-        statistics.lostChanges += UInt64(count)
-        statistics.lastLostChangeTime = nowMilliseconds
+        local.statistics.lostChanges += UInt64(count)
+        local.statistics.lastLostChangeTime = nowMilliseconds
     }
 
     /// Whether keys are about to switch shards, and it is not known yet up to when their source reports their expiry.

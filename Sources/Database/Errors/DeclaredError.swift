@@ -52,7 +52,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .loading, executed: .no,
                 cause: "The node is loading its data at start-up, or resyncing after it lost data or diverged, or it has not "
-                    + "received the cluster's users yet. A new shard, or a snapshot, also waits until it reaches all shards.",
+                    + "received the cluster's version or users yet. A new shard, or a snapshot, also waits until it reaches all shards.",
                 advice: "Retry on another node.")
         case .ownDiskFull:
             Facts(
@@ -82,7 +82,7 @@ package enum DeclaredError: CaseIterable, Sendable {
                 .tryAgain, executed: .no,
                 cause: "KV.MEMBER arrived during another membership change, an election or a leadership transfer. Or KV.SHARD "
                     + "ADD can't reach the new shard yet, or the cluster became sharded during a change of settings. "
-                    + "Or KV.IMPORT, or a change of the placement rules, needs a leader or cluster version 6 in another shard.",
+                    + "Or a change of the placement rules needs a leader in another shard.",
                 advice: "Retry. Send KV.MEMBER to the current leader.")
         case .noQuorum:
             Facts(
@@ -137,7 +137,7 @@ package enum DeclaredError: CaseIterable, Sendable {
             Facts(
                 .outOfMemory, "the reply is larger ...; the command was executed", executed: .yes,
                 cause: "The reply of a command that removes nothing, such as XCLAIM, did not fit. Or a script returned too much; "
-                    + "from cluster version 8, only one that has written nothing gets this error.",
+                    + "only one that has written nothing gets this error.",
                 advice: "Don't retry.")
         case .stoppedTransaction:
             Facts(
@@ -161,8 +161,8 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .scriptMemory:
             Facts(
                 .outOfMemory, "the script was stopped...", "node ... uses ... Its earlier writes stay.", executed: .partly,
-                cause: "A script ran out of memory. From cluster version 8, it gets this error only if it has written nothing.",
-                advice: "Retry with a smaller batch. Below cluster version 8, retry only if the script is safe to repeat.")
+                cause: "A script ran out of memory. It gets this error only if it has written nothing.",
+                advice: "Retry with a smaller batch.")
 
         // MARK: authentication and permissions
         case .noAuthentication:
@@ -249,7 +249,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .scriptFailed:
             Facts(
                 .generic, "the script was stopped ...", "... script: ...", executed: .partly,
-                cause: "A script raised an error, or reached a limit. At a limit, its writes are undone from cluster version 8.",
+                cause: "A script raised an error, or reached a limit. At a limit, its writes are undone.",
                 advice: "Retry only if the script is safe to repeat.")
         case .importFailed:
             Facts(

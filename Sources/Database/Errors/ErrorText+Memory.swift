@@ -20,7 +20,10 @@ extension ErrorText {
 
     /// For a used-up `MemoryBudget.drainRemaining`.
     static func drainLimit(_ budget: MemoryBudget) -> String {
-        text(.nodeMemory, "\(usage(budget)); \(ShardMemory.exhaustedEnding)")
+        text(
+            .nodeMemory,
+            "\(usage(budget)); field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
+        )
     }
 
     static func shareUsedUp(_ use: SystemUse, share: Int, nodeLimit: Int) -> String {
@@ -131,12 +134,6 @@ extension ErrorText {
 
     static var transactionRolledBackInPart: String {
         text(.stoppedTransaction, "the transaction was stopped: another command got OOM. This command has had no effect")
-    }
-
-    /// Whether a reply is `otherReplies`, for a command or a transaction.
-    package static func isOtherReplies(_ reply: ByteView) -> Bool {
-        if reply.isEmpty || reply[0] != UInt8(ascii: "-") { return false }
-        return ["", TransactionItem.abortPrefix].contains { reply.text.hasPrefix("-\($0)OOM other replies have taken ") }
     }
 
     package static func otherReplies(limit: Int) -> String {

@@ -133,9 +133,15 @@ package enum ErrorText {
         text(.loading, "a new shard serves clients once it has reached all other shards; the command was not executed")
     }
 
-    package static func usersNotLoaded(needsUpgrade: Bool) -> String {
+    package static var usersNotLoaded: String {
         text(.loading, "this node does not have the cluster's users yet, the command was not executed")
-            + (needsUpgrade ? "; ACL users are available when all nodes run a release that supports them" : "")
+    }
+
+    package static var belowFloor: String {
+        text(
+            .loading,
+            "this node has not reached cluster version \(ClusterVersion.floor) yet: it is catching up, or the upgrade to the "
+                + "previous release is not final; the command was not executed")
     }
 
     package static var unknownShardMembers: String {
@@ -174,10 +180,6 @@ package enum ErrorText {
 
     package static func rulesNeedLeader(of shard: ShardID) -> String {
         text(.tryAgain, "shard \(shard) has no known leader, and all shards must agree to a change of the placement rules")
-    }
-
-    package static func importNeedsUpgrade(in shard: ShardID) -> String {
-        text(.tryAgain, "shard \(shard) has no known leader with cluster version 6, which a live import needs in all shards")
     }
 
     package static var justSharded: String { text(.tryAgain, "the cluster has just been sharded; the command was not executed") }

@@ -5,7 +5,7 @@ import Base
 ///
 /// It can run ahead of the entry's time by one microsecond for each such command. Expiry never uses it, so a flood of TIME can't
 /// expire keys early.
-package struct CommandClock {
+@usableFromInline package struct CommandClock {
     /// The earliest time for the next command in the log. Replicated.
     private var nextInLog: Int64 = 0
     /// The earliest time for this node's next read. Not replicated.

@@ -16,7 +16,7 @@ import Base
     private(set) var now: WallTime = WallTime(microseconds: 0)
     private(set) var observedTime: WallTime = WallTime(microseconds: 0)
     /// The time that TIME reports.
-    package var clock: CommandClock = CommandClock()
+    @usableFromInline package var clock: CommandClock = CommandClock()
 
     @inline(__always)
     mutating func beginEntry(_ index: LogIndex, format: UInt8, time: WallTime) {

@@ -51,14 +51,16 @@ package struct CommandTimer {
 extension Execution {
     /// The variant of a command to execute now. Both have the same effect.
     @inline(never)
-    package func variant(of command: Command) -> Command { timer.timesEveryCommand ? command.timedVariant ?? command : command }
+    package func variant(of command: Command) -> Command {
+        local.timer.timesEveryCommand ? command.timedVariant ?? command : command
+    }
 
     @inline(__always)
     func runTimed(_ body: CommandFunction) {
-        if timer.isEnabled && !timer.isRunning && !origin.isForecast { measure(body) } else { body(self) }
+        if local.timer.isEnabled && !local.timer.isRunning && !origin.isForecast { measure(body) } else { body(self) }
     }
 
-    private var timerNow: Instant { timer.clock?() ?? Instant(nanoseconds: 0) }
+    private var timerNow: Instant { local.timer.clock?() ?? Instant(nanoseconds: 0) }
 
     @inline(never)
     private func measure(_ body: CommandFunction) {
@@ -66,24 +68,24 @@ extension Execution {
             .passUnretained(command), arguments, reply
         )
         let replyStart: Int = writer.bufferedBytes
-        timer.isRunning = true
+        local.timer.isRunning = true
         let start: Instant = timerNow
         body(self)
         if isSuspended { return measureRest(of: timed.takeUnretainedValue(), words, since: start) }
         let end: Instant = timerNow
-        timer.isRunning = false
+        local.timer.isRunning = false
         // A blocked command is reported by the retry that answers it, and an abandoned poll by its run in the log.
-        if end - start < timer.durationMin || !isRead && blocking.isStillBlocked || polls.isAbandoned { return }
-        timer.observer?.executed(
+        if end - start < local.timer.durationMin || !isRead && blocking.isStillBlocked || local.polls.isAbandoned { return }
+        local.timer.observer?.executed(
             timed.takeUnretainedValue(), words, from: start, to: end, replyBytes: max(0, writer.bufferedBytes - replyStart))
     }
 
     @inline(never)
     private func measureRest(of timed: Command, _ words: Arguments.Views, since start: Instant) {
-        timer.observer?.suspended(timed, words, since: start)
+        local.timer.observer?.suspended(timed, words, since: start)
         afterScriptEnds { [unowned self] in
-            timer.isRunning = false
-            timer.observer?.suspendedCommandEnded(at: timerNow)
+            local.timer.isRunning = false
+            local.timer.observer?.suspendedCommandEnded(at: timerNow)
         }
     }
 }
@@ -91,21 +93,26 @@ extension Execution {
 extension StateMachine {
     /// - Parameter observer: nil ends the measuring.
     package func reportCommands(to observer: (any ExecutionObserver)?, clock: (@Sendable () -> Instant)?) {
-        execution.timer.observer = observer
-        execution.timer.clock = clock
+        execution.local.timer.observer = observer
+        execution.local.timer.clock = clock
         timeCommands(everyOne: false, durationMin: Nanoseconds(.max))
     }
 
     /// Selects the commands that are reported.
     package func timeCommands(everyOne: Bool, durationMin: Nanoseconds) {
-        execution.timer.timesEveryCommand = everyOne
-        execution.timer.durationMin = durationMin
-        execution.timer.isEnabled = execution.timer.observer != nil && (everyOne || execution.timer.clock != nil)
+        execution.local.timer.timesEveryCommand = everyOne
+        execution.local.timer.durationMin = durationMin
+        execution.local.timer.isEnabled =
+            execution.local.timer.observer != nil && (everyOne || execution.local.timer.clock != nil)
         selectItemTable()
     }
 
     func selectItemTable() {
-        if execution.timer.timesEveryCommand && timedTable == nil { timedTable = table.timed(at: clusterVersion) }
-        itemTable = execution.timer.timesEveryCommand ? timedTable ?? table : table
+        if execution.local.timer.timesEveryCommand && timedTable == nil { timedTable = table.timed(at: clusterVersion) }
+        itemTable = execution.local.timer.timesEveryCommand ? timedTable ?? table : table
     }
+}
+
+extension StateMachine {
+    package func variant(of command: Command) -> Command { execution.variant(of: command) }
 }

@@ -7,7 +7,7 @@ extension Execution {
     func expire(_ key: ByteView, in keyspace: Keyspace) {
         if savepoint.isOpen { savepoint.cover(keyspace) }
         changeTracker.countChange()
-        statistics.expiredKeys += 1
+        local.statistics.expiredKeys += 1
         deliveries.withoutClient { noteChange(key, in: keyspace) }
         if !notified.isEmpty, let entry = keyspace.find(key) { notifyExpiry(of: entry, key, in: keyspace) }
         if clusterVersion >= .pacedExpiry, let entry = keyspace.find(key) { credit(entry.expiryCreditBytes) }
@@ -26,7 +26,7 @@ extension Execution {
         noteExpiredFields(of: hash, limit: limit)
         let removed = hash.removeExpiredFields(limit: limit, seed: keyspace.seed)
         check(removed > 0, "at least one field has reached its expiry time")
-        statistics.expiredFields += UInt64(removed)
+        local.statistics.expiredFields += UInt64(removed)
         if clusterVersion >= .pacedExpiry { credit(removed * MemoryBudget.overheadBytes) }
         if hash.storedCount == 0 { return expire(key, in: keyspace) }
         changeTracker.countChange()
@@ -44,7 +44,7 @@ extension Execution {
         let key: ByteView = entry.key
         if !isAlive(entry) { return expire(key, in: keyspace) }
         changeTracker.countChange()
-        statistics.evictedKeys += 1
+        local.statistics.evictedKeys += 1
         credit(entry.creditBytes)
         deliveries.withoutClient { noteChange(key, in: keyspace) }
         notify(.evicted, "evicted", key, in: keyspace)

@@ -39,7 +39,7 @@ import Structures
     /// Replies and messages for clients other than the one whose command is running.
     package let deliveries = Deliveries()
 
-    // MARK: the state
+    // MARK: the replicated state
 
     /// The seed of all hashes.
     @usableFromInline package internal(set) var seed: UInt64
@@ -52,19 +52,16 @@ import Structures
     package var access: AccessState
     package internal(set) var budget: MemoryBudget = MemoryBudget()
     var pubSub: PubSubState
-    var historyPrefetcher: KeyPrefetcher = KeyPrefetcher()
     /// Nil in an unsharded cluster.
     var shard: ShardState?
     @usableFromInline package var scripting: ScriptingState = ScriptingState()
-    package var hyperLogLogCounts = HyperLogLogCounts()
-    package internal(set) var statistics = DatabaseStatistics()
-    package var workload: Workload = Workload()
-    var timer: CommandTimer = CommandTimer()
-    package var polls: PollState = PollState()
-    package var search: SearchState = SearchState()
     let savepoint: Savepoint
     /// The same without reference counting, for the calls of scripts.
     let unretainedSavepoint: Unmanaged<Savepoint>
+
+    // MARK: this replica's own state
+
+    @usableFromInline package var local = UnreplicatedState()
 
     init(seed: UInt64, table: CommandTable) {
         let (services, indexes) = (KeyspaceServices(), SystemIndexes(seed: seed))
@@ -84,7 +81,7 @@ import Structures
         savepoint.attach(to: self)
         // SET and the STORE commands replace a key without looking it up first.
         for keyspace in databases {
-            keyspace.willReplaceExpiry = { [unowned(unsafe) self] in if $0 <= expiryCutoff { statistics.expiredKeys += 1 } }
+            keyspace.willReplaceExpiry = { [unowned(unsafe) self] in if $0 <= expiryCutoff { local.statistics.expiredKeys += 1 } }
         }
     }
 
@@ -110,11 +107,11 @@ import Structures
     @inline(__always)
     package func lookupRead(_ key: ByteView) -> StoredKey? {
         guard let entry = selected._withUnsafeGuaranteedRef({ $0.find(key) }), isAlive(entry) else {
-            statistics.misses &+= 1
+            local.statistics.misses &+= 1
             notify(.missed, "keymiss", key)
             return nil
         }
-        statistics.hits &+= 1
+        local.statistics.hits &+= 1
         if origin.tracksAccess { trackAccess(entry) }
         return entry
     }
@@ -133,11 +130,11 @@ import Structures
     /// As `lookupRead(_:)`, without recording the access (EXISTS, TYPE, TTL, …).
     package func lookupUntouched(_ key: ByteView) -> StoredKey? {
         guard let entry = peek(key) else {
-            statistics.misses &+= 1
+            local.statistics.misses &+= 1
             notify(.missed, "keymiss", key)
             return nil
         }
-        statistics.hits &+= 1
+        local.statistics.hits &+= 1
         return entry
     }
 
@@ -179,7 +176,7 @@ import Structures
     /// Counts the hit or miss of a key that a command in the log only reads, but looks up as for a write.
     package func countLoggedRead(_ key: ByteView) {
         if isRead { return }
-        if peek(key) == nil { statistics.misses &+= 1 } else { statistics.hits &+= 1 }
+        if peek(key) == nil { local.statistics.misses &+= 1 } else { local.statistics.hits &+= 1 }
     }
 
     /// As `lookupWrite(_:)`, in another database and without the access.

@@ -8,7 +8,7 @@ final class SlotCounts {
     private static let changesMin: Int = 1 << 16
 
     fileprivate let rules: PlacementRules
-    fileprivate var counts: [UInt32] = Array(repeating: 0, count: KeySlot.count)
+    fileprivate(set) var counts: [UInt32] = Array(repeating: 0, count: KeySlot.count)
     private var changesLeft: Int = 0
 
     fileprivate init(_ keyspace: Keyspace, _ rules: PlacementRules) {
@@ -27,15 +27,12 @@ final class SlotCounts {
 }
 
 extension Execution {
-    private func slotCounts(of keyspace: Keyspace) -> SlotCounts {
+    func slotCounts(of keyspace: Keyspace) -> SlotCounts {
         let table: SlotCounts = keyspace.slotCounts.flatMap { $0.rules == rules ? $0 : nil } ?? SlotCounts(keyspace, rules)
         table.noteQuestion(keyCount: keyspace.count)
         keyspace.slotCounts = table
         return table
     }
-
-    /// The number of keys of database 0 in each slot, including expired ones that are not yet removed.
-    package func storedKeyCountsBySlot() -> [UInt32] { slotCounts(of: keyspaces[0]).counts }
 
     /// The number of keys of the selected database that are in a slot, and that `isListed` accepts.
     package func listedKeyCount(inSlot slot: Int) -> Int {

@@ -65,7 +65,7 @@ extension Execution {
         return refuse(error, reply)
     }
 
-    private func refusal(of command: Command, cost: Int) -> String? {
+    func refusal(of command: Command, cost: Int) -> String? {
         if command.drains && clusterVersion >= .drainingAtMemoryLimit {
             return mayDrain(command, cost: cost) ? nil : ErrorText.drainLimit(budget)
         }
@@ -80,19 +80,16 @@ extension Execution {
     private func mayDrain(_ command: Command, cost: Int) -> Bool { command.movesElement || cost <= budget.drainRemaining }
 
     @discardableResult
-    func refuse(_ error: String, _ reply: ReplyWriter) -> Bool {
-        statistics.memoryRefusals += 1
+    func refuse(_ error: String, _ reply: ReplyWriter) -> Bool { refuse(TransactionRefusal(error), reply) }
+
+    func refuse(_ error: TransactionRefusal, _ reply: ReplyWriter) -> Bool {
+        local.statistics.memoryRefusals += 1
         onceCapture.noteMemoryRefusal()
         scripting.undo?.noteOutOfMemory()
-        if savepoint.isOpen { savepoint.refusal = error }
+        if savepoint.isOpen { savepoint.refusal = error.text }
         shard?.gathering?.memoryError = error
-        reply.error(text: error)
+        reply.error(text: error.text)
         return true
-    }
-
-    /// Why a client's command would be refused now, whatever its size; nil if it would not.
-    package func memoryRefusal(of command: Command) -> String? {
-        command.growthFactor != 0 && budget.isExhausted ? refusal(of: command, cost: 0) : nil
     }
 
     // MARK: transactions and scripts
@@ -110,7 +107,7 @@ extension Execution {
             guard case .command(let command) = table.resolve(arguments) else { continue }
             if let error = memoryRefusal(of: command, arguments.views, addingTo: &total) { return error }
             if !mayReply && command.flags.contains(.write) && command.repliesWithStoredData(arguments) {
-                return replyRefusal(bytes: nil)
+                return replyRefusal(bytes: nil).text
             }
         }
         return nil

@@ -253,13 +253,13 @@ extension Execution {
     // MARK: errors and announcements
 
     /// The error for a reply that does not fit; without `bytes`, for a transaction that can't start.
-    func replyRefusal(bytes: Int?) -> String {
+    func replyRefusal(bytes: Int?) -> TransactionRefusal {
         let allowance: ReplyAllowances.Allowance = indexes.replyAllowances.tightest(in: self)
         let limit: Int = isInScript ? budget.workBytes : min(allowance.limitBytes, indexes.replyAllowances.shareBytesRemaining)
         if let bytes, bytes > limit {
-            return ErrorText.replyWouldNotFit(bytes: bytes, limit: limit)
+            return TransactionRefusal(ErrorText.replyWouldNotFit(bytes: bytes, limit: limit))
         }
-        return ErrorText.otherReplies(limit: limit)
+        return .otherReplies(limit: limit)
     }
 
     /// Applies `InternalCommand.replyAllowance` for the sender; 0 removes its allowance.

@@ -147,7 +147,7 @@ final class ReplyForecaster {
     /// Runs a read on the real keys, without its statistics and keyspace events.
     private func read(_ step: Step, limit: Int, _ forecast: inout ReplyForecast, _ execution: Execution) {
         let origin: CommandOrigin = execution.origin
-        let statistics: DatabaseStatistics = execution.statistics
+        let statistics: DatabaseStatistics = execution.local.statistics
         let database: Int = execution.database
         let notified: KeyspaceEventKinds = execution.notified
         execution.configuration.setNotified([])
@@ -157,7 +157,7 @@ final class ReplyForecaster {
         run(step, in: execution, limit: limit, &forecast)
         execution.configuration.setNotified(notified)
         execution.select(database)
-        execution.statistics = statistics
+        execution.local.statistics = statistics
         execution.origin = origin
     }
 

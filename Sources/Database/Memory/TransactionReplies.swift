@@ -187,7 +187,7 @@ extension Execution {
         if savepoint.isOpen { savepoint.refusal = ErrorText.repliesWouldNotFit(limit: budget.workBytes) }
         indexes.replyAllowances.transaction?.stop = ErrorText.transactionStopped(limit: budget.workBytes)
         if clusterVersion >= .wholeReplies {
-            shard?.gathering?.memoryError = ErrorText.repliesWouldNotFit(limit: budget.workBytes)
+            shard?.gathering?.memoryError = TransactionRefusal(ErrorText.repliesWouldNotFit(limit: budget.workBytes))
         }
     }
 }

@@ -67,7 +67,7 @@ struct SubkeyEvent {
         while let field = reader.word() {
             bytes += key.count
             if bytes > SubkeyEvent.itemBytesMax {
-                execution.statistics.droppedEvents += 1
+                execution.local.statistics.droppedEvents += 1
                 continue
             }
             channel.append(field)

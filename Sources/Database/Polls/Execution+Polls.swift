@@ -84,22 +84,23 @@ extension Execution {
     /// Whether a call of the running poll would get the same reply in the log, as far as the node and the time go.
     package func suitsPoll(_ inner: Command, _ commandArguments: Arguments) -> Bool {
         !inner.isNodeSpecific
-            && !(polls.hasDueKeys && mayObserveExpiry(inner, commandArguments, database: database, after: now, by: observedTime))
+            && !(local.polls.hasDueKeys
+                && mayObserveExpiry(inner, commandArguments, database: database, after: now, by: observedTime))
     }
 
     /// Call before a script runs as a read, if it may turn out to need the log.
     package func beginTentativeRun() {
-        polls.statisticsBeforeRun = statistics
+        local.polls.statisticsBeforeRun = local.statistics
         usage.beginTentativeRun()
     }
 
     /// - Parameter isDiscarded: the run's statistics and accesses are undone.
     @inline(never)
     package func endTentativeRun(isDiscarded: Bool) {
-        guard let before = polls.statisticsBeforeRun.take() else { return }
+        guard let before = local.polls.statisticsBeforeRun.take() else { return }
         countLookups()
         usage.endTentativeRun(isDiscarded: isDiscarded, self)
-        if isDiscarded { statistics = before }
+        if isDiscarded { local.statistics = before }
     }
 
     /// Whether the source of a cached script calls a write, or a command whose name it computes.
@@ -111,8 +112,8 @@ extension Execution {
     @inline(__always)
     package func noteLoggedScript(changesAtStart: UInt64, instructions: Int, hasDrawn: Bool) {
         let hasChanged: Bool = changes != changesAtStart || instructions > Execution.pollInstructionsMax || hasDrawn
-        polls.wasScriptIdle = !hasChanged
-        if !hasChanged || polls.predictor.knowsScripts { teachPredictor(hasChanged: hasChanged) }
+        local.polls.wasScriptIdle = !hasChanged
+        if !hasChanged || local.polls.predictor.knowsScripts { teachPredictor(hasChanged: hasChanged) }
     }
 
     @inline(never)
@@ -120,7 +121,7 @@ extension Execution {
         guard item.kind == .command, !isOnceRunning else { return }
         if !deliveries.isLocal(item.client) { return }
         let key: PollPredictor.Key = PollPredictor.Key(script: arguments)
-        if hasChanged { polls.predictor.noteChanged(key) } else { polls.predictor.noteUnchanged(key) }
+        if hasChanged { local.polls.predictor.noteChanged(key) } else { local.polls.predictor.noteUnchanged(key) }
     }
 }
 

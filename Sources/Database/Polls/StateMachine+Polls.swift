@@ -87,19 +87,19 @@ extension StateMachine {
         guard !execution.budget.isExhausted, isPermitted(command, arguments), leavesScriptCache(command, arguments) else {
             return false
         }
-        execution.polls.hasDueKeys = nextExpiryTime.map { $0 <= context.time } ?? false
-        execution.polls.timeProbe.reset()
-        return tryScript(read) || execution.polls.timeProbe.hasFirstReply && tryScript(read)
+        execution.local.polls.hasDueKeys = nextExpiryTime.map { $0 <= context.time } ?? false
+        execution.local.polls.timeProbe.reset()
+        return tryScript(read) || execution.local.polls.timeProbe.hasFirstReply && tryScript(read)
     }
 
     private func tryScript(_ read: () -> Void) -> Bool {
         let (changes, charged): (UInt64, Int) = (execution.changes, execution.budget.charged)
-        execution.polls.isScriptRunning = true
+        execution.local.polls.isScriptRunning = true
         read()
-        execution.polls.isScriptRunning = false
+        execution.local.polls.isScriptRunning = false
         check(execution.changes == changes && execution.budget.charged == charged, "a poll changes no replicated state")
         check(!isSuspended, "a poll ends in its turn")
-        if !exchange(&execution.polls.isAbandoned, with: false) { return true }
+        if !exchange(&execution.local.polls.isAbandoned, with: false) { return true }
         check(takeAbandonedScript(), "an abandoned poll has not replied")
         return false
     }

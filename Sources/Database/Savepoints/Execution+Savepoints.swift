@@ -111,7 +111,7 @@ extension Execution {
             case .error: nil
             }
         if let gathering = shard?.gathering {
-            gathering.memoryError = limitError ?? gathering.memoryError
+            if let limitError { gathering.memoryError = TransactionRefusal(limitError) }
             return reply.error(error)
         }
         let failure: String? = savepoint.failure ?? limitError

@@ -103,7 +103,7 @@ package final class Savepoint {
         seed = execution.seed
         charged = execution.budget.charged
         maxmemoryCeiling = execution.budget.maxmemoryCeiling
-        expiredKeys = execution.statistics.expiredKeys
+        expiredKeys = execution.local.statistics.expiredKeys
     }
 
     /// Call before each command that may write. Returns false if the records have exceeded their limit.
@@ -199,7 +199,7 @@ package final class Savepoint {
         releaseHeld()
         execution.budget.charged = charged
         execution.budget.maxmemoryCeiling = maxmemoryCeiling
-        execution.statistics.expiredKeys = expiredKeys
+        execution.local.statistics.expiredKeys = expiredKeys
         execution.onceCapture.noteRollback(through: execution.changes)
     }
 

@@ -5,12 +5,6 @@ package struct ScriptLimits: Equatable {
     /// The defaults for a state that stores no other values.
     package var instructions = 20_000_000
     package var bytes = 256 << 20
-
-    /// Called when cluster version 3 begins. Scripts can now be killed, and one that hits the limit leaves partial writes, so the
-    /// limit becomes a last resort.
-    mutating func raiseDefaultLimit() {
-        if instructions >= ScriptLimits().instructions { instructions = max(instructions, 2_000_000_000) }
-    }
 }
 
 // Suspended scripts (docs/internals/scripting.md). The native stack is not saved. After any call that may run a script, the
@@ -23,7 +17,7 @@ extension Execution {
     /// suspended with no script running.
     package func withinSlice(_ rest: @escaping () -> Void) {
         // All that is left of a poll is an error reply.
-        if scripting.slice > 0 || polls.isScriptRunning { return rest() }
+        if scripting.slice > 0 || local.polls.isScriptRunning { return rest() }
         suspend()
         afterScriptEnds(rest)
     }
@@ -80,6 +74,6 @@ extension Execution {
         savepoint.discard()
         if let runner = scripting.runner, runner.isRunning { runner.drop() }
         scripting.suspension = Suspension()
-        timer.isRunning = false
+        local.timer.isRunning = false
     }
 }

@@ -54,7 +54,7 @@ package struct SearchCatalog {
 
     fileprivate func follow() {
         let hasIndexes: Bool = !all(.index).isEmpty
-        if !hasIndexes && execution.search.engine == nil { return }
+        if !hasIndexes && execution.local.search.engine == nil { return }
         execution.searchEngine.definitionsChanged(execution)
         execution.keyspaces[0].searchFeed = hasIndexes ? SearchFeed(execution.searchEngine) : nil
     }

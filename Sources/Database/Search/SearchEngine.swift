@@ -54,9 +54,9 @@ package struct SearchState {
 
 extension Execution {
     package var searchEngine: any SearchEngine {
-        if let engine = search.engine { return engine }
+        if let engine = local.search.engine { return engine }
         let created: any SearchEngine = table.makeSearchEngine()
-        search.engine = created
+        local.search.engine = created
         return created
     }
 
@@ -88,5 +88,5 @@ extension Execution {
 
 extension StateMachine {
     /// A suspended script is in the middle of an entry, whose changes may still be undone.
-    package var hasSearchWork: Bool { execution.search.engine?.hasWork == true && !isSuspended }
+    package var hasSearchWork: Bool { execution.local.search.engine?.hasWork == true && !isSuspended }
 }

@@ -32,7 +32,7 @@ package struct FeedRecord {
     private static let unchangedBit: UInt8 = 0x80
 
     package let kind: Kind
-    /// A hint with a reply, from which the guest predicts polls (`GuestFeed.marksUnchanged`).
+    /// A hint with a reply, from which the guest predicts polls.
     package let changedNothing: Bool
     package let subject: UInt64
     package let detail: UInt64

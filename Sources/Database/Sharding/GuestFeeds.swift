@@ -14,8 +14,6 @@ package final class GuestFeed {
     fileprivate var hasLostMessage: Bool = false
     /// The guest's commands up to this number were applied by complete entries.
     package fileprivate(set) var appliedNumber: UInt64 = 0
-    /// Whether replies say that their command has changed nothing. The leader sets it, because only it knows the guest's release.
-    package var marksUnchanged: Bool = false
     let bytes: ByteBuffer = ByteBuffer(capacity: 256)
     /// For each complete entry with records: its index, the stream position (`ByteBuffer.passed`) at which they end, and
     /// `appliedNumber` after it.

@@ -51,11 +51,11 @@ extension StateMachine {
         feeds.beginReply(in: feed)
         databaseSelectedByTransaction = nil
         let changes: UInt64 = execution.changes
-        execution.polls.wasScriptIdle = nil
+        execution.local.polls.wasScriptIdle = nil
         execute(
             reply: ReplyWriter(feed.bytes, version: item.version), host: item.kind == .transaction ? GuestTransactionHost() : nil)
         // A long script is no poll.
-        if feed.marksUnchanged && (execution.polls.wasScriptIdle ?? (execution.changes == changes)) && !isSuspended {
+        if (execution.local.polls.wasScriptIdle ?? (execution.changes == changes)) && !isSuspended {
             FeedRecord.markReplyUnchanged(start, in: feed.bytes)
         }
         if !isSuspended { return endReply(to: item, at: start, in: feed, limit: limit, subscriptions) }

@@ -183,7 +183,7 @@ extension Execution {
     func relay(_ channel: ByteView, _ message: ByteView, isEvent: Bool, by publisher: ClientReference) {
         let bytes: Int = channel.count + message.count
         if isEvent && !outboxTakesEvent(ofBytes: bytes) {
-            statistics.droppedEvents += 1
+            local.statistics.droppedEvents += 1
             return
         }
         if shard?.outboxes.excess(ofBytes: bytes, to: .first) != nil { return }

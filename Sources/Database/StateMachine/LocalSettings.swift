@@ -47,5 +47,5 @@ extension StateMachine {
     }
 
     /// Resets this node's counters (CONFIG RESETSTAT).
-    package func resetStatistics() { execution.statistics = DatabaseStatistics() }
+    package func resetStatistics() { execution.local.statistics = DatabaseStatistics() }
 }

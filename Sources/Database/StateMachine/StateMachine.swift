@@ -65,8 +65,11 @@ import RESP
 
     /// The seed of all hashes: part of the replicated state.
     package var seed: UInt64 { execution.seed }
-    /// The context in which commands execute.
-    @usableFromInline package let execution: Execution
+    /// The context in which commands execute. Other modules use the views in `StateMachine+Access`.
+    @usableFromInline let execution: Execution
+    /// What the last command has left for the node: keyspace events, and output for other clients.
+    package let events: KeyspaceEvents
+    package let deliveries: Deliveries
     /// The last entry applied.
     package internal(set) var appliedIndex = LogIndex.zero
     /// The term of that entry.
@@ -138,6 +141,8 @@ import RESP
         itemTable = table
         execution = Execution(seed: seed, table: table)
         arguments = execution.itemArguments
+        events = execution.events
+        deliveries = execution.deliveries
         setVersion(version)
     }
 
@@ -225,14 +230,14 @@ import RESP
             cursor.itemsLeft &-= 1
             if !cursor.session!._withUnsafeGuaranteedRef({ $0.advance(to: number) }) {
                 markCoverage("carriedOutOnce")
-                execution.statistics.itemsSkipped += 1
+                execution.local.statistics.itemsSkipped += 1
                 continue
             }
             if !item.kind.isUnfragmented {
                 guard let whole = takeFragment(item.kind) else { continue }
                 item = whole
             }
-            execution.statistics.itemsExecuted &+= 1
+            execution.local.statistics.itemsExecuted &+= 1
             return Item(
                 kind: item.kind, owner: cursor.owner, incarnation: cursor.incarnation, number: number,
                 connection: item.connection,
@@ -256,7 +261,7 @@ import RESP
         if let session = sessions[batch.owner] {
             if batch.incarnation < session.incarnation {
                 cursor.reader.items = ItemReader(.empty)
-                execution.statistics.itemsSkipped += UInt64(batch.count)
+                execution.local.statistics.itemsSkipped += UInt64(batch.count)
                 return true
             }
             if session.incarnation < batch.incarnation {
@@ -313,7 +318,7 @@ import RESP
         run(resolved, arguments: arguments, database: execution.item.database, reply: reply)
     }
 
-    /// The command of a later cluster version: a guest has sent it, or a node of a new cluster that had no version yet.
+    /// The command of a later cluster version, which a guest has sent.
     @inline(never)
     private func refuseUnknownCommand(_ reply: ReplyWriter) {
         if answerWithoutExecuting(reply) { return }

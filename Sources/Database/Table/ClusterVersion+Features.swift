@@ -211,4 +211,9 @@ extension ClusterVersion {
     @inlinable package static var search: Self { eighth }
     /// The frame `leaderWish`, which says who should lead.
     @inlinable package static var leaderWishes: Self { eighth }
+
+    // MARK: Version 9
+
+    /// `TransactionOptions` have tagged fields, and a transaction's votes and refusals have codes.
+    @inlinable package static var typedOutcomes: Self { ninth }
 }

@@ -9,7 +9,7 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
 
     @inlinable package init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The initial version of every cluster, and the version of clusters that predate versioning.
+    /// The version of a log before its founding entry, and of clusters that predate versioning.
     @inlinable package static var first: Self { Self(rawValue: 1) }
     @inlinable package static var second: Self { Self(rawValue: 2) }
     @inlinable package static var third: Self { Self(rawValue: 3) }
@@ -18,10 +18,11 @@ package struct ClusterVersion: RawRepresentable, Comparable, Hashable, Sendable,
     @inlinable package static var sixth: Self { Self(rawValue: 6) }
     @inlinable package static var seventh: Self { Self(rawValue: 7) }
     @inlinable package static var eighth: Self { Self(rawValue: 8) }
+    @inlinable package static var ninth: Self { Self(rawValue: 9) }
     /// The oldest version at which a node serves: that of the previous release. Older ones occur only in stored data.
     @inlinable package static var floor: Self { eighth }
     /// The newest version that this build supports.
-    package static let newest: Self = eighth
+    package static let newest: Self = ninth
 
     @usableFromInline package var description: String { "\(rawValue)" }
 

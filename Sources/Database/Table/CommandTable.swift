@@ -90,7 +90,7 @@ package final class CommandTable: Sendable {
     package var all: CommandTable { whole ?? self }
 
     /// This table, restricted to the commands of a cluster version.
-    func at(_ version: ClusterVersion) -> CommandTable {
+    package func at(_ version: ClusterVersion) -> CommandTable {
         let position = Int(version.rawValue)
         return position < all.earlier.count ? CommandTable(all, all.earlier[position]) : all
     }

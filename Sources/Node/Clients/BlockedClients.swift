@@ -80,7 +80,7 @@ final class BlockedClients {
 
     private func isPipelinable(_ command: Command) -> Bool {
         command.flags.contains(.blocking) && command.flags.contains(.write) && command.kind != .once
-            && !context.topology.isSharded && replica.clusterVersion >= .pipelinedPops
+            && !context.topology.isSharded
     }
 
     // MARK: blocking

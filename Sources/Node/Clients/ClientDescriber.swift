@@ -38,7 +38,7 @@ final class ClientDescriber {
 
     func flags(of connection: ClientConnection) -> String {
         let listening = subscribers.counts(of: connection)
-        let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
+        let watched = replica.machine.clients.watchedKeys(of: context.reference(to: connection))
         let marks: String =
             (connection.isMonitor ? "O" : "") + (listening.isEmpty ? "" : "P") + (connection.transaction == nil ? "" : "x")
             + (connection.requests.wait?.isBlocking == true ? "b" : "") + (connection.tracking?.marks ?? "")
@@ -53,7 +53,7 @@ final class ClientDescriber {
         let name = String(decoding: connection.name, as: UTF8.self)
         let user = String(decoding: userName(of: connection), as: UTF8.self)
         let listening = subscribers.counts(of: connection)
-        let watched = replica.machine.execution.watchedKeys(of: context.reference(to: connection))
+        let watched = replica.machine.clients.watchedKeys(of: context.reference(to: connection))
         let flags: String = flags(of: connection)
         return "id=\(connection.id.rawValue) addr=\(connection.address) laddr=\(connection.localAddress) fd=-1 name=\(name)"
             + " age=\(age) idle=\(idle) flags=\(flags) db=\(connection.database) sub=\(listening.channels)"

@@ -41,7 +41,7 @@ final class DeliveryRouter {
     func deliver(after item: StateMachine.Item? = nil) {
         // The deliveries of a suspended item wait until it has finished.
         if replica.isSuspended { return }
-        let deliveries: Deliveries = replica.machine.execution.deliveries
+        let deliveries: Deliveries = replica.machine.deliveries
         let isOwn: Bool = item.map { $0.owner == context.id && $0.incarnation == context.incarnation } ?? false
         func bytes(_ range: Range<Int>) -> ByteView { deliveries.bytes.view.slice(range.lowerBound, range.count) }
         var hasChanges: Bool = tracker.hasPendingReads

@@ -57,7 +57,7 @@ final class LocalWatches {
     /// - Parameter following: the connection's input after it.
     func take(_ command: Command, _ arguments: Arguments, from connection: ClientConnection, following: ByteView) -> Dispatch? {
         if connection.watchPlace != .node {
-            if connection.isWatching || context.topology.isSharded || replica.clusterVersion < .localWatches { return nil }
+            if connection.isWatching || context.topology.isSharded { return nil }
             if connection.isIdle { drop(connection) }
             // It shares the entry of another command.
             if !connection.requests.hasOnly(.read) || LocalWatches.hasExec(following) { return nil }
@@ -101,7 +101,7 @@ final class LocalWatches {
             let isAllowed: Bool = machine.executeLocally(
                 command, arguments, for: context.reference(to: connection), database: connection.database,
                 user: connection.login.user, readTime: wall, reply: connection.writer)
-            if !machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
+            if !machine.deliveries.list.isEmpty { deliveries.deliver() }
             if !isAllowed { return }
             connection.isWatching = command.kind == .watch
             connection.watchPlace = connection.isWatching ? .node : .log

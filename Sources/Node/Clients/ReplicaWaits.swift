@@ -61,8 +61,7 @@ final class ReplicaWaits: NodeComponent {
         let wait = Wait(
             client: connection.id, index: replica.raft.commitIndex, replicas: replicas, until: until,
             reportsLocalDisk: reportsLocalDisk)
-        // Earlier releases don't support the probe.
-        if isOver(wait, connection) || replica.clusterVersion < .logProbes { return reply(wait, connection) }
+        if isOver(wait, connection) { return reply(wait, connection) }
         connection.requests.beginWait(for: .replicas)
         waits.append(wait)
         context.isTurnWanted = true
@@ -149,7 +148,7 @@ final class ReplicaWaits: NodeComponent {
     }
 
     func takeProbe(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
-        guard let probe = LogProbe(payload) else { return transport.close(link, because: "a log probe is malformed") }
+        guard let probe = LogProbe(payload) else { return transport.close(link, malformed: "log probe") }
         let place: Int = position(of: peer)
         if probe.isConfirmation {
             peers[place].confirmed = max(peers[place].confirmed, probe.index)

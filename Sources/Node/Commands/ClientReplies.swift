@@ -122,7 +122,7 @@ final class ClientReplies: ReplySink {
     /// When an item was dispatched, which also renews the delivery lease. The proposal queue has forgotten a parked item.
     @inline(__always)
     private func takenAt(_ item: StateMachine.Item, _ connection: ClientConnection, _ machine: StateMachine) -> Instant? {
-        if machine.execution.isSharded && machine.isResumed { return connection.activity.lastCommandAt }
+        if machine.isSharded && machine.isResumed { return connection.activity.lastCommandAt }
         let taken: Instant? = proposer.takenAt(item.number)
         if let taken, case .command = item.kind { proposer.noteContact(taken) }
         return taken
@@ -160,7 +160,7 @@ final class ClientReplies: ReplySink {
         let machine: StateMachine = replica.machine
         let item: StateMachine.Item = machine.current
         if let own = suspended { resume(own, item, payload: payload, machine) } else { machine.resumeScript(payload: payload) }
-        if !machine.execution.deliveries.isEmpty || tracker.hasPendingReads { deliveries.deliver(after: item) }
+        if !machine.deliveries.isEmpty || tracker.hasPendingReads { deliveries.deliver(after: item) }
     }
 
     private func resume(_ own: SuspendedCommand, _ item: StateMachine.Item, payload: ByteView, _ machine: StateMachine) {
@@ -245,7 +245,8 @@ final class ClientReplies: ReplySink {
             let client: ClientReference = context.reference(to: connection)
             if machine.shardChannels(of: client) != old.shardChannels(of: client) {
                 context.log(
-                    .warning, "closed subscriber \(connection.address): its shard channels changed while this node was lagging")
+                    .warning, "closed subscriber \(connection.address): its shard channels changed while this node was lagging",
+                    as: .laggingSubscriberClosed(address: connection.address))
                 clients.close(connection, .afterOutput)
             }
         }

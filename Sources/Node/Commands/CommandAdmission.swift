@@ -181,8 +181,7 @@ final class CommandAdmission {
         if users.awaitsOtherShards {
             return ErrorText.newShardNotConnected
         }
-        let isTooOld: Bool = users.awaitsFirstUsers && !replica.machine.isBlank && replica.clusterVersion < .accessControl
-        return ErrorText.usersNotLoaded(needsUpgrade: isTooOld)
+        return ErrorText.usersNotLoaded
     }
 
     // MARK: passwords

@@ -125,7 +125,7 @@ final class RDBDownloads: NodeComponent {
     private func advance(_ download: Download) -> Bool {
         guard let connection = clients.open(download.client.rawValue) else { return false }
         if let reason = reasonToFail(download) { return fail(download, connection, reason) }
-        if download.view == nil && connection.listener != .cluster && !replica.machine.execution.hasAllKeys {
+        if download.view == nil && connection.listener != .cluster && !replica.machine.sharding.hasAllKeys {
             return fail(download, connection, "another shard has just taken over some of the keys")
         }
         if connection.output.count >= RDBDownloads.unsentBytesMax {
@@ -176,13 +176,14 @@ final class RDBDownloads: NodeComponent {
 
     private func finish(_ download: Download, _ connection: ClientConnection) -> Bool {
         responder.endWait(of: connection.id) { $0.output.append(text: download.mark) }
-        context.log(.notice, "sent an RDB file to client \(connection.address)")
+        context.log(.notice, "sent an RDB file to client \(connection.address)", as: .downloadEnded(isComplete: true))
         clients.closeAfterReply(connection)
         return false
     }
 
     private func fail(_ download: Download, _ connection: ClientConnection, _ reason: String) -> Bool {
-        context.log(.warning, "the RDB download of client \(connection.address) failed: \(reason)")
+        context.log(
+            .warning, "the RDB download of client \(connection.address) failed: \(reason)", as: .downloadEnded(isComplete: false))
         if download.view == nil {
             responder.endWait(of: connection.id) { clients.replyError($0, "ERR can't send an RDB file: \(reason)") }
         } else {

@@ -123,7 +123,7 @@ final class ReadServer: NodeComponent {
     ) {
         check(replica.resync == nil, "a state that is being replaced is not read")
         let database: Int = read.database
-        if (machine.execution.isSharded || connection.requests.hasBounced) && waitsForLock(read, connection, machine) { return }
+        if (machine.isSharded || connection.requests.hasBounced) && waitsForLock(read, connection, machine) { return }
         guard let command = read.command else {
             return executeTransaction(for: connection, database: database, of: batch, machine)
         }
@@ -214,7 +214,7 @@ final class ReadServer: NodeComponent {
             if isPoll && command.scope(of: innerArguments) == .write {
                 answerPoll(command, innerArguments, for: connection, database: database, of: batch, machine)
             } else {
-                let variant: Command = machine.execution.variant(of: command)
+                let variant: Command = machine.variant(of: command)
                 run(variant, innerArguments, for: connection, database: database, of: batch, machine, inTransaction: true)
             }
             noteExecuted(
@@ -246,13 +246,13 @@ final class ReadServer: NodeComponent {
         from start: Int, _ machine: StateMachine
     ) {
         if connection.tracking != nil { tracker.noteFinished(command, by: connection) }
-        if !machine.execution.events.isEmpty { misses.propose(database: database) }
+        if !machine.events.isEmpty { misses.propose(database: database) }
         recorder.noteAnswered(command.index, arguments, connection, taken: since, replyBytes: connection.output.count &- start)
     }
 
     @inline(__always)
     private func endReply(_ connection: ClientConnection, from start: Int, commandIndex: Int?, _ machine: StateMachine) {
-        if !machine.execution.deliveries.list.isEmpty { deliveries.deliver() }
+        if !machine.deliveries.list.isEmpty { deliveries.deliver() }
         responder.complete(.read, of: connection, from: start, commandIndex: commandIndex)
     }
 
@@ -513,8 +513,8 @@ final class ReadServer: NodeComponent {
             finish(read.connection, read.command, database: read.database, since: read.since, from: start, machine)
             clients.dropReplyAfterGap(read.connection, from: start)
         } else if !machine.takeAbandonedScript() {
-            machine.execution.events.removeAll()
-            machine.execution.deliveries.removeAll()
+            machine.events.removeAll()
+            machine.deliveries.removeAll()
         }
         snapshots.recordDeferredParts()
     }

@@ -42,7 +42,7 @@ extension NodeOptions {
 }
 
 extension Peer {
-    /// Where the peer runs, as it has last said. Until it has, and for an older release, its machine is the host of its peer address.
+    /// Where the peer runs, as it has last said. Until it has, its machine is the host of its peer address.
     var location: NodeLocation { listeners.location.defaulting(toHostOf: address) }
 }
 

@@ -24,7 +24,7 @@ final class DigestRounds: NodeComponent {
 
     /// On the leader: proposes a round if one is due.
     func requestIfDue() {
-        guard replica.canServe, replica.clusterVersion >= .digestChecks, !transport.peers.isEmpty,
+        guard replica.canServe, !transport.peers.isEmpty,
             digests.takeDueRound(now: context.now.instant, changes: replica.changes, dataBytes: replica.machine.dataBytes)
         else { return }
         let voters: [NodeID] = replica.raft.configuration(at: replica.raft.commitIndex).voters

@@ -145,7 +145,7 @@ final class StateFileFetcher: NodeComponent {
         guard let chunkHeader = StateFileChunk(&reader),
             chunkHeader.offset + reader.remaining <= chunkHeader.byteCount || chunkHeader.fileID == 0
         else {
-            return transport.close(link, because: "a state file chunk is malformed")
+            return transport.close(link, malformed: "state file chunk")
         }
         guard let fetching = store.fetching, fetching.from == peer, fetching.link == link.id, !fetching.isComplete else { return }
         context.isTurnWanted = true

@@ -153,7 +153,8 @@ final class StateFileSaver: NodeComponent {
         budget.begin(stateBytes: machine.usedMemory)
         store.beginWriting(
             StateFileJob(record, writer, logMark: disk.log.writtenBytes, changes: machine.changes, began: context.now.instant))
-        context.log(.debug, "writing a state file through entry \(record.appliedIndex), \(record.keysTotal) keys")
+        context.log(
+            .debug, "writing a state file through entry \(record.appliedIndex), \(record.keysTotal) keys", as: .stateFileBegun)
     }
 
     private func canEncode(_ job: StateFileJob) -> Bool {
@@ -241,7 +242,8 @@ final class StateFileSaver: NodeComponent {
         context.log(
             .error,
             (isCorrupt ? "a state file failed verification: " : "a state file could not be written: ")
-                + "\(reason); the previous state file and the log after it are kept until a new one is written")
+                + "\(reason); the previous state file and the log after it are kept until a new one is written",
+            as: .stateFileFailed(isCorrupt: isCorrupt))
         history.lastSucceeded = false
         answerClients(error: "ERR the state file could not be written: \(reason)")
         if verifier.awaitsStateFile { verifier.abort("ERR Error trying to save the state: \(reason)") }

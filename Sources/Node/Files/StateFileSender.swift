@@ -95,7 +95,7 @@ final class StateFileSender: NodeComponent {
 
     /// Starts a state file through `index` for a resyncing peer, which will repeat its request soon.
     private func prepareFile(through index: LogIndex) {
-        guard replica.canServe, store.writing == nil else { return }
+        guard replica.isEstablishedLeader, store.writing == nil else { return }
         if replica.appliedIndex >= index {
             store.scheduleFile()
         } else if replica.raft.lastIndex < index {

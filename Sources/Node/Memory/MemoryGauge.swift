@@ -48,19 +48,6 @@ struct MemoryReport: Equatable {
         return min(dataLimitBytes + reserved, measured.dataBytes + step) - data
     }
 
-    /// The report of a peer whose release needs up to twice the memory for the same keys, in the sizes of this node.
-    ///
-    /// - Parameter peerData: the size of the data on the peer, for a report without `measured`.
-    func converted(toData data: Int, peerData: Int) -> MemoryReport {
-        let peerData: Int = measured?.dataBytes ?? peerData
-        if peerData <= data { return self }
-        let factor: Double = max(0.5, Double(data) / Double(peerData))
-        var report: MemoryReport = self
-        report.dataLimitBytes = Int(Double(dataLimitBytes) * factor)
-        report.measured?.dataBytes = Int(Double(peerData) * factor)
-        return report
-    }
-
     /// The node's free memory: what it may still allocate, with the reserve.
     func freeBytes(data: Int) -> Int { min(availableBytes(data: data) + reserveBytes, measured?.freeBytes ?? .max) }
     func limits(data: Int) -> WorkLimits { WorkLimits(freeBytes: freeBytes(data: data)) }

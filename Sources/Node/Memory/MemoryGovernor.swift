@@ -43,7 +43,7 @@ struct MemoryGovernor {
     ///
     /// - Parameter data: `StateMachine.dataBytes`.
     func budget(for machine: StateMachine, data: Int, limitingNode: (node: NodeID, report: MemoryReport)?) -> MemoryBudget? {
-        let current: MemoryBudget = machine.execution.budget
+        let current: MemoryBudget = machine.memory.budget
         var wanted = MemoryBudget()
         wanted.charged = current.charged
         if let free = MemoryGovernor.bytesBelowMaxmemory(machine, data: data) { wanted.maxmemoryCeiling = current.charged + free }
@@ -51,7 +51,7 @@ struct MemoryGovernor {
             // System keys live in the reserve, so that they take nothing from the keys. Staged values and waiting changes are
             // about to become keys.
             let spare: Int = max(0, report.reserveBytes - MemoryGovernor.keptReserveBytes)
-            let systemBytes: Int = max(0, machine.systemBytes - machine.stagedBytes - machine.execution.storedBytes(of: .changes))
+            let systemBytes: Int = max(0, machine.systemBytes - machine.stagedBytes - machine.memory.storedBytes(of: .changes))
             let reserved: Int = min(systemBytes, report.limitBytes / MemoryGovernor.systemDivisor, spare)
             let available: Int = report.growthBytes(data: data, reserved: reserved)
             // The growth charged to a command is an estimate. Granting half keeps the node safe if real growth is twice as large.
@@ -70,15 +70,15 @@ struct MemoryGovernor {
             && isNearLimit(current.workBytes, wanted.workBytes)
         // Removed elements are not credited, so scripts that move them in a full store would use up their overdraft for good.
         let isOvercharged: Bool =
-            machine.clusterVersion >= .wholeReplies && current.nodeRemaining <= 0
+            current.nodeRemaining <= 0
             && wanted.nodeRemaining - current.nodeRemaining > max(512 << 10, wanted.nodeLimitBytes / 128)
         return isCurrentClose && !isOvercharged ? nil : wanted
     }
 
     /// What the keys that can't be evicted leave of `maxmemory`; nil for no limit.
     private static func bytesBelowMaxmemory(_ machine: StateMachine, data: Int) -> Int? {
-        let limit: Int = machine.execution.memory.limit
-        guard (1..<MemoryBudget.unlimited / 2).contains(limit), let evictable = EvictionPool.evictableBytes(in: machine.execution)
+        let limit: Int = machine.memory.parameters.limit
+        guard (1..<MemoryBudget.unlimited / 2).contains(limit), let evictable = machine.memory.evictableBytes
         else { return nil }
         return limit - max(0, data - machine.systemBytes - evictable)
     }
@@ -90,7 +90,7 @@ struct MemoryGovernor {
     ///
     /// - Parameter isRoundOpen: whether a decision is unapplied or still to be made. Only then may the window be 0.
     func writeWindow(for machine: StateMachine, limitingNode: MemoryReport?, isRoundOpen: Bool) -> Int? {
-        let (budget, parameters): (MemoryBudget, MemoryParameters) = (machine.execution.budget, machine.execution.memory)
+        let (budget, parameters): (MemoryBudget, MemoryParameters) = (machine.memory.budget, machine.memory.parameters)
         if !parameters.evicts { return nil }
         var remaining: Int = budget.maxmemoryRemaining
         if isRoundOpen && remaining < MemoryGovernor.ampleBytes {
@@ -122,7 +122,7 @@ struct MemoryGovernor {
         let bytes: Int = data - target + min(target / 256, 256 << 10)
         let start: Int = output.count
         let countMax: Int = takesRareBranch("evictionRoundTakesOneKey") ? 1 : limit
-        pool.choose(bytes: bytes, countMax: countMax, from: machine.execution, at: time, random: &random, into: output)
+        machine.memory.chooseKeys(from: &pool, bytes: bytes, countMax: countMax, at: time, random: &random, into: output)
         if (output.count - start) / EvictedKey.byteCount >= limit / 2 { lastFullRound = (data, limit) }
     }
 
@@ -131,14 +131,14 @@ struct MemoryGovernor {
         // A spike in buffer memory must not evict all keys. Eviction stops at a quarter of the node's limit, and writes are
         // refused instead.
         let capacity: Int = limitingNode.map { max($0.dataLimitBytes / 10 * 9, $0.limitBytes / 4) } ?? .max
-        return machine.execution.memory.evicts ? min(machine.execution.memory.limit, capacity) : .max
+        return machine.memory.parameters.evicts ? min(machine.memory.parameters.limit, capacity) : .max
     }
 
     /// Whether keys are to be evicted, or a large write could be refused.
     func isShortOfMemory(_ machine: StateMachine, limitingNode: MemoryReport?) -> Bool {
-        let budget: MemoryBudget = machine.execution.budget
+        let budget: MemoryBudget = machine.memory.budget
         return machine.keyBytes > evictionTarget(of: machine, limitingNode: limitingNode)
-            || budget.maxmemoryRemaining < machine.execution.memory.limit / 16
+            || budget.maxmemoryRemaining < machine.memory.parameters.limit / 16
             || budget.nodeRemaining < budget.nodeLimitBytes / 16
     }
 }

@@ -81,9 +81,9 @@ final class MemoryManager: NodeComponent {
         // The others have limits of their own, which follow from the node's size.
         var buffers: Int = account.usedBytes - machine.bytesChargedForViews
         buffers += proposer.queue.bytes + (sharding?.queuedBytes ?? 0) + replica.raft.log.cachedBytes
-        buffers += context.payloads.overheadBytes + (machine.execution.scripting.runner?.bytesUsed ?? 0)
+        buffers += context.payloads.overheadBytes + machine.memory.scriptBytes
         for link in transport.links.values { buffers += link.output.referencedBytes }
-        let searchBytes: Int = machine.execution.search.engine?.memoryBytes ?? 0
+        let searchBytes: Int = machine.local.search.engine?.memoryBytes ?? 0
         buffers += searchBytes
         let data: Int = machine.dataBytes
         var nodesInPool: Int = 1
@@ -103,7 +103,7 @@ final class MemoryManager: NodeComponent {
         accountLimit.measured(own, data: data)
         // The indexes give way while the data still has room, so that they cause no eviction and no refused write.
         let searchLimit: Int = searchBytes + own.availableBytes(data: data) - own.reserveBytes / 2
-        machine.execution.search.engine?.limitMemory(to: own.limitBytes == 0 ? .max : max(0, searchLimit))
+        machine.local.search.engine?.limitMemory(to: own.limitBytes == 0 ? .max : max(0, searchLimit))
         heldBytes = machine.usedMemory - data
         measureViews(resident: sample.residentBytes - buffers, data: data)
         // The pages that changes to large collections copy for a view are not charged.
@@ -114,7 +114,7 @@ final class MemoryManager: NodeComponent {
         sharding?.links.ownResources.memoryPool = sample.pool
         sharding?.links.ownResources.replyBytes = account.limitBytes / 2
         // A peer that has not reported yet is assumed to be like this node.
-        let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, report(of: $0, data: data) ?? own) }
+        let reports: [(NodeID, MemoryReport)] = [(context.id, own)] + linked.map { ($0.id, $0.health?.memory ?? own) }
         limitingNode = MemoryGovernor.limitingNode(reports) { replica.raft.configuration.isQuorum($0) }
         governedAt = nil
         followedShare = 0
@@ -130,13 +130,6 @@ final class MemoryManager: NodeComponent {
             return
         }
         viewGrowthBytes = max(0, resident - before.resident - max(0, data - before.data))
-    }
-
-    /// Releases before cluster version 6 take more memory for each key, so the same number means fewer keys there.
-    private func report(of peer: Peer, data: Int) -> MemoryReport? {
-        guard let health = peer.health else { return nil }
-        guard let release = peer.release, release.newest < .compactKeys else { return health.memory }
-        return health.memory.converted(toData: data, peerData: Int(min(health.dataBytes, 1 << 56)))
     }
 
     /// Buffers keep their capacity for the next use, which is charged too.
@@ -167,10 +160,8 @@ final class MemoryManager: NodeComponent {
     /// Tells the shards how much this node can spare for replies, while that is less than they assume.
     private func announceAllowances() {
         let machine: StateMachine = replica.machine
-        guard machine.clusterVersion >= .replyAllowances, context.lifecycle.isActive, !context.lifecycle.isStopping else {
-            return
-        }
-        if let bytes = allowance.update(account, workBytes: machine.execution.budget.workBytes) {
+        guard !replica.isBelowFloor, context.lifecycle.isActive, !context.lifecycle.isStopping else { return }
+        if let bytes = allowance.update(account, workBytes: machine.memory.budget.workBytes) {
             proposer.propose(.replyAllowance, bytes)
         }
         for session in sharding?.endpoints.sessions ?? [] { session.announceAllowance() }
@@ -235,7 +226,7 @@ final class MemoryManager: NodeComponent {
 
     func beforeProposing() {
         if replica.raft.role == .leader { govern() }
-        if entries.writeWindow != nil || replica.machine.execution.memory.evicts { paceWrites() }
+        if entries.writeWindow != nil || replica.machine.memory.parameters.evicts { paceWrites() }
     }
 
     /// Makes writes wait that the budget would refuse although keys can be evicted.
@@ -255,11 +246,11 @@ final class MemoryManager: NodeComponent {
     /// On the leader: proposes a new budget and evictions if the applied state requires them.
     private func govern() {
         let machine: StateMachine = replica.machine
-        guard governedAt != machine.appliedIndex, replica.canServe, machine.clusterVersion >= .memoryBudget, !machine.isSuspended,
+        guard governedAt != machine.appliedIndex, replica.canServe, !machine.isSuspended,
             proposer.queue.appliedThrough >= governor.proposedThrough, !context.lifecycle.isStopping
         else { return }
         governedAt = machine.appliedIndex
-        let (data, term, parameters) = (machine.dataBytes, replica.raft.term.rawValue, machine.execution.memory)
+        let (data, term, parameters) = (machine.dataBytes, replica.raft.term.rawValue, machine.memory.parameters)
         // Deleted values free nothing while a view or the lazy-free queue holds them.
         var limitingNode: (node: NodeID, report: MemoryReport)? = limitingNode
         limitingNode?.report.measured?.dataBytes -= max(0, machine.usedMemory - data - heldBytes)
@@ -290,8 +281,8 @@ final class MemoryManager: NodeComponent {
     var leak: String? {
         let machine: StateMachine = replica.machine
         let couldEvict: Bool =
-            machine.keyBytes > machine.execution.memory.limit && replica.raft.role == .leader
-            && EvictionPool.evictableCount(in: machine.execution) > 0
+            machine.keyBytes > machine.memory.parameters.limit && replica.raft.role == .leader
+            && machine.memory.evictableCount > 0
         return couldEvict ? "data over maxmemory that it could evict" : nil
     }
 
@@ -299,8 +290,8 @@ final class MemoryManager: NodeComponent {
 
     /// Reports this node's reads to all peers, so that any of them knows the hot keys when it becomes the leader.
     func afterProposing() {
-        if replica.machine.execution.usage.queuedBytes == 0 { return }
-        let usage: KeyUsage = replica.machine.execution.usage
+        if replica.machine.memory.usage.queuedBytes == 0 { return }
+        let usage: KeyUsage = replica.machine.memory.usage
         guard
             context.now.instant - readsSentAt >= MemoryManager.readReportInterval
                 || usage.queuedBytes > KeyUsage.queueBytesMax / 4
@@ -316,8 +307,7 @@ final class MemoryManager: NodeComponent {
     }
 
     func receiveKeyUsage(_ payload: ByteView, on link: PeerLink) {
-        let execution: Execution = replica.machine.execution
-        if execution.usage.merge(payload, into: execution, at: max(context.now.wall, replica.time)) { return }
-        transport.close(link, because: "a key usage frame is malformed")
+        if replica.machine.memory.mergeUsage(payload, at: max(context.now.wall, replica.time)) { return }
+        transport.close(link, malformed: "key usage frame")
     }
 }

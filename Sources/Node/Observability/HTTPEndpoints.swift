@@ -85,7 +85,8 @@ final class HTTPEndpoints: NodeComponent {
         if !context.lifecycle.isActive || replica.raft.isResyncing || replica.resync != nil {
             return "it is starting or resyncing"
         }
-        if replica.leader == nil { return "no leader is known" }
+        if replica.knownLeader == nil { return "no leader is known" }
+        if replica.isBelowFloor { return "it has not reached cluster version \(ClusterVersion.floor) yet" }
         if status == .candidate { return "its shard has not been added" }
         if view.shardLinks?.isOwnShardRefused == true { return "the other shards refuse its shard" }
         if view.users.awaitsOtherShards { return "its shard has not reached all other shards yet" }

@@ -1,6 +1,6 @@
 import Base
 
-/// A node's health summary, which lets any node's dashboard show all nodes. Since cluster version 3 it is appended to keepalives
+/// A node's health summary, which lets any node's dashboard show all nodes. It is appended to keepalives
 /// (`Keepalives`).
 struct NodeHealth: Equatable {
     /// The recent command rate of the node's clients.
@@ -22,7 +22,6 @@ struct NodeHealth: Equatable {
     /// One more than `MemoryReport.Measured.freeBytes`; 0 if there is none.
     private var measuredFreeBytes: UInt64 = 0
     private var measuredDataBytes: UInt64 = 0
-    /// Since cluster version 7.
     var counters: CounterCheck.Sample = CounterCheck.Sample()
     /// Since the node's start. Its numbers follow `fields`; key paths are too slow for more of those.
     var times: StageTimes = StageTimes()

@@ -98,7 +98,7 @@ struct NodeStatistics {
 
     /// The counts of `machine` that INFO reports, plus those of the state machines before it.
     func totals(with machine: StateMachine) -> DatabaseStatistics {
-        var totals: DatabaseStatistics = machine.execution.statistics
+        var totals: DatabaseStatistics = machine.local.statistics
         totals.hits += replaced.hits
         totals.misses += replaced.misses
         totals.expiredKeys += replaced.expiredKeys

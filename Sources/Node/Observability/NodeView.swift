@@ -163,7 +163,7 @@ final class NodeView {
             nodes.append(ServingNode(id: id, address: own, offset: replica.raft.commitIndex))
         }
         nodes = nodes.ordered { $0.id < $1.id }
-        if let place = nodes.firstIndex(where: { $0.id == replica.leader }) ?? nodes.firstIndex(where: { $0.id == id }) {
+        if let place = nodes.firstIndex(where: { $0.id == replica.knownLeader }) ?? nodes.firstIndex(where: { $0.id == id }) {
             nodes.insert(nodes.remove(at: place), at: 0)
         }
         return nodes

@@ -13,6 +13,7 @@ final class Handshake {
     private let proposer: Proposer
     private let rejoin: RejoinGuard
     private let membership: Membership
+    private let upgrader: ClusterUpgrader
     private let keepalives: Keepalives
     private let snapshots: SnapshotCoordinator
     private let forgottenShards: ForgottenShardDetector
@@ -28,6 +29,7 @@ final class Handshake {
         proposer = replication.proposer
         rejoin = replication.rejoin
         membership = replication.membership
+        upgrader = replication.upgrader
         self.keepalives = keepalives
         self.forgottenShards = forgottenShards
         self.snapshots = snapshots.coordinator
@@ -71,7 +73,7 @@ final class Handshake {
         switch frame.type {
         case .hello:
             if let hello = PeerHello(payload: frame.payload) { return take(hello, on: link) }
-            context.log(.warning, "closed the peer connection with \(link.address): its hello is malformed")
+            context.log(.warning, "closed the peer connection with \(link.address): its hello is malformed", as: .badFrame)
         case .challenge: return transport.reject(link, PeerAdmission.lacksSecret)
         case .refusal: return receiveRejection(frame.payload, on: link)
         default: context.log(.warning, "closed the peer connection with \(link.address): its first frame was not a hello")
@@ -98,8 +100,7 @@ final class Handshake {
         {
             return membership.sendRemoval(of: hello.sender, on: link)
         }
-        // This node dialled one of `Membership.nodesAheadOfLog`, and that node's log is not ahead after all. Send no rejection:
-        // earlier releases take any frame as proof that their hello was accepted.
+        // This node dialled one of `Membership.nodesAheadOfLog`, and that node's log is not ahead after all.
         if link.isDialled, link.peer.flatMap({ transport[$0] }) == nil { return transport.close(link) }
         if let reason = rejectionReason(hello, on: link) { return transport.reject(link, reason, hello: hello) }
         guard let peer = transport[hello.sender] else { return transport.close(link) }
@@ -117,8 +118,10 @@ final class Handshake {
         peer.release = hello.release
         membership.setListeners(ListenerAddresses(), of: peer)
         let proof: String = link.authenticatedPeer.map { ", authenticated by \($0.by.rawValue)" } ?? ""
-        context.log(.info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)")
-        transport.sendOwnAddresses(on: link, withListeners: hello.release.newest >= .listenerAddresses)
+        context.log(
+            .info, "linked with node \(hello.sender), incarnation \(hello.incarnation), at \(link.address)\(proof)",
+            as: .linked(hello.sender))
+        transport.sendOwnAddresses(on: link)
         snapshots.channelOpened(to: peer.id, incarnation: hello.incarnation, on: link)
         // Send a keepalive before any vote, so that an elected leader knows the clocks of a majority.
         keepalives.send(on: link)
@@ -144,10 +147,7 @@ final class Handshake {
             return "nodes \(id) and \(hello.sender) have the data of different shards with the number \(id.shard): stop the one "
                 + "whose shard was removed or replaced"
         }
-        if hello.release.newest < replica.clusterVersion {
-            return "release \(hello.release.name) supports cluster versions up to \(hello.release.newest), but this cluster has "
-                + "version \(replica.clusterVersion): start the newer release again"
-        }
+        if let reason = upgrader.refusal(of: hello.release) { return reason }
         guard let peer = transport[hello.sender] else {
             if transport.peers.isEmpty && replica.raft.lastIndex > .zero && hello.lastIndex > .zero {
                 return "the directory of node \(id) holds a cluster of its own: to join another one, start it with an empty "
@@ -181,12 +181,12 @@ final class Handshake {
 extension PeerHello {
     /// Why this node can't talk to the sender, whatever its shard; nil if it can.
     func mismatch(with options: NodeOptions) -> String? {
-        if version < PeerHello.protocolVersionMin {
-            return "peer protocol version \(version) is too old, \(PeerHello.protocolVersionMin) is needed: "
-                + "run the same release on all nodes"
-        }
         if clusterID != options.clusterID {
             return "cluster id \(clusterID) is not \(options.clusterID): it belongs to another cluster"
+        }
+        if release.newest < .floor {
+            return "node \(sender) runs a release before \(Version.previous), which can't be in a cluster with this one: "
+                + Release.upgradeAdvice
         }
         if !release.agrees(with: options.release) {
             return "release \(release.name) executes commands differently from release \(options.release.name), "

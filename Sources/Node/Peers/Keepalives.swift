@@ -77,7 +77,7 @@ final class Keepalives: NodeComponent {
         time.compareClocks()
         recorder.flush()
         recorder.rotateRecentTimes()
-        var health: NodeHealth? = replica.clusterVersion >= .healthInKeepalives ? view.health : nil
+        var health: NodeHealth? = view.health
         if replica.resync == nil { health?.counters = digests.sampleForKeepalives(of: replica.machine) }
         let shards: ShardConnectivity? = placement.shardConnectivity
         for link in transport.orderedLinks.filter(\.isOpen) {
@@ -132,7 +132,7 @@ final class Keepalives: NodeComponent {
         var reader = ByteReader(payload)
         guard let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self), term <= 1 << 62, index <= 1 << 62,
             let peer = transport[node]
-        else { return transport.close(link, because: "a keepalive is malformed") }
+        else { return transport.close(link, malformed: "keepalive") }
         if index > 0 { peer.knownState.noteDurable(through: LogIndex(index), in: Term(term)) }
         if let report = DiskSpaceReport(&reader), report != peer.diskSpace {
             peer.diskSpace = report

@@ -132,7 +132,8 @@ final class PeerRouter: PeerTransportDelegate {
             // channels.
             raft.drain()
             snapshots.receiveMessage(frame.payload, from: peer)
-        default: transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is unexpected")
+        default:
+            transport.close(link, because: "a frame of type \(frame.type) for group \(frame.group) is unexpected", as: .badFrame)
         }
     }
 
@@ -141,7 +142,7 @@ final class PeerRouter: PeerTransportDelegate {
             context.payloads.copy($0, checksum: context.payloads.shares($0.count) ? frame.checksum(of: $0) : nil)
         }
         guard var message = decoded else {
-            return transport.close(link, because: "a Raft message is malformed")
+            return transport.close(link, malformed: "Raft message")
         }
         rejoin.noteVoteOrAcknowledgement(in: message)
         if replica.resync != nil || replica.isSuspended { installer.limitBacklog(&message) }

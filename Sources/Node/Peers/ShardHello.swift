@@ -2,7 +2,7 @@ import Base
 import Database
 
 /// What a hello says about its sender's shard. A later shard may have the same number and node ids, so a node needs this before it
-/// gives up a link for the sender's. Earlier releases neither send nor read it.
+/// gives up a link for the sender's.
 ///
 ///     UInt8 `tag` | UInt64 identity | UInt64 generation | UInt8 `Flags`, and `StatusPeriod` in the upper two bits | UInt8 members
 struct ShardHello: Equatable, Sendable {
@@ -12,7 +12,7 @@ struct ShardHello: Equatable, Sendable {
         /// The shard waits to be added.
         static let candidate: Flags = Flags(rawValue: 1)
         static let leads: Flags = Flags(rawValue: 2)
-        /// The link is a channel of snapshots, if the other side offers that too.
+        /// The link is a channel of snapshots. It is set between all shards.
         static let offersChannel: Flags = Flags(rawValue: 4)
         /// The sender leads a shard of the cluster that has known the receiver's shard, and now hears no leader of it.
         static let missesReceiver: Flags = Flags(rawValue: 8)

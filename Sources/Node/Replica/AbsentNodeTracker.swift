@@ -145,9 +145,9 @@ final class AbsentNodeTracker: NodeComponent {
     /// When to drop the clients, the feed and the fragments of a removed node. Their pending deliveries are requeued first.
     private func cleanupDue(_ node: NodeID, since: Instant) -> Instant {
         let machine: StateMachine = replica.machine
-        guard machine.clusterVersion >= .removedNodeCleanup, !machine.hasPendingDeliveries(node),
+        guard !machine.hasPendingDeliveries(node),
             machine.hasClients(of: node, before: Incarnation(.max)) || machine.feeds?[node] != nil
-                || machine.clusterVersion >= .largeCommandLimits && machine.hasFragments(of: node)
+                || machine.hasFragments(of: node)
         else { return .never }
         return max(max(since, replica.leadsSince) + context.options.deliveryRequeueTimeout, retryAt(node))
     }
@@ -160,7 +160,7 @@ final class AbsentNodeTracker: NodeComponent {
         declaredAt[node] = context.now.instant
         guard let last = replica.machine.lastApplied(of: node) else { return }
         let isNew: Bool = !replica.machine.isAbsent(node)
-        if isNew { context.log(.notice, "no link to node \(node): its blocked clients are skipped") }
+        if isNew { context.log(.notice, "no link to node \(node): its blocked clients are skipped", as: .nodeAbsent(node)) }
         // The nodes that saw its links close may have crashed too, or not have known its subscribers yet.
         // This comes first: once the node is absent, any old report counts as current and hides a new one.
         if isNew && replica.machine.hasSubscribers(node) {

@@ -3,21 +3,18 @@ import Consensus
 import Database
 import RESP
 
-/// On the leader: raises the `ClusterVersion`, which selects the rules by which entries are applied, once every member supports the new one.
+/// On the leader: sets the `ClusterVersion`, which selects the rules by which entries are applied.
 ///
-/// While a node holds the version, it goes no further until the operator finalizes the upgrade (docs/decisions/0092-holding-an-upgrade.md).
+/// A new cluster or shard is founded at the newest version, and older data rises to the floor. Both need only a quorum, and the shard
+/// serves nothing before. Any further step waits until every member supports it, and until no node holds the version
+/// (docs/decisions/0092-holding-an-upgrade.md).
 final class ClusterUpgrader {
-    /// How long the leader of a new shard waits for a member that is not connected.
-    private static let founderWaitMax: Nanoseconds = .milliseconds(1_000)
-
     private let context: NodeContext
     private let transport: PeerTransport
     private let replica: Replica
     private let proposer: Proposer
     private let otherShards: ShardLinks
     private var proposed: (version: ClusterVersion, term: Term) = (.first, .zero)
-    /// This node led the cluster before anything was written to it.
-    private var hasLedBlankCluster: Bool = false
     private var hasWarned: Bool = false
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, otherShards: ShardLinks) {
@@ -35,48 +32,75 @@ final class ClusterUpgrader {
         if replica.clusterVersion >= own.newest { return nil }
         let isLaterShard: Bool = context.topology.isSharded && context.id.shard != .first
         let reached: ClusterVersion = max(
-            replica.clusterVersion, isLaterShard ? otherShards[ShardID.first].clusterVersion : .first)
+            replica.clusterVersion, isLaterShard ? otherShards[ShardID.first].clusterVersion : .floor, .floor)
         let releases: [Release] = [own] + (transport.peers + otherShards.all.map(\.peer)).compactMap(\.release)
         return releases.compactMap(\.heldVersion).filter { $0 >= reached && $0 < own.newest }.min()
     }
 
-    /// Whether this is a new shard that has yet to leave its first version. It must not serve, because it would refuse newer commands.
-    var awaitsFirstRaise: Bool {
-        guard replica.clusterVersion == .shards, replica.machine.shard?.knowsAllShards == false else { return false }
-        return context.options.release.newest > .shards
-            && replica.raft.peerIDs.allSatisfy { transport[$0]?.release?.newest ?? .newest > .shards }
-    }
-
-    /// The version that a member is known to support; nil if the leader must wait for it.
-    private func supportedVersion(of peer: NodeID) -> ClusterVersion? {
-        let known: ClusterVersion? = transport[peer]?.release?.newest
-        if transport.openLink(to: peer) != nil { return known }
-        guard awaitsFirstRaise, context.now.instant - replica.leadsSince >= ClusterUpgrader.founderWaitMax else { return nil }
-        // A member that fails at the first election must not keep the shard from serving. It may return with the previous release.
-        let previous: ClusterVersion = ClusterVersion(rawValue: context.options.release.newest.rawValue - 1)
-        return min(known ?? .newest, max(previous, .sixth))
+    /// Why this node can't be in a group with a member of that release; nil if it can.
+    func refusal(of release: Release) -> String? {
+        if release.newest < replica.clusterVersion {
+            return "release \(release.name) supports cluster versions up to \(release.newest), but this cluster has "
+                + "version \(replica.clusterVersion): start the newer release again"
+        }
+        // A node without data can't tell whether the option is a leftover.
+        return replica.machine.isBlank ? nil : release.holdProblem(at: replica.clusterVersion)
     }
 
     func raiseVersionIfSupported() {
-        let (raft, machine) = (replica.raft, replica.machine)
-        guard raft.canServe, !raft.isChanging, !machine.isSuspended else { return }
-        // A new shard needs its cluster's hash seed, so `ShardDirectory` creates it.
-        if let slots = context.options.slots, machine.isBlank { return context.options.isNewShard ? () : createShard(of: slots) }
-        if context.options.slots != nil && machine.shard == nil && !exchange(&hasWarned, with: true) {
+        let (raft, machine): (Raft, StateMachine) = (replica.raft, replica.machine)
+        // Until it has applied the earlier terms, a leader can't tell a new cluster from an old one.
+        guard replica.isEstablishedLeader, machine.appliedTerm == raft.term, !machine.isSuspended else { return }
+        if context.options.slots != nil && machine.shard == nil && !machine.isBlank && !exchange(&hasWarned, with: true) {
             context.log(.warning, "the cluster is not sharded, and --shards only applies to a new one; use 'kvctl shard add'")
         }
-        if machine.isBlank && machine.appliedTerm == raft.term { hasLedBlankCluster = true }
-        var newest: ClusterVersion = context.options.release.newest
-        for peer in raft.peerIDs {
-            guard let supported = supportedVersion(of: peer) else { return }
-            newest = min(newest, supported)
+        if replica.isBelowFloor && dropHeldPeers() { return }
+        let version: ClusterVersion = supportedVersion
+        if version <= machine.clusterVersion || proposed.term == raft.term && proposed.version >= version { return }
+        if machine.isBlank { return found(at: version) }
+        proposed = (version, raft.term)
+        proposer.propose(.clusterVersion, UInt64(version.rawValue))
+    }
+
+    /// The newest version that the members and the holds allow.
+    private var supportedVersion: ClusterVersion {
+        let isNew: Bool = replica.machine.isBlank
+        if replica.raft.isChanging && !isNew { return .floor }
+        var newest: ClusterVersion = heldVersion ?? context.options.release.newest
+        for peer in replica.raft.peerIDs {
+            // An absent member may return with the previous release, unless there is nothing to upgrade from.
+            let isKnown: Bool = isNew || transport.openLink(to: peer) != nil
+            newest = min(newest, isKnown ? transport[peer]?.release?.newest ?? newest : .floor)
         }
-        newest = min(newest, heldVersion ?? newest)
-        if newest <= machine.clusterVersion || proposed == (newest, raft.term) { return }
-        proposed = (newest, raft.term)
-        let isNew: Bool = hasLedBlankCluster && machine.clusterVersion == .first
-        let enablesProtectedMode: Bool = isNew && newest >= .accessControl && context.options.access.protectsNewCluster
-        proposer.propose(.clusterVersion, [UInt64(newest.rawValue)] + (enablesProtectedMode ? [1] : []))
+        return newest
+    }
+
+    /// Proposes the first entry of a cluster or shard, with its version and protected mode.
+    private func found(at version: ClusterVersion) {
+        let (shard, isProtected): (UInt64, UInt64) = (
+            UInt64(context.id.shard.rawValue), context.options.access.protectsNewCluster ? 1 : 0
+        )
+        if context.options.isNewShard {
+            // It needs the hash seed of the cluster that it will join.
+            let statuses: [ShardStatus] = otherShards.all.compactMap(\.status)
+            guard let seed = statuses.first(where: { $0.role.identity != 0 && $0.role.status == .member })?.seed else { return }
+            proposer.propose(.shardCreated, shard, 0, context.random.next() | 1, seed)
+        } else if let slots = context.options.slots {
+            proposer.propose(.shardCreated, shard, UInt64(slots.shardCount), context.random.next() | 1, isProtected)
+        }
+        proposed = (version, replica.raft.term)
+        proposer.propose(.clusterVersion, [UInt64(version.rawValue)] + (context.options.slots == nil ? [isProtected] : []))
+    }
+
+    /// Closes the links that this node has accepted before it had the data, if the rise to the floor would break their hold.
+    private func dropHeldPeers() -> Bool {
+        var hasDropped: Bool = false
+        for peer in transport.peers {
+            guard let link = transport.openLink(to: peer.id), let reason = peer.release.flatMap(refusal(of:)) else { continue }
+            transport.close(link, because: reason)
+            hasDropped = true
+        }
+        return hasDropped
     }
 
     /// Proposes a version in spite of any hold. The other shards follow shard 0 by themselves.
@@ -89,8 +113,8 @@ final class ClusterUpgrader {
         if context.topology.isSharded && context.id.shard != .first {
             return "ERR only the leader of shard 0 can finalize an upgrade; use 'kvctl upgrade finalize'"
         }
-        if raft.role != .leader { return ErrorText.notLeader(hint: replica.leader) }
-        if !raft.canServe || raft.isChanging || replica.machine.isBlank { return ErrorText.membershipIsChanging }
+        if raft.role != .leader { return ErrorText.notLeader(hint: replica.knownLeader) }
+        if !replica.canServe || raft.isChanging { return ErrorText.membershipIsChanging }
         if let absent = raft.peerIDs.first(where: { transport.openLink(to: $0) == nil }) {
             return "ERR node \(absent) is not connected, so its release is unknown; start or remove it first"
         }
@@ -111,7 +135,7 @@ final class ClusterUpgrader {
 
     /// The error for a command or parameter of this version, if a hold keeps it back.
     func refusal(ofFeatureOf version: ClusterVersion) -> String? {
-        guard version > replica.clusterVersion, let held = heldVersion, held < version else { return nil }
+        guard version > replica.servedVersion, let held = heldVersion, held < version else { return nil }
         return ErrorText.upgradeHeld(at: held)
     }
 
@@ -126,15 +150,6 @@ final class ClusterUpgrader {
         guard let outer = table.find(arguments[0]) else { return nil }
         let inner: Command? = arguments.count > 1 ? table.find(arguments[1], in: outer) : nil
         let version: ClusterVersion = max(outer.definition.version, inner?.definition.version ?? .first)
-        return version > replica.clusterVersion ? (inner ?? outer, version) : nil
-    }
-
-    /// A shard's first version is the first that has shards. Every node that accepts `--shards` supports it.
-    private func createShard(of slots: SlotMap) {
-        if proposed == (.shards, replica.raft.term) { return }
-        proposed = (.shards, replica.raft.term)
-        proposer.propose(
-            .shardCreated, UInt64(context.id.shard.rawValue), UInt64(slots.shardCount), context.random.next() | 1,
-            context.options.access.protectsNewCluster ? 1 : 0)
+        return version > replica.servedVersion ? (inner ?? outer, version) : nil
     }
 }

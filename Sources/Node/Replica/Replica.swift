@@ -22,9 +22,9 @@ final class Replica: NodeComponent {
     private(set) var generation: UInt64 = 0
     /// This node's settings for the state machine. Kept here so that they survive when a state file replaces the machine.
     private var localSettings: LocalSettings
-    /// The commands of the cluster's current version.
+    /// The commands of `servedVersion`.
     private(set) var table: CommandTable
-    /// The cluster version that `table` belongs to.
+    /// The state machine's version, as of the last `followClusterVersion`.
     private(set) var followedVersion: ClusterVersion = .first
     /// The cluster has a version that this release does not support, or another number of shards.
     private(set) var isOutdated: Bool = false
@@ -53,15 +53,20 @@ final class Replica: NodeComponent {
         localSettings = LocalSettings(owner: context.id, incarnation: context.incarnation)
         localSettings.feedBytesMax = context.options.limits.feedBytesMax
         localSettings.account = context.account
-        table = context.options.commands
+        table = context.options.commands.at(.floor)
     }
 
     // MARK: status
 
-    /// The leader that commands can be sent to. Nil if none is known, or while this node has lost data or diverged.
-    var leader: NodeID? { raft.isResyncing || isDiverged ? nil : raft.leader }
+    /// Whether the state is empty, or from a release whose rules this one only replays. The node then serves no client or guest.
+    var isBelowFloor: Bool { followedVersion < .floor }
+    /// Nil if no leader is known, or while this node has lost data or diverged.
+    var knownLeader: NodeID? { raft.isResyncing || isDiverged ? nil : raft.leader }
+    /// The leader that clients' commands can be sent to.
+    var leader: NodeID? { isBelowFloor ? nil : knownLeader }
     /// Whether this node leads, has committed an entry of its term, and has a usable state machine.
-    var canServe: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
+    var isEstablishedLeader: Bool { inPlace(&raft) { $0.canServe } && resync == nil }
+    var canServe: Bool { isEstablishedLeader && !isBelowFloor }
     var leadsWithNewCommits: Bool { raft.role == .leader && inPlace(&raft) { $0.hasNewCommits } }
     var isRolledBack: Bool { shardFault == .rolledBack }
     var shardFaultText: String? { forgottenShard.map(ForgottenShardDetector.text) ?? shardFault?.text(for: context.id.shard) }
@@ -95,7 +100,7 @@ final class Replica: NodeComponent {
         if disk.isStuck {
             return ErrorText.ownDiskFull
         }
-        return ErrorText.noLeader
+        return isBelowFloor && raft.leader != nil ? ErrorText.belowFloor : ErrorText.noLeader
     }
 
     func trackLeader() {
@@ -117,6 +122,8 @@ final class Replica: NodeComponent {
     // Most components need only these values. `machine` is for those that execute commands, or that read or write its files.
     var appliedIndex: LogIndex { machine.appliedIndex }
     var clusterVersion: ClusterVersion { machine.clusterVersion }
+    /// The version by which this node answers its clients.
+    var servedVersion: ClusterVersion { max(followedVersion, .floor) }
     var time: WallTime { machine.time }
     var changes: UInt64 { machine.changes }
     var isSuspended: Bool { machine.isSuspended }
@@ -127,29 +134,26 @@ final class Replica: NodeComponent {
     }
     var usedMemory: Int { machine.usedMemory }
     var users: Users { machine.users }
-    var budget: MemoryBudget { machine.execution.budget }
+    var budget: MemoryBudget { machine.memory.budget }
     var readParameters: ReadParameters { machine.readParameters }
-    var crossShard: CrossShardParameters { machine.execution.crossShard }
+    var crossShard: CrossShardParameters { machine.sharding.parameters }
 
     /// Tells the node's `Workload` about a client's command that may have several keys.
     @inline(never)
     func noteKeys(of command: Command, _ arguments: Arguments) {
-        let execution: Execution = machine.execution
-        execution.workload.note(command, arguments, at: context.now.wall, execution)
+        machine.sharding.noteKeys(of: command, arguments, at: context.now.wall)
     }
 
     @inline(never)
-    func noteMixedPipeline(reads: Int) { machine.execution.workload.mixedReadCount &+= reads }
+    func noteMixedPipeline(reads: Int) { machine.local.workload.mixedReadCount &+= reads }
 
-    func noteKeys(ofTransaction arguments: Arguments) {
-        machine.execution.workload.note(transaction: arguments, at: context.now.wall, machine.execution)
-    }
+    func noteKeys(ofTransaction arguments: Arguments) { machine.sharding.noteKeys(of: nil, arguments, at: context.now.wall) }
 
     // MARK: the state machine
 
     func replaceMachine(with new: StateMachine) {
-        new.execution.origin.clock.continueReads(of: machine.execution.origin.clock)
-        new.execution.workload = machine.execution.workload
+        new.clock.continueReads(of: machine.clock)
+        new.local.workload = machine.local.workload
         machine = new
         generation += 1
         resync = nil
@@ -185,15 +189,14 @@ final class Replica: NodeComponent {
         let version: ClusterVersion = machine.clusterVersion
         if version == followedVersion { return true }
         followedVersion = version
-        table = machine.execution.table
+        table = context.options.commands.at(servedVersion)
+        if isBelowFloor { return true }
         let release: Release = context.options.release
         if version <= release.newest {
-            context.log(.notice, "the cluster has version \(version): all nodes support it")
+            context.log(.notice, "the cluster has version \(version)")
             if let held = release.heldVersion, held < version {
                 context.log(.notice, "--hold-version \(held) has no effect at this version; you can remove it")
-            } else if release.heldVersion == release.newest, version < release.newest,
-                Release.holdableVersions.contains(Int(version.rawValue))
-            {
+            } else if release.heldVersion == release.newest, version < release.newest {
                 context.log(
                     .warning,
                     "--hold-version \(release.newest) does not hold this upgrade; to keep a way back, restart with "

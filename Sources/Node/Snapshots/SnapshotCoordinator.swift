@@ -46,11 +46,9 @@ final class SnapshotCoordinator: NodeComponent {
 
     func channelOpened(to peer: NodeID, incarnation: Incarnation, on link: PeerLink) {
         context.channelEvents?.append(.opened(link.id))
-        let isEarlier: Bool = transport(to: peer)[peer]?.release?.newest ?? .first < .abridgedManifests
         update {
             $0.channelOpened(
-                peer, incarnation: incarnation, hasEarlierLimits: isEarlier, defersNews: transport(to: peer) !== transport,
-                now: context.now.instant)
+                peer, incarnation: incarnation, defersNews: transport(to: peer) !== transport, now: context.now.instant)
         }
     }
 
@@ -106,35 +104,12 @@ final class SnapshotCoordinator: NodeComponent {
         return request
     }
 
-    /// Whether this shard has cluster version 6, and the linked nodes of the others support it.
-    private var allowsLargeSnapshots: Bool {
-        replica.clusterVersion >= .largeSnapshots
-            && links.all.allSatisfy { $0.link == nil || $0.peer.release?.newest ?? .largeSnapshots >= .largeSnapshots }
-    }
-
-    /// Whether every shard with a leader has cluster version 8, so that none can go back to a release that can't read its parts.
-    private var allowsAbridgedManifests: Bool {
-        replica.clusterVersion >= .abridgedManifests
-            && links.shards.prefix(context.topology.slots.shardCount).allSatisfy {
-                $0.leader == nil || $0.clusterVersion >= .abridgedManifests
-            }
-            && links.all.allSatisfy { $0.link == nil || $0.peer.release?.newest ?? .first >= .abridgedManifests }
-    }
-
     /// The size of the largest shard's state.
     var stateBytesMax: Int {
         (otherShards?.all ?? []).reduce(replica.usedMemory) { max($0, $1.status?.stateBytes ?? 0) }
     }
 
     func begin(_ request: SnapshotRequest) throws(SnapshotRefusal) -> SnapshotID {
-        // A node of an earlier release could not read its own part.
-        if request.participants.count + request.unreachable.count > SnapshotOptions.earlierParticipantsMax
-            && !allowsLargeSnapshots
-        {
-            throw .needsUpgrade(limit: SnapshotOptions.earlierParticipantsMax)
-        }
-        var request: SnapshotRequest = request
-        request.hasEarlierLimits = !allowsAbridgedManifests
         let id: SnapshotID = try participant.initiate(request, now: context.now)
         executeEffects()
         return id
@@ -164,18 +139,15 @@ final class SnapshotCoordinator: NodeComponent {
     /// Notifies every node, because those that have finished must still wait for the outcome.
     private func announceProgress(_ id: SnapshotID) {
         participant.partProgressed(id, on: context.id, now: context.now.instant)
-        guard replica.clusterVersion >= .snapshotProgress else { return }
         for peer in transport.peers + links.all.map(\.peer) {
-            guard let release = peer.release, release.newest >= .snapshotProgress,
-                let link = transport(to: peer.id).openLink(to: peer.id)
-            else { continue }
+            guard let link = transport(to: peer.id).openLink(to: peer.id) else { continue }
             transport(to: peer.id).send(.snapshotProgress, on: link) { $0.append(integer: id.rawValue) }
         }
     }
 
     func receiveProgress(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         guard payload.count == 8 else {
-            return transport(to: peer).close(link, because: "a snapshot progress frame is malformed")
+            return transport(to: peer).close(link, malformed: "snapshot progress frame")
         }
         participant.partProgressed(SnapshotID(payload.integer(at: 0, as: UInt64.self)), on: peer, now: context.now.instant)
     }
@@ -190,9 +162,6 @@ final class SnapshotCoordinator: NodeComponent {
         // The marker may come from another shard, before any node that could tell this one of a loss has connected.
         if otherShards != nil && replica.raft.withholdsVote(at: context.now.instant) {
             return fail(id, "this node has just started and doesn't know yet whether it lost data, so it can't record a part")
-        }
-        if let node = otherShards?.all.first(where: { $0.link != nil && !$0.hasChannel }) {
-            return fail(id, "node \(node.id) runs an earlier release, for which the cluster is too large for snapshots")
         }
         if replica.resync != nil { return fail(id, "this node is replacing its state and can't record a part") }
         let state = LocalState(context, replica, proposer.queue)

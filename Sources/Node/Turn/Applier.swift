@@ -90,7 +90,7 @@ final class Applier: NodeComponent {
     /// Applies entries until a script is suspended; returns how many are applied.
     private func apply(_ batch: [Entry], to machine: StateMachine, _ sink: any ReplySink) -> Int {
         var count: Int = 0
-        let (sessionCount, version): (Int, ClusterVersion) = (machine.sessionCount, machine.clusterVersion)
+        let sessionCount: Int = machine.sessionCount
         for entry in batch {
             let before: UInt64 = context.statistics.clientCommandsApplied
             if !apply(entry, to: machine, sink) { break }
@@ -112,9 +112,7 @@ final class Applier: NodeComponent {
         context.statistics.entriesApplied += UInt64(count)
         replica.applied(through: machine.appliedIndex)
         if machine.sessionCount != sessionCount { absentNodes.trackRemovedNodes() }
-        // A new shard starts at version 5, and one without peers has no keepalive that would raise it.
-        if machine.clusterVersion != version { upgrader.raiseVersionIfSupported() }
-        announceToWaitingNodes(machine.execution.deliveries)
+        announceToWaitingNodes(machine.deliveries)
         proposer.followStateMachine()
         return count
     }
@@ -132,7 +130,7 @@ final class Applier: NodeComponent {
     /// Applies or continues an entry. Returns false if a script is suspended, or if this release does not support the new cluster
     /// version.
     private func apply(_ entry: Entry, to machine: StateMachine, _ sink: any ReplySink) -> Bool {
-        let (deliveries, discardingWriter): (Deliveries, ReplyWriter) = (machine.execution.deliveries, discardingWriter)
+        let (deliveries, discardingWriter): (Deliveries, ReplyWriter) = (machine.deliveries, discardingWriter)
         if !machine.isSuspended, let proposedAt = entries.proposalTime(of: entry.index) { proposer.noteContact(proposedAt) }
         let isApplied: Bool = machine.apply(entry, marker: marker, resuming: { sink.resumeItem(payload: $0) }) {
             context.statistics.commandsApplied += 1
@@ -151,7 +149,7 @@ final class Applier: NodeComponent {
             if mustDeliver || !deliveries.list.isEmpty { sink.deliver(after: machine.current) }
             return true
         }
-        if isApplied && machine.execution.isSharded { replica.followTopology() }
+        if isApplied && machine.isSharded { replica.followTopology() }
         if isApplied && !deliveries.isEmpty { sink.deliver(after: nil) }
         return isApplied
     }

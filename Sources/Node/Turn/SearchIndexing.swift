@@ -16,13 +16,12 @@ final class SearchIndexing {
 
     func work() {
         guard replica.machine.hasSearchWork else { return }
-        let execution: Execution = replica.machine.execution
         // A large document is read in one step.
         busy.enter()
         defer { busy.leave() }
-        execution.searchEngine.keepUp(execution)
+        replica.machine.search.keepUp()
         budget.run { bytes in
-            execution.searchEngine.work(bytes: bytes, execution)
+            replica.machine.search.work(bytes: bytes)
             return replica.machine.hasSearchWork
         }
     }

@@ -232,7 +232,7 @@ final class Applier {
     var usedMemory: Int { machine.usedMemory }
 
     /// Crashes if an invariant is violated.
-    func checkInvariants() { for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() } }
+    func checkInvariants() { for keyspace in machine.internals.keyspaces { keyspace.checkInvariants() } }
 
     /// The number of keys in database 0.
     var keys: Int { machine.keyCount(0) }

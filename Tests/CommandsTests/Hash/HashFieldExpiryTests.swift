@@ -186,7 +186,7 @@ import Testing
         machine.now.microseconds -= 4_900_000
         machine.tick()
         expectEqual(machine.call("hgetall h"), "*2\r\n$1\r\nb\r\n$1\r\n2\r\n")
-        expectEqual(machine.machine.execution.statistics.expiredFields, 1)
+        expectEqual(machine.machine.execution.local.statistics.expiredFields, 1)
         machine.advance(milliseconds: 100)
         #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
         machine.checkInvariants()

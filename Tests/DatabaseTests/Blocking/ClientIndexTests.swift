@@ -62,7 +62,7 @@ import Testing
         driver.database = 0
         for command in ["rpush q a", "move q 3"] { driver.run(command) }
         func context() -> [UInt64] { [execution.item.connection, UInt64(execution.database), driver.machine.pendingDelivery] }
-        expectEqual(context() + [execution.statistics.waitersTried], [1, 0, 0, 1])
+        expectEqual(context() + [execution.local.statistics.waitersTried], [1, 0, 0, 1])
         execution.undoDeliveries(execution.indexes.pendingDeliveries.newestFirst())
         expectEqual(context() + [UInt64(driver.machine.keyCount(3))], [1, 0, 0, 1])
     }

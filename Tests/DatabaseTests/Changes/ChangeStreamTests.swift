@@ -244,7 +244,7 @@ import Testing
         driver.run("mset k1 1 k2 2 k3 3")
         #expect(hasGap())
         expectEqual(driver.run("xlen s"), ":2")
-        expectEqual(driver.execution.statistics.lostChanges, 4)
+        expectEqual(driver.execution.local.statistics.lostChanges, 4)
         expectEqual(driver.execution.unreadChangeCount, 2)
         for command in ["del s", "set k 1"] { driver.run(command) }
         #expect(hasGap())
@@ -273,7 +273,7 @@ import Testing
         let version = try #require(keyspace.find(ByteView("s"))).version
         let victim = EvictedKey(database: 0, hash: keyspace.hashOf(ByteView("s")), version: version)
         driver.tell(.evict, words: [Wire().u64(1).bytes, encodedBytes(victim.append)])
-        expectEqual(driver.execution.statistics.lostChanges, 2)
+        expectEqual(driver.execution.local.statistics.lostChanges, 2)
     }
 
     @Test func aDeletedStreamIsNotCreatedToSayThatItHasEnded() {
@@ -294,7 +294,7 @@ import Testing
         expect("del k3 k4", "lost.")
         expect("del k5", "lost.")
         expectEqual(driver.machine.changeEntries("s").count, 4)
-        expectEqual(driver.execution.statistics.lostChanges, 3)
+        expectEqual(driver.execution.local.statistics.lostChanges, 3)
         expectEqual(driver.run("xtrim s maxlen 0"), ":4")
     }
 

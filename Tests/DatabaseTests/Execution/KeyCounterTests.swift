@@ -13,7 +13,7 @@ import Testing
             let driver: LogDriver = LogDriver("set k v px 10", "set s v", "sadd t a")
             driver.pass(milliseconds: elapsed)
             driver.run(command)
-            expectEqual(driver.execution.statistics.expiredKeys, expired)
+            expectEqual(driver.execution.local.statistics.expiredKeys, expired)
         }
     }
 

@@ -27,7 +27,7 @@ import Testing
             driver.pass(milliseconds: 10)
             driver.run(["hsetex", key, "px", "10", "fields", "3000"] + (0..<3000).flatMap { ["\($0)", "v"] })
         }
-        expectEqual(driver.execution.statistics.expiredFields, 3000)
+        expectEqual(driver.execution.local.statistics.expiredFields, 3000)
     }
 
     @Test(arguments: [ClusterVersion.sixth, .seventh]) func aStepAddsToItsOwnEntry(version: ClusterVersion) {
@@ -61,7 +61,7 @@ import Testing
         let victims = Wire().byte(0).u64(hash(ByteView("a"), seed: seed), 1).byte(0).u64(hash(ByteView("b"), seed: seed), 2)
         driver.pass(milliseconds: 10)
         driver.tell(.evict, words: [Wire().u64(1).bytes, victims.bytes])
-        expectEqual(driver.execution.statistics.evictedKeys, version == .sixth ? 2 : 1)
+        expectEqual(driver.execution.local.statistics.evictedKeys, version == .sixth ? 2 : 1)
     }
 
     @Test func aSmallExpiredKeyDoesNotSpareALargeCollection() {

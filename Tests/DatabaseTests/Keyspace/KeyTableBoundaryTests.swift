@@ -216,7 +216,7 @@ import Testing
                 let driver: LogDriver = LogDriver("debug set-active-expire 0", "set k 1 px 5")
                 driver.advance(milliseconds: elapsed)
                 driver.run(command)
-                expectEqual(driver.execution.statistics.expiredKeys, elapsed == 5 ? 1 : 0, "\(command)")
+                expectEqual(driver.execution.local.statistics.expiredKeys, elapsed == 5 ? 1 : 0, "\(command)")
             }
         }
     }

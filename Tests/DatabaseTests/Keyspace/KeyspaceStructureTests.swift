@@ -99,7 +99,7 @@ import Testing
         for milliseconds in [Int64(1), 0, 1, 0] {
             driver.advance(milliseconds: milliseconds)
             counts.append([
-                driver.execution.statistics.expiredKeys, driver.execution.statistics.expiredFields,
+                driver.execution.local.statistics.expiredKeys, driver.execution.local.statistics.expiredFields,
                 driver.machine.hasExpiredKeys ? 1 : 0,
             ])
         }
@@ -116,10 +116,11 @@ import Testing
         for (command, expected) in rows {
             driver.machine.resetStatistics()
             driver.run(command)
-            expectEqual([driver.execution.statistics.hits, driver.execution.statistics.misses], expected, "\(command)")
-            #expect(driver.execution.statistics.itemsExecuted == 1 && driver.execution.statistics.itemsSkipped == 0)
+            expectEqual(
+                [driver.execution.local.statistics.hits, driver.execution.local.statistics.misses], expected, "\(command)")
+            #expect(driver.execution.local.statistics.itemsExecuted == 1 && driver.execution.local.statistics.itemsSkipped == 0)
         }
-        let fresh: DatabaseStatistics = LogDriver().execution.statistics
+        let fresh: DatabaseStatistics = LogDriver().execution.local.statistics
         #expect(Mirror(reflecting: fresh).children.allSatisfy { "\($0.value)" == "0" })
     }
 

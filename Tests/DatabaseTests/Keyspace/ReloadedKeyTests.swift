@@ -17,7 +17,7 @@ import Testing
             try driver.reload()
         }
         driver.advance(milliseconds: 10)
-        expectEqual([Int(driver.execution.statistics.expiredFields), driver.machine.keyCount(0)], [4, 2])
+        expectEqual([Int(driver.execution.local.statistics.expiredFields), driver.machine.keyCount(0)], [4, 2])
         expectEqual(driver.machine.nextExpiryTime?.milliseconds, driver.machine.time.milliseconds + 30)
     }
 

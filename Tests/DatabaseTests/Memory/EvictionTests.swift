@@ -47,7 +47,7 @@ import Testing
         for key in "ab" { driver.read("get \(key)") }
         var pool: EvictionPool = EvictionPool()
         expectEqual(evict(driver, choose(driver, &pool)).joined(separator: " "), victims)
-        expectEqual(driver.execution.statistics.evictedKeys, victims.isEmpty ? 0 : 4)
+        expectEqual(driver.execution.local.statistics.evictedKeys, victims.isEmpty ? 0 : 4)
     }
 
     @Test(arguments: ["allkeys-random", "volatile-random"]) func randomPoliciesReachEveryDatabase(policy: String) {

@@ -102,12 +102,12 @@ import Testing
         expectEqual(set(costing: 65_536), "+OK")
         grant(node: 70_000)
         #expect(set(costing: 70_001).hasPrefix("-OOM") && set(costing: 70_000) == "+OK")
-        expectEqual(driver.execution.statistics.memoryRefusals, 5)
+        expectEqual(driver.execution.local.statistics.memoryRefusals, 5)
         grant(node: 0)
         expectEqual(
-            driver.resolve(LogDriver.words("get a")) { command, _ in driver.execution.memoryRefusal(of: command) == nil }, true)
+            driver.resolve(LogDriver.words("get a")) { command, _ in driver.machine.memory.refusal(of: command) == nil }, true)
         expectEqual(
-            driver.resolve(LogDriver.words("incr a")) { command, _ in driver.execution.memoryRefusal(of: command) != nil }, true)
+            driver.resolve(LogDriver.words("incr a")) { command, _ in driver.machine.memory.refusal(of: command) != nil }, true)
     }
 
     @Test func aTransactionIsRefusedByTheSumOfItsWrites() {

@@ -276,8 +276,8 @@ import Testing
             start + "field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
         let full = start + "writes stop at 80 %. The command was not executed. Delete data or add memory."
         for (text, memory) in [("", ShardMemory.available), (full, .full(full)), (exhausted, .exhausted(exhausted))] {
-            expectEqual(Array(text.utf8).withView(ShardMemory.init), memory)
-            expectEqual(memory.encoded, Array(text.utf8))
+            expectEqual(Array(text.utf8).withView { ShardMemory(encoded: $0, isTyped: false) }, memory)
+            expectEqual(memory.encoded(isTyped: false), Array(text.utf8))
         }
     }
 }

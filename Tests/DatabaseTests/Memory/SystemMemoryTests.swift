@@ -117,7 +117,7 @@ import Testing
         shard.changeSetting("kv.set-parameter notify-keyspace-events E$", from: ShardID.first.sender)
         for _ in 0..<100 { expectEqual(shard.run("set \(key) 1"), "+OK") }
         #expect(shard.state.outboxes[.first].byteCount <= shard.execution.share(of: .outboxes) / 2)
-        expectEqual(shard.execution.statistics.droppedEvents + shard.state.outboxes[.first].last, 100)
+        expectEqual(shard.execution.local.statistics.droppedEvents + shard.state.outboxes[.first].last, 100)
         let published: Int = (0..<100).count { _ in shard.run("publish news \(key)") == ":0" }
         #expect((40...45).contains(published))
     }

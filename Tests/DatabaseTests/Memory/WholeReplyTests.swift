@@ -79,9 +79,9 @@ import Testing
         let commands = [
             "get none", "spop set", "srandmember set", "rename q t", "lpop t", "append long y", "getrange long -2 -1",
         ]
-        let misses = driver.execution.statistics.misses
+        let misses = driver.execution.local.statistics.misses
         #expect(driver.exec(commands) == unlimited.exec(commands))
-        expectEqual(driver.execution.statistics.misses, misses + 1)
+        expectEqual(driver.execution.local.statistics.misses, misses + 1)
         expectEqual(driver.execution.changes, unlimited.execution.changes)
     }
 

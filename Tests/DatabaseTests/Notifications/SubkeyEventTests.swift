@@ -60,7 +60,7 @@ import Testing
         expectEqual(messages(driver).map { $0.utf8.count / 600_000 }, [2, 1])
         let items = LogDriver("kv.set-parameter notify-keyspace-events hI")
         items.run(["hset", String(repeating: "k", count: 8 << 20)] + (0..<10).flatMap { ["f\($0)", "1"] })
-        expectEqual(items.execution.statistics.droppedEvents, 2)
+        expectEqual(items.execution.local.statistics.droppedEvents, 2)
     }
 
     @Test func theFlagsNeedClusterVersion8() {

@@ -37,7 +37,7 @@ import Testing
         let driver: LogDriver = LogDriver(version: version, "xgroup create s g $ mkstream")
         for client: UInt64 in 2...3 { driver.run("xreadgroup group g c block 0 streams s >", client: client) }
         driver.run("xadd s maxlen 0 1 f v")
-        expectEqual(driver.execution.statistics.waitersTried, retries)
+        expectEqual(driver.execution.local.statistics.waitersTried, retries)
     }
 
     @Test func aScriptCanCallClusterSubcommandsFromVersion3() {

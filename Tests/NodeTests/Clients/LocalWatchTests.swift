@@ -153,11 +153,4 @@ import Testing
         _ = cluster.call("SET old 2", on: follower)
         for _ in 0..<2 { expectEqual(client("MULTI", "SET out 1", "KV.ONCE id EXEC"), Self.aborted) }
     }
-
-    @Test func clusterVersion6KeepsWatchesInTheLog() throws {
-        let old = try MiniCluster(1) { $0.release = Release(name: "earlier", semantics: Array(Release.current.semantics[..<6])) }
-        let client = ShardedClient(old, on: old.elect())
-        old.skip(milliseconds: 100)
-        expectEqual(old.entries(on: 0) { expectEqual([client("WATCH k"), client(Self.exec)], ["+OK", Self.executed]) }, 2)
-    }
 }

@@ -46,15 +46,6 @@ import Testing
         expectEqual(mebibytes(0, 64).map { MemoryReport(limitBytes: $0).catchUpBytes(held: 9 << 20, data: 0) }, [0, 1 << 20])
     }
 
-    @Test func theReportOfAnOlderReleaseIsConvertedToOwnSizes() {
-        var report: MemoryReport = MemoryReport(limitBytes: 1000, dataLimitBytes: 800)
-        expectEqual(report.converted(toData: 600, peerData: 800).growthBytes(data: 600), 0)
-        report.measured = MemoryReport.Measured(freeBytes: 600, dataBytes: 400)
-        let converted: [MemoryReport] = [500, 400, 300, 10].map { report.converted(toData: $0, peerData: 0) }
-        expectEqual(converted.map(\.dataLimitBytes), [800, 800, 600, 400])
-        expectEqual(converted.map(\.measured?.dataBytes), [400, 400, 300, 200])
-    }
-
     @Test func theLargestCommandShrinksFasterThanTheWorkingMemory() {
         expectEqual(
             [1, 4, 8, 16, 32, 100].map { WorkLimits(workBytes: $0 << 20).commandBytes >> 20 }, [1, 1, 2, 8, 32, 100])
@@ -105,13 +96,13 @@ import Testing
         let console = try Console()
         let granted: [[Int]] = [1000, 805, 795, 1055, 1065].map { limit in
             console.report(.memory(sample(free: limit << 20)))
-            let budget: MemoryBudget = console.node.machine.execution.budget
+            let budget: MemoryBudget = console.node.machine.internals.budget
             return [budget.nodeRemaining, budget.workBytes, budget.nodeLimitBytes].map { ($0 + 1 << 19) >> 20 }
         }
         expectEqual(granted, [[400, 250, 1000], [400, 250, 1000], [318, 199, 795], [318, 199, 795], [426, 266, 1065]])
         console.ask("CONFIG SET maxmemory 1000000")
         // Storing the budget has added a few bytes since.
-        let granting: Int = console.node.machine.execution.budget.maxmemoryRemaining + console.node.machine.dataBytes
+        let granting: Int = console.node.machine.internals.budget.maxmemoryRemaining + console.node.machine.dataBytes
         #expect((1_000_000..<1_001_000).contains(granting))
         console.expect(
             "CONFIG SET maxmemory 1 => +OK\nINFO memory => …memory:1…warning:writes are refused: the data has reached maxmemory…")

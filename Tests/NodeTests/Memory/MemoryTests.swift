@@ -151,7 +151,7 @@ import Testing
         expectEqual(ask("SET new 1"), "+OK\r\n")
         expectEqualReplicas()
         #expect((limit - 10_000...limit).contains(try state().keyBytes))
-        try expectEqual(state(follower).execution.statistics.evictedKeys, UInt64(131 - state().keyCount(0)))
+        try expectEqual(state(follower).internals.local.statistics.evictedKeys, UInt64(131 - state().keyCount(0)))
         expectEqual(countPresent("plain", 1...30) == 30, policy.isVolatile)
         if policy == .volatileTTL { expectEqual(countPresent("ttl", 81...100), 20) }
         expectEqual(ask("CONFIG SET maxmemory 1"), "+OK\r\n")

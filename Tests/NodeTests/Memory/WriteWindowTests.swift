@@ -80,7 +80,7 @@ import Testing
         for round in 0..<10 {
             expectEqual(run([(client, (0..<100).map { set("\(round):\($0)", bytes: 10_000) })]), ["+OK": 100])
         }
-        #expect(cluster.machines[leader].node?.machine.execution.statistics.evictedKeys ?? 0 > 0)
+        #expect(cluster.machines[leader].node?.machine.internals.local.statistics.evictedKeys ?? 0 > 0)
     }
 
     @Test(arguments: Origin.allCases) func keysWithoutATTLAreStillRefused(origin: Origin) throws {

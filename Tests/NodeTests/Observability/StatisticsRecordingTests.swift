@@ -26,7 +26,7 @@ import Testing
         var counts = DatabaseStatistics()
         (counts.hits, counts.misses, counts.expiredKeys) = (1, 2, 3)
         (counts.expiredFields, counts.evictedKeys, counts.memoryRefusals) = (4, 5, 6)
-        machine.execution.statistics = counts
+        machine.execution.local.statistics = counts
         for _ in 0..<2 { bench.context.statistics.keepCounts(ofReplaced: machine) }
         expectFields(
             bench.info("stats"),

@@ -51,7 +51,7 @@ import Testing
 
     @Test func aRejectedHelloIsExplainedToBothSides() throws {
         let rows: [(String, (inout PeerHello) -> Void)] = [
-            ("peer protocol version 3 is too old, 4 is needed: …", { $0.version = 3 }),
+            ("node 1 runs a release before 0.7.0, …", { $0.version = 3 }),
             ("cluster id …03 is not …02: it belongs to another cluster", { $0.clusterID = ClusterID(high: 1, low: 3) }),
             ("release … executes commands differently from release …", { $0.release.semantics[0] ^= 1 }),
             ("it looks for node 3, this is node 2: check the list of peers", { $0.receiver = NodeID(3) }),
@@ -102,13 +102,17 @@ import Testing
         #expect(bench.context.effects.closePeers.last == PeerLinkID(9) && bench.transport.links[9] == nil)
     }
 
-    @Test(arguments: [4, 5]) func anAcceptedHelloIsAnsweredWithAddressesAndAKeepalive(versions: Int) throws {
+    @Test(arguments: [8, 9]) func anAcceptedHelloIsAnsweredWithAddressesAndAKeepalive(versions: Int) throws {
         let link: PeerLink = try newLink()
         link.authenticatedPeer = (NodeID(1), .secret)
         bench.deliver(hello { $0.release.semantics = Array($0.release.semantics.prefix(versions)) }, on: link)
         let frames = bench.takeFrames(on: link)
         expectEqual(
-            frames.map(\.type), [.hello, .clientAddress] + (versions == 5 ? [.listeners] : []) + [.snapshot, .keepalive])
+            frames.map(\.type),
+            [
+                .hello, .clientAddress, .listeners,
+                .snapshot, .keepalive,
+            ])
         expectEqual(frames.dropFirst().first?.payload, Array("outside:1".utf8))
         expectLines(bench.takeLog(), "info: linked with node 1, incarnation 1, at there, authenticated by secret")
     }

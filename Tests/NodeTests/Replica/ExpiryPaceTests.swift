@@ -88,6 +88,6 @@ import Testing
         run(to: 1)
         _ = cluster.ask("CONFIG SET maxmemory \(state.keyBytes / 5 * 3) maxmemory-policy allkeys-random", cluster.machines[0])
         expectEqual(state.keyCount(0), 100)
-        expectEqual(state.execution.statistics.evictedKeys, 0)
+        expectEqual(state.internals.local.statistics.evictedKeys, 0)
     }
 }

@@ -83,11 +83,11 @@ import Testing
         expectEqual(bench.takeTurnRequest(), true)
     }
 
-    @Test func onlyANewClusterOfVersionThreeOrLaterIsProtected() throws {
+    @Test func onlyANewClusterIsProtected() throws {
         for (versions, hasData, expected): (Int, Bool, [[UInt64]]) in [
-            (1, false, []), (2, false, [[2]]), (3, false, [[3, 1]]), (3, true, [[3]]),
+            (8, false, [[8, 1]]), (9, false, [[9, 1]]), (9, true, [[9]]),
         ] {
-            let bench = try Bench {
+            let bench = try Bench(version: .first) {
                 $0.access.protectsNewCluster = true
                 $0.slots = hasData ? SlotMap(shardCount: 2) : nil
             }
@@ -109,14 +109,14 @@ import Testing
             expectEqual(bench.takeLog().count, hasData ? 1 : 0)
         }
         for isProtected in [false, true] {
-            let bench = try Bench {
+            let bench = try Bench(version: .first) {
                 $0.access.protectsNewCluster = isProtected
                 $0.slots = SlotMap(shardCount: 2)
             }
             bench.lead()
             bench.link(to: 1)
             bench.components.peers.keepalives.beforeProposing()
-            expectEqual(proposed(bench).map(\.last), [isProtected ? 1 : 0])
+            expectEqual(proposed(bench).map(\.last), [isProtected ? 1 : 0, UInt64(ClusterVersion.newest.rawValue)])
         }
     }
 

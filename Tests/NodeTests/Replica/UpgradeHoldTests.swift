@@ -1,15 +1,16 @@
 import Base
-import Database
 import Testing
 
+@testable import Commands
+@testable import Database
 @testable import Node
 @testable import NodeTestSupport
 @testable import TestSupport
 
 /// `--hold-version`, and finalizing an upgrade.
 @Suite struct UpgradeHoldTests {
-    private static let old = Release(name: "old", semantics: Array(Release.current.semantics.prefix(6)))
-    private static let held = holding(6)
+    private static let old = Release(name: "old", semantics: Array(Release.current.semantics.prefix(8)))
+    private static let held = holding(8)
     private let finalize = "CONFIG SET cluster-version \(ClusterVersion.newest)"
     private let newest = ClusterVersion.newest.rawValue
 
@@ -46,12 +47,12 @@ import Testing
 
     @Test func aHeldClusterGoesBackAndForwardAndIsFinalized() throws {
         let cluster = try started(Self.old)
-        for (release, hold) in [(Self.held, 6), (Self.old, 0), (Self.held, 6)] as [(Release, UInt8)] {
+        for (release, hold) in [(Self.held, 8), (Self.old, 0), (Self.held, 8)] as [(Release, UInt8)] {
             try install(release, on: 0, 1, 2, of: cluster)
-            expectEqual([versions(cluster), holds(cluster)], [[6], [hold]])
+            expectEqual([versions(cluster), holds(cluster)], [[8], [hold]])
             #expect(cluster.call("INCR count").hasPrefix(":"))
         }
-        #expect(cluster.call("INFO coracle").contains("cluster_version:6 held_cluster_version:6"))
+        #expect(cluster.call("INFO coracle").contains("cluster_version:8 held_cluster_version:8"))
         expectEqual(cluster.call(finalize, on: cluster.elect()), "+OK")
         cluster.skip(milliseconds: 200)
         expectEqual([versions(cluster), holds(cluster)], [[newest], [0]])
@@ -64,7 +65,7 @@ import Testing
         cluster.crash(2)
         try install(.current, on: 0, of: cluster)
         try install(Self.held, on: 2, of: cluster)
-        expectEqual([versions(cluster), holds(cluster)], [[6], [6]])
+        expectEqual([versions(cluster), holds(cluster)], [[8], [8]])
         try install(.current, on: 2, of: cluster)
         expectEqual([versions(cluster), holds(cluster)], [[newest], [0]])
     }
@@ -90,23 +91,31 @@ import Testing
         #expect(cluster.call(finalize, on: leader).hasPrefix("-ERR node \(other + 1) is not connected"))
         try install(Self.old, on: other, of: cluster)
         #expect(cluster.call(finalize, on: leader).hasPrefix("-ERR node \(other + 1) runs release old"))
-        expectEqual(versions(cluster), [6])
+        expectEqual(versions(cluster), [8])
     }
 
     @Test func newFeaturesNameTheCommandThatEndsTheHold() throws {
-        let cluster = try started(Self.held)
-        let error = "-" + ErrorText.upgradeHeld(at: .sixth)
-        for command in ["HOTKEYS GET", "HOTKEYS", "CLUSTER SLOT-STATS SLOTSRANGE 0 1", "CONFIG SET once-window-seconds 5"] {
-            expectEqual(cluster.call(command), error)
+        let later = CommandDefinition(
+            "later", "key:k", arity: 2, [.write, .fast], [.string], keys: [.key(1, [.readWrite, .access, .delete])],
+            group: .string,
+            since: "6.2.0", version: .newest, complexity: "O(1)", summary: "A command of the newest version.",
+            body: .write({ $0.reply.ok() }, reply: .storedData, work: .argumentsAndReply))
+        let commands = CommandTable(families: CommandTable.families + [[later]])
+        let cluster = try MiniCluster(1) {
+            $0 = NodeOptions(id: $0.id, clusterID: $0.clusterID, members: $0.members, commands: commands, release: Self.held)
         }
-        #expect(cluster.call("MULTI", "KV.TOP", "EXEC").hasPrefix("+OK \(error) -EXECABORT"))
+        _ = cluster.elect()
+        cluster.skip(milliseconds: 500)
+        let error = "-" + ErrorText.upgradeHeld(at: .floor)
+        expectEqual(cluster.call("LATER a"), error)
+        #expect(cluster.call("MULTI", "LATER a", "EXEC").hasPrefix("+OK \(error) -EXECABORT"))
         for command in ["NOTHING", "GET", "CLUSTER NOTHING"] { #expect(!cluster.call(command).contains("finalize")) }
     }
 
     @Test(arguments: [1, 3] as [UInt32]) func otherShardsFollowShardZero(nodes: UInt32) throws {
         let cluster = try MiniCluster.serving(shards: 2, nodes: nodes) { $0.release = Self.held }
         cluster.skip(milliseconds: 500)
-        expectEqual([versions(cluster), holds(cluster)], [[6], [6]])
+        expectEqual([versions(cluster), holds(cluster)], [[8], [8]])
         #expect(cluster.call(finalize, on: Int(nodes)).hasPrefix("-ERR only the leader of shard 0"))
         expectEqual(cluster.call(finalize, on: cluster.elect()), "+OK")
         cluster.skip(milliseconds: 500)
@@ -116,6 +125,16 @@ import Testing
     @Test func finalizingIsRefusedWhileAnotherShardHasTheOldRelease() throws {
         let cluster = try MiniCluster.serving(shards: 2) { $0.release = $0.id.shard == .first ? Self.held : Self.old }
         #expect(cluster.call(finalize).hasPrefix("-ERR node 10001 runs release old"))
+    }
+
+    @Test(arguments: [0, 1]) func aTransactionHasTheFormatsOfItsOldestShard(old: Int) throws {
+        let cluster = try MiniCluster.serving(shards: 2) { if $0.id.shard.rawValue == old { $0.release = Self.old } }
+        cluster.skip(milliseconds: 1_500)
+        expectEqual(versions(cluster), [8, newest])
+        let large = String(repeating: "x", count: 200)
+        expectEqual(cluster.call("CONFIG SET cross-shard-max-bytes 128", "RPUSH a \(large)"), "+OK :1")
+        // The origin must recognize the refusal of the element, and send the command again.
+        expectEqual([cluster.call("LMOVE a b LEFT LEFT", on: 0), cluster.call("LMOVE b a LEFT LEFT", on: 1)], [large, large])
     }
 
     /// Shard 1 waits to be added.
@@ -136,21 +155,13 @@ import Testing
         let cluster = try withNewShard(first: isHeld ? Self.held : .current, new: isHeld ? .current : Self.held)
         expectEqual(cluster.call("KV.SHARD ADD 1"), "+OK")
         cluster.skip(milliseconds: 2_000)
-        expectEqual(versions(cluster), [isHeld ? 6 : newest])
+        expectEqual(versions(cluster), [isHeld ? 8 : newest])
     }
 
     @Test func aShardThatIsPastTheHoldIsNotAdded() throws {
         let cluster = try withNewShard(first: Self.old, new: .current)
         try install(Self.held, on: 0, of: cluster)
         cluster.skip(milliseconds: 6_000)
-        #expect(cluster.call("KV.SHARD ADD 1").hasPrefix("-ERR the cluster is held at version 6, but shard 1 has version"))
-    }
-
-    /// The shards store these replies, so they must be those of release 0.5.0.
-    @Test func aNewCommandInsideATransactionAcrossShardsIsUnknown() throws {
-        let cluster = try MiniCluster.serving(shards: 2) { $0.release = Self.held }
-        cluster.skip(milliseconds: 500)
-        let reply = cluster.call("MULTI", "SET a 1", "SET b 1", "KV.ONCE id HOTKEYS GET", "EXEC")
-        #expect(reply.contains("*3 +OK +OK -ERR unknown command 'HOTKEYS'"), "\(reply)")
+        #expect(cluster.call("KV.SHARD ADD 1").hasPrefix("-ERR the cluster is held at version 8, but shard 1 has version"))
     }
 }

@@ -59,7 +59,7 @@ import Testing
         let cluster = try filled(shards: 1)
         cluster.run(milliseconds: 200)
         for machine in cluster.machines {
-            expectEqual(machine.node?.machine.execution.search.engine?.hasWork, false)
+            expectEqual(machine.node?.machine.internals.local.search.engine?.hasWork, false)
         }
     }
 }

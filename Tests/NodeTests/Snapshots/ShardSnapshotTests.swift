@@ -69,26 +69,18 @@ import Testing
         return cluster
     }
 
-    @Test(arguments: [false, true]) func moreThan256NodesNeedVersion8InEveryShard(hasOldShard: Bool) throws {
-        let cluster: MiniCluster = try MiniCluster.serving(shards: 2) { options in
-            if hasOldShard && options.id.shard != .first {
-                options.release.semantics.removeLast(options.release.semantics.count - 7)
-            }
-        }
+    @Test func moreThan256NodesHaveAnAbridgedManifest() throws {
+        let cluster: MiniCluster = try MiniCluster.serving(shards: 2)
         let node: Node = try #require(cluster.machines[0].node)
         let snapshots: SnapshotCoordinator = node.components.snapshots.coordinator
         var request: SnapshotRequest = try #require(snapshots.requestForAllNodes)
         request.unreachable = (2...256).map { NodeID($0) }
-        if hasOldShard {
-            #expect(throws: SnapshotRefusal.needsUpgrade(limit: 256)) { try snapshots.begin(request) }
-        } else {
-            swap(&node.context.effects, &cluster.machines[0].effects)
-            _ = try snapshots.begin(request)
-            swap(&node.context.effects, &cluster.machines[0].effects)
-            let manifest: SnapshotManifest = try finish(cluster)
-            #expect(manifest.isAbridged && manifest.missing.count == 255)
-            expectEqual(problems([try restore(0, manifest, cluster), try restore(1, manifest, cluster)]), [])
-        }
+        swap(&node.context.effects, &cluster.machines[0].effects)
+        _ = try snapshots.begin(request)
+        swap(&node.context.effects, &cluster.machines[0].effects)
+        let manifest: SnapshotManifest = try finish(cluster)
+        #expect(manifest.isAbridged && manifest.missing.count == 255)
+        expectEqual(problems([try restore(0, manifest, cluster), try restore(1, manifest, cluster)]), [])
     }
 
     @Test func restoredShardsFindEachOtherThroughShard0() throws {

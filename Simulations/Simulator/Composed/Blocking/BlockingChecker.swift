@@ -100,7 +100,7 @@ final class BlockingChecker: Component {
             timeline.latest.blocking.deliveries.contains(where: { $0.id == nil && $0.entry <= state.appliedIndex.next.rawValue })
         else { return }
         var found: [(id: UInt64, entry: UInt64, client: ClientID)] = []
-        state.execution.forEachSystemKey(.pendingDelivery) { key, value, _ in
+        state.internals.forEachSystemKey(.pendingDelivery) { key, value, _ in
             let client: ClientID = ClientID(
                 node: UInt64(value.integer(at: 0, as: UInt32.self).bigEndian),
                 incarnation: value.integer(at: 4, as: UInt64.self).bigEndian,
@@ -143,7 +143,7 @@ final class BlockingChecker: Component {
         ]
         for (kind, count) in expected {
             var found: Int = 0
-            node.machine.execution.forEachSystemKey(kind) { _, value, _ in
+            node.machine.internals.forEachSystemKey(kind) { _, value, _ in
                 // Waiters and deliveries have their database at this offset. Those of other clients are unknown to the model.
                 if [.watch, .absentNode, .subscription].contains(kind) || Model.databases.contains(Int(value[28])) { found += 1 }
             }

@@ -75,7 +75,7 @@ extension Conversation {
         // A node answers at once if it stops, if the client has half-closed, or if the cluster version has no probes.
         let isCutShort: Bool = conditions.machine.isStopping || conditions.machine.generation != conditions.generation
         if count < wanted, timeout == 0 || conditions.lastTurn < request.sentAt + .milliseconds(timeout),
-            !conditions.world.tolerates(.earlyWait, if: isCutShort || link.hasQuit || !request.knowsProbes)
+            !conditions.world.tolerates(.earlyWait, if: isCutShort || link.hasQuit)
         {
             throw mismatch(request, "gets \(count) before its timeout")
         }

@@ -95,11 +95,12 @@ final class NodeConditions: Component {
         (lastTurn, applied, clusterVersion) = (now, node.machine.appliedIndex, node.machine.clusterVersion)
         if !isHealthy { noteConditions() }
         isLoading =
-            node.isRaftResyncing || node.isDiverged || node.machine.isBlank || world.hasUsersFile && !node.machine.users.wereSet
+            node.isRaftResyncing || node.isDiverged || clusterVersion < .floor
+            || world.hasUsersFile && !node.machine.users.wereSet
             || node.machine.shard?.knowsAllShards == false
         isUnsharded = options.startsUnsharded && node.machine.shard == nil
         if node.isDiverged { distrustedAt = applied }
-        let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
+        let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged && clusterVersion >= .floor
         // A leader that comes and goes while the node waits for its disk has served nobody, so the outage continues.
         if !hasLeader { leaderlessSince = leaderlessSince ?? now } else if node.isActive { leaderlessSince = nil }
         if !node.isActive || wasInactive { inactiveAt = now }

@@ -49,14 +49,11 @@ final class NamedSubscribers: Component {
 
     func isSubscribed(_ client: Client) -> Bool { client.link != nil && states[client.index]?.link === client.link }
 
-    /// Whether names stay unavailable.
-    var canNeverSubscribe: Bool { timeline.latest.clusterVersion < Model.firstClusterVersion && world.isClusterVersionStuck }
-
     func send(from client: Client, _ link: Link, to buffer: ByteBuffer) {
         guard var state = states[client.index] else { return }
         defer { states[client.index] = state }
         (link.hasSubscribed, link.getsPushes) = (true, true)
-        if !isSubscribed(client) && timeline.latest.clusterVersion >= Model.firstClusterVersion {
+        if !isSubscribed(client) {
             if state.links.last !== link {
                 // Even without faults, a node closes its subscribers if an election takes too long.
                 if state.links.last?.hasQuit == false || state.isQuitting { state.mayGetDuplicates = true }

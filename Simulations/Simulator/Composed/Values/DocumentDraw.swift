@@ -216,9 +216,7 @@ struct DocumentDraw {
     private func anyCommand() -> Words {
         switch draw.number(0...23) {
         case 0...3:
-            // The numbers that the other formats store depend on the cluster version.
-            let formats: Words = draw.model.data.knowsVersion ? ["FP16", "FP32", "FP64"] : ["FP64"]
-            let format: Words = draw.oneIn(12) ? ["FPHA", draw.choice(formats)] : []
+            let format: Words = draw.oneIn(12) ? ["FPHA", draw.choice(["FP16", "FP32", "FP64"])] : []
             return ["JSON.SET"] + assignment() + draw.choice([[], [], [], ["NX"], ["XX"]]) + format
         case 4: return ["JSON.MSET"] + assignment() + (0..<draw.number(0...2)).flatMap { _ in other.assignment() }
         case 5...6:

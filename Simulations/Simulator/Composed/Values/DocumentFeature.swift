@@ -8,16 +8,15 @@ final class DocumentFeature: Component, Feature {
 
     private func drawKey(_ draw: Draw) -> String { draw.choice(["json2", "json2", "json0", "json1"]) }
 
-    func drawCommand(_ draw: Draw) -> Words? { draw.hasJSON ? DocumentDraw(draw, key: drawKey(draw)).command() : nil }
+    func drawCommand(_ draw: Draw) -> Words? { DocumentDraw(draw, key: drawKey(draw)).command() }
 
     /// No other client changes this key, so the rehearsal is usually exact.
     func drawUrgentStep(_ draw: Draw) -> [Words]? {
-        guard draw.hasJSON, quota.take(draw, options) else { return nil }
+        guard quota.take(draw, options) else { return nil }
         return Rehearsal.transaction(draw) { DocumentDraw($0, key: "json1\(draw.client.index)").command() }
     }
 
     func drawStep(_ draw: Draw) -> [Words] {
-        guard draw.hasJSON else { return [] }
         let key: String = drawKey(draw)
         let document: DocumentDraw = DocumentDraw(draw, key: key)
         switch draw.number(0...19) {

@@ -4,9 +4,7 @@ import ReferenceModel
 final class FilterFeature: Component, Feature {
     static let name: String = "filters"
 
-    func drawCommand(_ draw: Draw) -> Words? {
-        draw.hasFilters ? FilterFeature.command(on: "filter\(draw.number(0...1))", draw) : nil
-    }
+    func drawCommand(_ draw: Draw) -> Words? { FilterFeature.command(on: "filter\(draw.number(0...1))", draw) }
 
     static func command(on key: String, _ draw: any Drawing) -> Words {
         let known: [String] = draw.model.data.live(key, in: draw.database)?.value.names ?? []

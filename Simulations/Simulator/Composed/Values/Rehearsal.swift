@@ -5,8 +5,6 @@ import ReferenceModel
 struct Rehearsal: Drawing {
     let client: Client
     let database: Int
-    let hasJSON: Bool
-    let hasFilters: Bool
     private(set) var model: Model
 
     /// Limits the rehearsals that a feature adds to a run, whatever its weight.
@@ -24,8 +22,7 @@ struct Rehearsal: Drawing {
     }
 
     static func transaction(_ draw: any Drawing, of command: (any Drawing) -> Words) -> [Words] {
-        var rehearsal: Rehearsal = Rehearsal(
-            client: draw.client, database: draw.database, hasJSON: draw.hasJSON, hasFilters: draw.hasFilters, model: draw.model)
+        var rehearsal: Rehearsal = Rehearsal(client: draw.client, database: draw.database, model: draw.model)
         var (commands, bytes): ([Words], Int) = ([], 0)
         for _ in 0..<draw.number(5...60) where bytes < (draw.client.sendsLargeValues ? 8_000 : 300) {
             let words: Words = command(rehearsal)

@@ -22,8 +22,6 @@ struct StreamDraw {
 
     /// Without a clock, the model can't predict what depends on the time or on the cluster's parameters.
     private var hasClock: Bool { draw.model.data.hasClock }
-    /// The commands of Redis 8.4 to 8.8 came with the same cluster version as JSON.
-    private var hasNewerCommands: Bool { draw.hasJSON }
     private var now: Int { draw.model.data.now }
     private var consumer: String { "consumer\(draw.number(0...2))" }
     private var count: Words { draw.oneIn(2) ? [] : ["COUNT", "\(draw.choice([1, 1, 2, 3, 12]))"] }
@@ -111,7 +109,7 @@ struct StreamDraw {
         // A rehearsal can predict what `*` gives only while the last ID is ahead of the clock.
         if draw is Rehearsal && stream.lastID.time < now + 200 { return ["XADD", key, "\(now + 500)-*"] + fields }
         let start: Words = ["XADD", key] + sometimes("NOMKSTREAM", oneIn: 8) + (draw.oneIn(6) ? trimming : [])
-        guard hasClock, hasNewerCommands, draw.oneIn(4) else {
+        guard hasClock, draw.oneIn(4) else {
             let time: UInt64 = min(stream.lastID.time + draw.choice([0, 0, 1]), hasClock ? .max : UInt64(now))
             return start + [draw.choice(["*", "*", "\(time)-*", newID])] + fields
         }
@@ -143,7 +141,7 @@ struct StreamDraw {
 
     /// The commands on the positions of the stream and its groups, and on its consumers and producers.
     func changePosition() -> Words {
-        switch draw.number(0...(hasClock && hasNewerCommands ? 11 : 9)) {
+        switch draw.number(0...(hasClock ? 11 : 9)) {
         case 0...1: createGroup()
         case 2...3: ["XGROUP", "SETID", key, group, draw.choice(["0", "$", id, id])] + entriesRead
         case 4: ["XGROUP", "DESTROY", key, group]
@@ -169,7 +167,7 @@ struct StreamDraw {
     private func readGroup() -> Words {
         let keys: Words = keys.filter { draw.oneIn(8) || $0 == key || StreamDraw(draw, key: $0).stream.groups[group] != nil }
         // Without a clock, the order of the delivery times is unknown.
-        let claim: Words = hasNewerCommands ? sometimes("CLAIM", hasClock ? idleMin : StreamDraw.years, oneIn: 3) : []
+        let claim: Words = sometimes("CLAIM", hasClock ? idleMin : StreamDraw.years, oneIn: 3)
         let starts: Words = keys.map { _ in draw.oneIn(4) ? draw.choice(["0", pendingID]) : ">" }
         return ["XREADGROUP", "GROUP", group, consumer] + count + claim + sometimes("NOACK", oneIn: 8) + ["STREAMS"] + keys
             + starts
@@ -177,7 +175,7 @@ struct StreamDraw {
 
     func changePending() -> Words {
         let retries: Words = sometimes("RETRYCOUNT", "\(draw.number(0...5))", oneIn: 6)
-        switch draw.number(0...(hasNewerCommands ? 7 : 5)) {
+        switch draw.number(0...7) {
         case 0...1: return ["XACK", key, group] + several { pendingID }
         case 2...3:
             let time: Int = hasClock ? now + draw.number(-200...50) : draw.number(1...3)
@@ -229,7 +227,7 @@ struct StreamDraw {
         }
         let start: Words = ["XREADGROUP", "GROUP", group, consumer] + block + sometimes("NOACK", oneIn: 8)
         // The order in which the claim timers of several streams expire is unspecified.
-        if hasNewerCommands && draw.oneIn(3) {
+        if draw.oneIn(3) {
             return start + ["CLAIM", draw.choice([idleMin, "20", "60"]), "STREAMS", key, ">"]
         }
         let keys: Words = keys

@@ -17,7 +17,7 @@ struct ValueAudit {
                 guard let value = model.data.live(key, in: database)?.value, ["stream", "ReJSON-RL"].contains(value.type),
                     compared[database, default: [:]].updateValue(value, forKey: key) != value
                 else { continue }
-                let entry: StoredKey? = Array(key.utf8).withView { state.execution.keyspace(at: Int64(database))?.find($0) }
+                let entry: StoredKey? = Array(key.utf8).withView { state.internals.keyspace(at: Int64(database))?.find($0) }
                 if let difference = difference(entry, value, state, now: model.data.now) {
                     return "\(key) in database \(database) \(difference)"
                 }
@@ -27,7 +27,7 @@ struct ValueAudit {
     }
 
     private func difference(_ entry: StoredKey?, _ value: ReferenceModel.Value, _ state: StateMachine, now: Int) -> String? {
-        if case .json(let expected) = value, let document = entry.flatMap(state.execution.json(of:)) {
+        if case .json(let expected) = value, let document = entry.flatMap(state.internals.json(of:)) {
             let text: ByteBuffer = ByteBuffer()
             var writer: JSONTextWriter = JSONTextWriter(document)
             _ = writer.run(into: text, limit: .max)

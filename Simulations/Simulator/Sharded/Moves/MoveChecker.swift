@@ -10,7 +10,6 @@ final class MoveChecker: Component {
     /// What a shard's newest state has shown.
     private struct Progress {
         let index: LogIndex
-        let version: ClusterVersion
         let slots: SlotMap
         let move: SlotMove
         let change: RuleChange
@@ -43,8 +42,6 @@ final class MoveChecker: Component {
     private var handovers: [ShardID: Handover] = [:]
     /// By source: the large keys of its move that have been counted as edited.
     private var edited: [ShardID: Set<MovingValues.Name>] = [:]
-    /// Whether a shard has had a Bloom filter while another could not store one.
-    private var hasSeenFilterBeforeUpgrade: Bool = false
 
     /// Call after a node's turn.
     func observe(_ machine: Machine) throws(Violation) {
@@ -53,10 +50,9 @@ final class MoveChecker: Component {
             !options.corruptsReplicas, options.planted == nil, !machines.contains(where: \.hasOtherHistory)
         else { return }
         let now: Progress = Progress(
-            index: state.appliedIndex, version: state.clusterVersion, slots: shard.record.slots, move: shard.moves.transfer,
-            change: state.execution.ruleChange, generation: state.execution.rulesGeneration, time: state.time.milliseconds,
+            index: state.appliedIndex, slots: shard.record.slots, move: shard.moves.transfer,
+            change: state.internals.ruleChange, generation: state.internals.rulesGeneration, time: state.time.milliseconds,
             hasRequeues: state.hasPendingDeliveries(machine.shard.sender))
-        noteFilters(in: state, of: machine.shard)
         guard let before = newest.updateValue(now, forKey: machine.shard) else { return }
         do throws(Violation) {
             try checkOrder(from: before, to: now, in: machine.shard)
@@ -103,23 +99,12 @@ final class MoveChecker: Component {
         var isExplained: Bool = !reason.hasSuffix(SlotMove.wrongCopyEnding) && !reason.hasPrefix("the names of the changed keys")
         if reason.hasSuffix("the limit for a move") || reason.contains("bytes of messages would wait") { isExplained = false }
         if reason.hasPrefix("shard \(shard) can't read the keys") {
-            isExplained =
-                world.tolerates(.olderTargetFailsMove, if: before.version < .onceWindow && options.mixesReleases)
-                || world.tolerates(.olderTargetRefusesFilter, if: before.version < .filters && hasSeenFilterBeforeUpgrade)
+            isExplained = false
         } else if reason.hasPrefix("shard \(shard) is out of memory") {
             let hasLimit: Bool = !options.evictionPolicies.isEmpty || options.memoryLimit != nil || world.startingPoint != nil
             isExplained = world.tolerates(.fullTargetFailsMove, if: hasLimit || options.enables(rareBranch: "moveTargetIsFull"))
         }
         if !isExplained { throw Violation(.placement, "keys have failed to move without a cause: \(reason)") }
-    }
-
-    private func noteFilters(in state: StateMachine, of shard: ShardID) {
-        guard !hasSeenFilterBeforeUpgrade, state.clusterVersion >= .filters,
-            options.shards.contains(where: { $0 != shard && newest[$0].map { $0.version < .filters } == true })
-        else { return }
-        for database in 0..<Execution.databases {
-            state.forEachEntry(database) { if $0.type == .filter { hasSeenFilterBeforeUpgrade = true } }
-        }
     }
 
     // MARK: keys
@@ -136,7 +121,7 @@ final class MoveChecker: Component {
             throw Violation(.placement, "the keys that leave have changed since the seal: \(difference)")
         }
         let (move, slots, rules, proposed): (SlotMove, SlotMap, PlacementRules, PlacementRules) = (
-            now.move, now.slots, state.execution.rules, now.change.proposed
+            now.move, now.slots, state.internals.rules, now.change.proposed
         )
         func target(of key: ByteView) -> ShardID? {
             if !isForRules { return move.slots.contains(key, rules) ? move.peer : nil }
@@ -152,11 +137,11 @@ final class MoveChecker: Component {
         guard let handover = handovers[source], let shard = state.shard?.record.shard, shard != source,
             hasPromised(handover, of: source, before, now)
         else { return }
-        if !handover.isForRules && handover.rules != state.execution.rules {
+        if !handover.isForRules && handover.rules != state.internals.rules {
             throw Violation(.placement, "the source and the target of a move have different placement rules")
         }
         // A shard that has switched appends its waiting entries to the change streams that have arrived.
-        let rules: [ChangeRule] = state.execution.changeRules
+        let rules: [ChangeRule] = state.internals.changeRules
         let hasSwitched: Bool = handover.isForRules && now.generation == handover.id
         func isCompared(_ key: ByteView) -> Bool {
             handover.target(key) == shard && !(hasSwitched && rules.contains { $0.stream.withKey(key.equals) })

@@ -36,12 +36,10 @@ struct MovingValues {
     private(set) var values: [Name: Value] = [:]
     /// The log's time, in ms.
     private let time: Int64
-    private let clusterVersion: ClusterVersion
 
     /// - Parameter earlier: from the same shard. Keys whose version is the same are not read again.
     init(of state: StateMachine, reusing earlier: MovingValues?, where isSelected: (ByteView) -> Bool) {
         time = state.time.milliseconds
-        clusterVersion = state.clusterVersion
         var found: [(name: Name, entry: StoredKey)] = []
         for database in 0..<Execution.databases {
             state.forEachEntry(database) {
@@ -129,8 +127,6 @@ struct MovingValues {
                 return "\(found[place]), not \(wanted[place])"
             }
             let name: String = String(decoding: bytes, as: UTF8.self)
-            let countsInnerPages: Bool = min(clusterVersion, original.clusterVersion) < .historyIndependence
-            if world.tolerates(.innerPagesOfCopy, if: name == "radix-tree-nodes" && countsInnerPages) { continue }
             let isLower: Bool = found[place].wholeNumber ?? 0 < wanted[place].wholeNumber ?? 0
             let laterHasFewer: Bool = isLower ? time > original.time : time < original.time
             if world.tolerates(.idsByOtherClock, if: ["pids-tracked", "iids-tracked"].contains(name) && laterHasFewer) {

@@ -74,8 +74,7 @@ final class OnceApplication: Application {
 
     private func addRequest(on key: String, _ client: Client) -> Int {
         let kind: Int = client.random.index(below: 7)
-        // Before cluster version 7, an id doesn't follow a rule unless its key exists.
-        let isScript: Bool = kind < 2 && !(options.mixesReleases && options.earlierRelease.version < .movingRuleChanges)
+        let isScript: Bool = kind < 2
         let other: [String] = kind == 2 ? [client.random.choice(of: keys.filter { $0 != key })] : []
         requests.append(
             Request(

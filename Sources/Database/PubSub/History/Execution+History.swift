@@ -84,11 +84,11 @@ extension Execution {
     }
 
     private func prefetchOldest() {
-        historyPrefetcher.requestEntries()
+        local.historyPrefetcher.requestEntries()
         pubSub.history.prefetchOldest {
-            historyPrefetcher.add(systemKeys.key(.history, sequenceKey($0)), in: .passUnretained(system))
+            local.historyPrefetcher.add(systemKeys.key(.history, sequenceKey($0)), in: .passUnretained(system))
         }
-        historyPrefetcher.requestSlots()
+        local.historyPrefetcher.requestSlots()
     }
 
     /// Stores a newly published message; returns its stored size.

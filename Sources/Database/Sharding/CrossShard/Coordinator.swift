@@ -43,7 +43,7 @@ final class Coordinator {
         if once?.slot.flatMap({ execution.shard?.serves($0) }) == false { return .moved }
         if let reply = immediateReply(to: request, once, execution) { return .executed(reply: reply, database: item.database) }
         if let error = once.flatMap(execution.refusal(ofNew:)) {
-            execution.statistics.memoryRefusals += 1
+            execution.local.statistics.memoryRefusals += 1
             return .refused(Coordinator.error(error, for: request))
         }
         let id: UInt64? = execution.clusterVersion >= .logPositionTransactionIDs ? position : execution.changes + 1
@@ -154,11 +154,14 @@ final class Coordinator {
             if let error = excess(of: transaction, "values", execution) { return abort(transaction, error, execution) }
         case (.busy, false):
             transaction.steps[position] = .busy
-            execution.statistics.lockConflicts += 1
+            execution.local.statistics.lockConflicts += 1
             if transaction.isRun { return abort(transaction, "ERR a key is locked; nothing was executed", execution) }
         case (.moved, false): return abort(transaction, .moved, execution)
         case (.lostWatch, false): return abortForWatch(transaction, execution)
         case (.refused, false): return abort(transaction, String(decoding: message.payload, as: UTF8.self), execution)
+        case (.refusedForNow, false):
+            let error: String = String(decoding: message.payload.dropFirst(), as: UTF8.self)
+            return abort(transaction, TransactionRefusal(error, retry: message.payload.first.flatMap(RetryCause.init)), execution)
         case (.done, true), (.doneWithoutReplies, true):
             transaction.steps[position] = .done
             store.setPayload(field, of: transaction, to: message.payload, execution)
@@ -253,13 +256,15 @@ final class Coordinator {
         check(transaction.isDecidable, "a transaction is decided once all its shards have locked")
         let (plan, request): (TransactionPlan, TransactionRequest) = (transaction.plan, transaction.request)
         if mustWaitForReplies(transaction, execution) {
-            return abort(transaction, ErrorText.otherReplies(limit: execution.budget.workBytes), execution)
+            return abort(transaction, TransactionRefusal.otherReplies(limit: execution.budget.workBytes), execution)
         }
         var votes: [Gathering.Vote] = []
         for target in plan.shards where !plan.gatheredKeys.isEmpty || plan.elementShards.contains(target) {
             let payload: ByteView = store.payload(UInt8(target.rawValue), of: transaction, execution) ?? ByteView("\0")
             let (watches, hasFindings): (Bool, Bool) = (request.watched.contains(target), plan.elementShards.contains(target))
-            guard let vote = Gathering.Vote(payload, of: target, watches: watches, hasFindings: hasFindings, execution)
+            guard
+                let vote = Gathering.Vote(
+                    payload, of: target, watches: watches, hasFindings: hasFindings, isTyped: request.isTyped, execution)
             else {
                 return abort(
                     transaction, "ERR the values from shard \(target) can't be read; the command was not executed", execution)
@@ -297,18 +302,18 @@ final class Coordinator {
         gathering.isUndone = mayStartAgain(transaction) && execution.takesRareBranch("gatheredCommandsUndone")
         gathering.include(transaction.fetchedKeys(execution), standIns: transaction.standIns)
         let random: RandomGenerator? = replaceRandomGenerator(for: transaction, execution)
-        let (hits, misses): (UInt64, UInt64) = (execution.statistics.hits, execution.statistics.misses)
+        let (hits, misses): (UInt64, UInt64) = (execution.local.statistics.hits, execution.local.statistics.misses)
         gathering.run(transaction.gatheredShare, at: participant.lockTime(of: transaction.id) ?? execution.now) {
             [self, elements, unowned execution] outcome in
             if let random { execution.random = random }
             switch outcome {
             case .needsKeys(let keys):
-                execution.statistics.hits = hits
-                execution.statistics.misses = misses
+                execution.local.statistics.hits = hits
+                execution.local.statistics.misses = misses
                 fetch(keys, andAgainFrom: senders, for: transaction, execution)
             case .executed(let replies, let changes): commit(transaction, elements, replies: replies, changes: changes, execution)
             case .prepared(let prepared, let receivers): send(prepared, to: receivers, for: transaction, execution)
-            case .refused(let error): abort(transaction, error, execution)
+            case .refused(let error, let retry): abort(transaction, TransactionRefusal(error, retry: retry), execution)
             case .lostWatch: abortForWatch(transaction, execution)
             case .moved: abort(transaction, .moved, execution)
             }
@@ -369,7 +374,7 @@ final class Coordinator {
         _ execution: Execution
     ) {
         check(transaction.isDecidable, "a transaction commits once, while it holds all its locks")
-        execution.statistics.transactionsCommitted += 1
+        execution.local.statistics.transactionsCommitted += 1
         transaction.isCommitted = true
         transaction.startTimeout(at: execution.now)
         transaction.mayWaitAgain = transaction.hasFetched || transaction.plan.steps.contains { $0.command.runsScript }
@@ -498,6 +503,11 @@ final class Coordinator {
         abort(transaction, .refused(Coordinator.error(error, for: transaction.request)), execution)
     }
 
+    private func abort(_ transaction: OpenTransaction, _ refusal: TransactionRefusal, _ execution: Execution) {
+        guard transaction.request.isTyped, let cause = refusal.retry else { return abort(transaction, refusal.text, execution) }
+        abort(transaction, .retry(cause, error: Coordinator.error(refusal.text, for: transaction.request)), execution)
+    }
+
     private func abortForWatch(_ transaction: OpenTransaction, _ execution: Execution) {
         if let once = transaction.once { execution.rememberLostWatch(once) }
         let reply: [UInt8] = ByteBuffer.bytes { ReplyWriter(versionNeutralIn: $0).nullArray() }
@@ -507,9 +517,9 @@ final class Coordinator {
     private func abort(_ transaction: OpenTransaction, _ reply: TransactionReply, _ execution: Execution) {
         check(!transaction.isCommitted, "a committed transaction is never aborted")
         if case .moved = reply {
-            execution.statistics.commandsBounced += 1
+            execution.local.statistics.commandsBounced += 1
         } else {
-            execution.statistics.transactionsAborted += 1
+            execution.local.statistics.transactionsAborted += 1
         }
         for position in transaction.steps.indices { release(position, of: transaction, execution) }
         end(transaction, reply, execution)
@@ -557,7 +567,7 @@ final class Coordinator {
             return store.saveProgress(of: transaction, execution)
         }
         // No client gets the error of a group.
-        if !transaction.isGroup { execution.statistics.lockTimeouts += 1 }
+        if !transaction.isGroup { execution.local.statistics.lockTimeouts += 1 }
         let missing: [ShardID] = zip(transaction.plan.shards, transaction.steps).filter { $1 == .asked || $1.isTransferring }.map(
             \.0)
         let milliseconds: Int = execution.crossShard.timeoutMilliseconds

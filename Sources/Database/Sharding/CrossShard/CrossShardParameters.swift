@@ -13,8 +13,8 @@ package struct CrossShardParameters: Equatable, Sendable {
 
     /// `cross-shard-timeout-ms`: how long a command waits for locks.
     package var timeoutMilliseconds: Int = 5_000
-    /// `cross-shard-max-bytes`: the limit for each of a transaction's votes, commits and elements. Since cluster version 7,
-    /// further values travel in fragments.
+    /// `cross-shard-max-bytes`: the limit for each of a transaction's votes, commits and elements.
+    /// Further values travel in fragments.
     package var bytesMax: Int = 8 << 20
     /// `pipeline-order`: the order of connections that have not chosen one. Only the nodes act on it.
     package var pipelineOrder: PipelineOrder = .strict
@@ -43,12 +43,6 @@ package struct CrossShardParameters: Equatable, Sendable {
     package func refusal(ofLarge what: String) -> String {
         ErrorText.needsOneShard(
             "the \(what) of a command across shards are over the limit of \(bytesMax) bytes (cross-shard-max-bytes)")
-    }
-
-    /// Whether a reply is that refusal for the elements that a transaction moves.
-    package static func refusesElements(_ reply: ByteView) -> Bool {
-        let start: String = ErrorText.text(.crossSlot, "the elements of a command across shards")
-        return ["", TransactionItem.abortPrefix].contains { reply.rawBuffer.starts(with: "-\($0)\(start)".utf8) }
     }
 }
 

@@ -9,25 +9,27 @@ struct ElementWork {
     private(set) var sources: [UInt8] = []
 
     /// Returns the error if the transaction must be aborted.
-    mutating func resolve(_ plan: TransactionPlan, _ votes: [Gathering.Vote], limit: TransactionLimit) -> String? {
+    mutating func resolve(_ plan: TransactionPlan, _ votes: [Gathering.Vote], limit: TransactionLimit) -> TransactionRefusal? {
         let voteOf: [ShardID: Gathering.Vote] = Dictionary(uniqueKeysWithValues: votes.map { ($0.shard, $0) })
         var unread: [ShardID: ArraySlice<KeyNeed.Finding>] = voteOf.mapValues { $0.findings[...] }
         var room: Int = limit.bytes
         for step in plan.steps {
             guard case .elements(let command) = step.place else { continue }
             let findings: [KeyNeed.Finding] = command.owners.compactMap { unread[$0]?.popFirst() }
-            if findings.count < command.owners.count { return "ERR a shard's vote can't be read; the command was not executed" }
+            if findings.count < command.owners.count {
+                return TransactionRefusal("ERR a shard's vote can't be read; the command was not executed")
+            }
             let resolution: ElementCommand.Resolution = command.resolve(findings)
             // Workers drain a queue by moving its elements, so only the last limit refuses that.
             if let key = resolution.growingKey, let error = voteOf[command.owners[key]]?.memory.refusal(onlyDrains: true) {
-                return error
+                return TransactionRefusal(error)
             }
             for (key, words) in resolution.calls {
                 room -= words.reduce(0) { $0 + $1.count }
                 calls[command.owners[key], default: []].append(
                     Share.Call(database: step.database, isPart: false, words: words, isSilent: resolution.reply != nil))
             }
-            if room < 0 { return limit.refusal(ofLarge: "elements") }
+            if room < 0 { return limit.refusalOfLargeElements }
             let source: [UInt8] =
                 resolution.reply.map { [0] + $0 } ?? [1] + resolution.calls.map { UInt8(command.owners[$0.key].rawValue) }
             sources += ByteBuffer.bytes { buffer in source.withView { StoredArguments.append($0, to: buffer) } }

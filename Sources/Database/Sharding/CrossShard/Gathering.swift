@@ -18,14 +18,14 @@ final class Gathering {
         let records: [ShippedValues.Record]
         let watches: Bool
 
-        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, hasFindings: Bool, _ execution: Execution) {
+        init?(_ payload: ByteView, of shard: ShardID, watches: Bool, hasFindings: Bool, isTyped: Bool, _ execution: Execution) {
             var reader: ByteReader = ByteReader(payload)
             guard let state = reader.word(), let answers = hasFindings ? reader.words() : [],
                 let records = ShippedValues.records(
                     in: payload.dropFirst(reader.offset), seed: execution.seed, version: execution.clusterVersion)
             else { return nil }
             findings = answers.compactMap(KeyNeed.Finding.init(encoded:))
-            memory = ShardMemory(encoded: state)
+            memory = ShardMemory(encoded: state, isTyped: isTyped)
             (self.shard, self.records, self.watches) = (shard, records, watches)
         }
     }
@@ -35,7 +35,7 @@ final class Gathering {
         case executed(replies: [UInt8], changes: [ShardID: [UInt8]])
         /// Nothing has taken effect, and `OutgoingValues` has large results for these shards.
         case prepared(PreparedCommit, receivers: Set<ShardID>)
-        case refused(String)
+        case refused(String, retry: RetryCause? = nil)
         case lostWatch
         /// A script has used undeclared keys of other shards. Everything is undone, and must run again with their values.
         case needsKeys([[UInt8]])
@@ -85,7 +85,7 @@ final class Gathering {
     private var large: [(key: KeyName, owner: ShardID)] = []
     private var transfers: ValueTransfers { execution.shardState.transactions.transfers }
     /// Set if a command was refused for lack of memory.
-    var memoryError: String?
+    var memoryError: TransactionRefusal?
     /// Set by a rare branch: the commands are undone whatever they do, and the origin sends them again.
     var isUndone: Bool = false
     /// Whether a command with `Command.addsData` has run.
@@ -177,7 +177,7 @@ final class Gathering {
     }
 
     private func refuse(_ error: String) -> Bool {
-        memoryError = error
+        memoryError = TransactionRefusal(error)
         missing = []
         return false
     }
@@ -188,7 +188,7 @@ final class Gathering {
     func run(_ share: Share, at time: WallTime, _ completion: @escaping (Outcome) -> Void) {
         check(execution.shard?.gathering == nil, "the home runs the gathered commands of one transaction at a time")
         if let error = share.memoryRefusal(execution) {
-            execution.statistics.memoryRefusals += 1
+            execution.local.statistics.memoryRefusals += 1
             return completion(.refused(error))
         }
         // The watch has held at its shard's time, but the commands would find the key expired.
@@ -254,7 +254,7 @@ final class Gathering {
                 if !record.isStaged {
                     record.key.withView { execution.replace($0, in: execution.keyspaces[record.database], with: record.value) }
                 } else if largeValuesName.map({ transfers.staged.install(record, of: $0, execution) }) != true {
-                    memoryError = ValueTransfers.unreadable(execution)
+                    memoryError = TransactionRefusal(ValueTransfers.unreadable(execution))
                 }
             }
         }
@@ -270,7 +270,7 @@ final class Gathering {
     private func collect(_ replies: [UInt8]?, at time: WallTime) -> Outcome {
         if hasUsedHeldKey || isUndone { return .moved }
         if !missing.isEmpty { return .needsKeys(missing) }
-        if let memoryError { return .refused(memoryError) }
+        if let memoryError { return .refused(memoryError.text, retry: memoryError.retry) }
         guard let replies else { return .refused((ownLimit ?? limit).refusal(ofLarge: "replies")) }
         if largeValuesName == nil && hasValueOfVersion7 {
             return .refused(

@@ -244,6 +244,7 @@ final class OpenTransaction {
             share.bytesMax = min(bytes, min(4 * bytes, StateMachine.guestReplyBytesMax / 2) / replyingShardCount)
         }
         share.isRun = isRun || isGroup
+        share.isTyped = request.isTyped
         if allowsFragments {
             // The home holds the votes of all shards at once.
             var senders: Set<ShardID> = Set(fetchedKeys(execution).map(\.owner))

@@ -74,7 +74,7 @@ final class ParkedCommands {
         }
         // The connection that exceeds the limit loses its own waiting commands.
         if isRefused || isDue || isOverLimit(execution), let first = byClient[client]?.first { locks.wake(first) }
-        execution.statistics.lockWaits += 1
+        execution.local.statistics.lockWaits += 1
         return true
     }
 
@@ -158,7 +158,7 @@ final class ParkedCommands {
     /// Removes and returns the oldest command, with an error for its reply.
     func timeOutOldest(_ execution: Execution) -> ResumedItem? {
         guard let oldest = order.first else { return nil }
-        execution.statistics.lockTimeouts += 1
+        execution.local.statistics.lockTimeouts += 1
         return take(
             oldest,
             error: ErrorText.keyStaysLocked(
@@ -169,7 +169,7 @@ final class ParkedCommands {
         let record: Record = record(sequence, execution)
         let resumed: ResumedItem = ResumedItem(
             record.item, of: record.client, number: record.number, outcome: error.map { .refuse($0) } ?? .execute)
-        execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.since)
+        execution.local.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.since)
         let client: ClientReference = record.client
         check(byClient[client]?.popFirst() == sequence, "a connection's commands resume in order")
         if let next = byClient[client]?.first { locks.wake(next) } else { byClient[client] = nil }

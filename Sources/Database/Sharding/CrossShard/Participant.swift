@@ -137,7 +137,7 @@ final class Participant {
         }
         if !mustWait(record, execution) { return lock(record, share, name, execution) }
         if !mayWait { return vote(.busy, name, execution) }
-        execution.statistics.lockWaits += 1
+        execution.local.statistics.lockWaits += 1
         store(record, name, execution)
     }
 
@@ -178,7 +178,7 @@ final class Participant {
             record.locks = wantedLocks(of: share, execution)
             if mustWait(record, execution) { return store(record, name, execution) }
         }
-        execution.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
+        execution.local.statistics.lockWaitMicroseconds += UInt64(clamping: execution.now.microseconds - record.time)
         if let refusal = refusal(of: share, execution) {
             vote(refusal, name, execution)
         } else {
@@ -207,7 +207,7 @@ final class Participant {
     /// Makes the last checks, and takes the locks if they pass.
     private func lock(_ record: Record, _ share: Share, _ name: Name, _ execution: Execution) {
         if let error = share.memoryRefusal(execution) ?? share.scriptRefusal(execution) {
-            execution.statistics.memoryRefusals += 1
+            execution.local.statistics.memoryRefusals += 1
             return refuse(name, error, execution)
         }
         // No client can block on the keys once they are locked.
@@ -218,13 +218,15 @@ final class Participant {
             return refuse(name, ErrorText.maxmemory, execution)
         }
         var locked: Record = record
-        if let error = reserveReplies(of: share, for: name.home, in: &locked, execution) { return refuse(name, error, execution) }
+        if let error = reserveReplies(of: share, for: name.home, in: &locked, execution) {
+            return refuse(share, name, error, execution)
+        }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
         let memory: ShardMemory = share.gatheredKeys.isEmpty ? .available : ShardMemory(execution)
-        memory.encoded.withView { StoredArguments.append($0, to: payload) }
+        memory.encoded(isTyped: share.isTyped).withView { StoredArguments.append($0, to: payload) }
         let limit: TransactionLimit = TransactionLimit(execution, announced: share.limit)
         if share.wantsFindings && !appendFindings(of: share, to: payload, bytesMax: limit.bytes, execution) {
-            return refuse(name, limit.refusal(ofLarge: "elements"), execution)
+            return refuse(share, name, limit.refusalOfLargeElements, execution)
         }
         var large: [KeyName] = []
         if name.home != shard && !appendValues(of: share, to: payload, bytesMax: limit.bytes, leavingOut: &large, execution) {
@@ -241,18 +243,20 @@ final class Participant {
     }
 
     /// Returns the error if the share's replies don't fit. After the vote it would be too late to refuse them.
-    private func reserveReplies(of share: Share, for home: ShardID, in record: inout Record, _ execution: Execution) -> String? {
+    private func reserveReplies(of share: Share, for home: ShardID, in record: inout Record, _ execution: Execution)
+        -> TransactionRefusal?
+    {
         // At a second vote, the share would compete with its own reservation.
         guard execution.admitsWholeReplies, !record.isLocked, let limit = share.replyBytesMax else { return nil }
         let forecast: ReplyForecast = share.forecast(limit: limit, execution)
         if share.isRun && forecast.bytes > Participant.runReplyBytesMax {
-            return ErrorText.repliesWouldNotFit(limit: Participant.runReplyBytesMax)
+            return TransactionRefusal(ErrorText.repliesWouldNotFit(limit: Participant.runReplyBytesMax))
         }
         if forecast.error != nil || forecast.bytes > limit {
-            execution.statistics.memoryRefusals += 1
-            return forecast.error ?? ErrorText.repliesWouldNotFit(limit: limit)
+            execution.local.statistics.memoryRefusals += 1
+            return TransactionRefusal(forecast.error ?? ErrorText.repliesWouldNotFit(limit: limit))
         }
-        if execution.takesRareBranch("shareWaitsForReplies") { return ErrorText.otherReplies(limit: limit) }
+        if execution.takesRareBranch("shareWaitsForReplies") { return .otherReplies(limit: limit) }
         let bytes: Int = forecast.bytes + (forecast.hasScript ? min(limit / 4, Participant.scriptReplyBytes) : 0)
         if bytes > MemoryAccount.shareBytesMin {
             let state: ShardState = execution.shardState
@@ -261,7 +265,7 @@ final class Participant {
             }
             // The outbox of a shard that is down must not keep all others waiting.
             let isCrowded: Bool = reservedBytes > limit / 16 || state.outboxes[home].byteCount > limit / 16
-            if used + bytes > limit && isCrowded { return ErrorText.otherReplies(limit: limit) }
+            if used + bytes > limit && isCrowded { return .otherReplies(limit: limit) }
         }
         record.replies = (bytes, forecast.isExact)
         return nil
@@ -318,6 +322,11 @@ final class Participant {
 
     private func refuse(_ name: Name, _ error: String, _ execution: Execution) {
         vote(.refused, name, payload: Array(error.utf8), execution)
+    }
+
+    private func refuse(_ share: Share, _ name: Name, _ refusal: TransactionRefusal, _ execution: Execution) {
+        guard share.isTyped, let cause = refusal.retry else { return refuse(name, refusal.text, execution) }
+        vote(.refusedForNow, name, payload: [cause.rawValue] + refusal.text.utf8, execution)
     }
 
     private func vote(_ kind: TransactionMessage.Kind, _ name: Name, payload: [UInt8] = [], _ execution: Execution) {

@@ -73,10 +73,10 @@ extension StateMachine {
 
     /// Runs a read that has been executed before. It counts no hits or misses, and raises no key-miss events.
     package func repeatRead(_ read: () -> Void) {
-        let (hits, misses): (UInt64, UInt64) = (execution.statistics.hits, execution.statistics.misses)
+        let (hits, misses): (UInt64, UInt64) = (execution.local.statistics.hits, execution.local.statistics.misses)
         read()
-        execution.statistics.hits = hits
-        execution.statistics.misses = misses
+        execution.local.statistics.hits = hits
+        execution.local.statistics.misses = misses
         execution.events.removeAll()
     }
 }

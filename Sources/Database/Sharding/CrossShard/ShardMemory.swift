@@ -8,11 +8,6 @@ enum ShardMemory: Equatable {
     /// It refuses that too.
     case exhausted(String)
 
-    /// Every release since cluster version 6 sends only the error, and ends it like this if the shard is `exhausted`. So these words are
-    /// a part of the vote's format.
-    static let exhaustedEnding: String =
-        "field TTLs and moves between shards stop at 90 %. The command was not executed. Delete data or add memory."
-
     init(_ execution: Execution) {
         let budget: MemoryBudget = execution.budget
         if !budget.isExhausted {
@@ -24,12 +19,21 @@ enum ShardMemory: Equatable {
         }
     }
 
-    init(encoded: ByteView) {
-        let error: String = encoded.text
-        self = error.isEmpty ? .available : error.hasSuffix(ShardMemory.exhaustedEnding) ? .exhausted(error) : .full(error)
+    /// Empty if it is `available`. Otherwise UInt8 1 if it is `exhausted` or else 0, and the error.
+    init(encoded: ByteView, isTyped: Bool) {
+        if encoded.isEmpty {
+            self = .available
+        } else if isTyped {
+            self = encoded[0] == 1 ? .exhausted(encoded.dropFirst(1).text) : .full(encoded.dropFirst(1).text)
+        } else {
+            self = UntypedTransactions.memory(encoded.text)
+        }
     }
 
-    var encoded: [UInt8] { Array((refusal(onlyDrains: false) ?? "").utf8) }
+    func encoded(isTyped: Bool) -> [UInt8] {
+        guard let error = refusal(onlyDrains: false) else { return [] }
+        return (isTyped ? [self == .exhausted(error) ? 1 : 0] : []) + error.utf8
+    }
 
     /// The error for a transaction that would grow the shard's data.
     ///

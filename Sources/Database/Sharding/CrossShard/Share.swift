@@ -4,7 +4,8 @@ import RESP
 /// What one shard does for a transaction.
 ///
 ///     client (20 bytes) | varint user | UInt8 flags | UInt64 coverage | the gathered keys | the scripts |
-///     with flag 128: UInt32 `bytesMax` and `isRun` as in `TransactionOptions`, and a `KeyNeed` for each gathered key | the commands
+///     with flag 128: UInt32 `bytesMax`, with bit 31 if `isRun`, and a `KeyNeed` for each gathered key |
+///     `TaggedFields`, if `isTyped` | the commands
 ///
 /// The flags are 1 if the client watches keys here, and 2 under CLIENT NO-TOUCH. The next five bits hold the `AnnouncedLimit`.
 /// If bit 30 of that UInt32 is set, `wholeBytesMax` (UInt32) follows it.
@@ -29,6 +30,12 @@ struct Share {
         }
     }
 
+    /// Raw values are part of the log format.
+    private enum Tag: UInt8 {
+        case isTyped = 1
+    }
+
+    private static let runFlag: UInt32 = 1 << 31
     private static let fragmentsFlag: UInt32 = 1 << 30
 
     let client: ClientReference
@@ -40,6 +47,8 @@ struct Share {
     var bytesMax: Int?
     /// `TransactionOptions.isRun` or `isGroup`: the commands must have the same effect as if they had been sent one by one.
     var isRun: Bool = false
+    /// `TransactionOptions.isTyped`.
+    var isTyped: Bool = false
     /// What the values in its vote may take. The others follow in fragments. Nil unless `TransactionOptions.allowsFragments`.
     var wholeBytesMax: Int?
     /// For a command on the whole keyspace: the `SlotSet.coverage` that the shard must have. Otherwise 0.
@@ -65,9 +74,14 @@ struct Share {
             }
             if let bytesMax {
                 let fragments: UInt32 = wholeBytesMax == nil ? 0 : Share.fragmentsFlag
-                buffer.append(integer: UInt32(bytesMax) | (isRun ? TransactionOptions.runFlag : 0) | fragments)
+                buffer.append(integer: UInt32(bytesMax) | (isRun ? Share.runFlag : 0) | fragments)
                 if let wholeBytesMax { buffer.append(integer: UInt32(clamping: wholeBytesMax)) }
                 for need in needs { need.append(to: buffer) }
+            }
+            if isTyped {
+                var fields: TaggedFields<Tag> = TaggedFields()
+                fields.add(.isTyped, 1)
+                fields.append(to: buffer)
             }
             Share.append(calls, to: buffer)
         }
@@ -263,15 +277,16 @@ extension Share {
             gatheredKeys: keys, scripts: scripts)
         if flags & 128 != 0 {
             guard let bytes = reader.integer(UInt32.self) else { return nil }
-            bytesMax = Int(bytes & ~TransactionOptions.runFlag & ~Share.fragmentsFlag)
+            bytesMax = Int(bytes & ~Share.runFlag & ~Share.fragmentsFlag)
             if bytes & Share.fragmentsFlag != 0 {
                 guard let whole = reader.integer(UInt32.self) else { return nil }
                 wholeBytesMax = Int(whole)
             }
-            isRun = bytes & TransactionOptions.runFlag != 0
+            isRun = bytes & Share.runFlag != 0
             needs = keys.compactMap { _ in KeyNeed(&reader) }
             if needs.count < keys.count { return nil }
         }
+        isTyped = TaggedFields<Tag>(&reader)?[.isTyped] == 1
         guard let calls = Share.calls(in: bytes.dropFirst(reader.offset)) else { return nil }
         self.calls = calls
     }

@@ -99,10 +99,10 @@ final class ShareRun {
             if admitted == nil && command.scope(of: arguments) == .read && !command.runsScript && writer.isWithinLimit
                 && !execution.takeReplyAllowance(bytes: reply.count)
             {
-                let error: String = execution.replyRefusal(bytes: reply.count)
+                let error: TransactionRefusal = execution.replyRefusal(bytes: reply.count)
                 if execution.clusterVersion >= .wholeReplies { execution.shard?.gathering?.memoryError = error }
                 reply.truncate(to: 0)
-                writer.error(text: error)
+                writer.error(text: error.text)
             }
         } else if command.kind == .select {
             _ = StateMachine.database(selectedBy: arguments[1], writer)

@@ -20,6 +20,11 @@ struct TransactionLimit {
         if bytes == parameters.bytesMax { return parameters.refusal(ofLarge: what) }
         return ErrorText.tooLargeAcrossShards(what, limit: bytes)
     }
+
+    /// Values in fragments may exceed `cross-shard-max-bytes`, but not the memory.
+    var refusalOfLargeElements: TransactionRefusal {
+        TransactionRefusal(refusal(ofLarge: "elements"), retry: bytes == parameters.bytesMax ? .largeElements : nil)
+    }
 }
 
 /// What the shard with the least memory can take from a transaction, as its origin knows. It travels as a power of two, in spare

@@ -20,7 +20,7 @@ package struct TransactionMessage {
 
         // From a participant to the home.
 
-        /// The payload is the length (varint) and text of the error for growing data, which may be empty; then `ShippedValues`.
+        /// The payload is the length (varint) and bytes of the `ShardMemory`; then `ShippedValues`.
         /// If the share asks for findings (`KeyNeed`), their count and each after its length (varints) come between the two.
         case locked = 5
         case busy = 6
@@ -35,10 +35,13 @@ package struct TransactionMessage {
         /// The shard does not serve the slots that the transaction expects.
         case moved = 11
 
+        /// `refused` for a share that `isTyped`, with a `RetryCause` (UInt8) before the error.
+        case refusedForNow = 13
+
         /// In either direction: the beginning of the next message's payload (`MessageParts`).
         case part = 12
 
-        // For `ValueTransfers`, since cluster version 7. The home sends the first two.
+        // For `ValueTransfers`. The home sends the first two.
 
         /// Send the next fragment, if one is left.
         case fetch = 20
@@ -53,7 +56,7 @@ package struct TransactionMessage {
 
         var isFromHome: Bool { rawValue <= Kind.release.rawValue || self == .fetch || self == .store }
         /// Whether it changes the locks or the decision. The others only carry bytes.
-        var isStep: Bool { rawValue < Kind.part.rawValue }
+        var isStep: Bool { rawValue < Kind.part.rawValue || self == .refusedForNow }
     }
 
     package let kind: Kind

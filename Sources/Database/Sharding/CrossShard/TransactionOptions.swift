@@ -1,38 +1,37 @@
 import Base
 
-/// What an origin adds to a `TransactionRequest` once its shards all have cluster version 6. Only such a request runs element
-/// commands (`ElementCommand`), leaves overwritten values where they are, and may exceed `cross-shard-max-bytes` where it divides.
-///
-///     UInt8 home, or 255 | UInt32 `bytesMax`, plus `runFlag` if `isRun` and `groupFlag` if `isGroup`
-///
-/// No request is both a run and a group. Since cluster version 7, both flags together stand for `allowsFragments`, and a first byte
-/// of 254 before the home for `copiesElements`. Since cluster version 8, a byte of 253 before all that stands for `allowsFilters`.
+/// What an origin adds to a `TransactionRequest`, as `TaggedFields`. Only a request in an old log has none; it runs no element
+/// commands (`ElementCommand`), copies overwritten values too, and may not exceed `cross-shard-max-bytes`.
 package struct TransactionOptions {
+    /// Raw values are part of the log format.
+    private enum Tag: UInt8 {
+        case bytesMax = 1
+        /// The shard's number plus 1.
+        case home
+        case isRun, isGroup, allowsFragments, copiesElements, allowsFilters
+    }
+
     /// The size of the largest MULTI block.
-    private static let bytesLimit: Int = 576 << 20
-    private static let noHome: UInt8 = 255
-    private static let copiesElementsMark: UInt8 = 254
-    private static let allowsFiltersMark: UInt8 = 253
-    static let runFlag: UInt32 = 1 << 31
-    private static let groupFlag: UInt32 = 1 << 30
+    static let bytesLimit: Int = 576 << 20
 
     /// The shard that should run the gathered commands; nil for that of the first key.
     package var home: ShardID?
     /// The limit for the arguments, and for the replies of one shard.
-    let bytesMax: Int
+    var bytesMax: Int
     /// The client has sent the commands as a pipeline, and the origin sends them one by one if they are refused. So the transaction
     /// waits for no lock, and may not pass a memory limit.
-    let isRun: Bool
+    var isRun: Bool
     /// The commands are those of several clients, and the origin sends them one by one if they are refused. So the transaction waits
     /// for locks only briefly, and may not pass a memory limit. Its `home` need not have any of the keys.
-    let isGroup: Bool
-    /// All its shards can send and receive `ValueTransfers`, so only their memory limits its values. They also vote again for
-    /// `FetchedKeys`.
-    let allowsFragments: Bool
+    var isGroup: Bool
+    /// Its shards use `ValueTransfers`, so only their memory limits its values. They also vote again for `FetchedKeys`.
+    var allowsFragments: Bool
     /// Its elements have been too large for a vote, so it has no element commands, and their values travel like any others.
     package var copiesElements: Bool = false
-    /// All its shards can store Bloom filters.
+    /// Bloom filters may travel.
     package var allowsFilters: Bool = false
+    /// All its shards have `ClusterVersion.typedOutcomes`. Otherwise it has the formats of `UntypedTransactions`.
+    package var isTyped: Bool = true
 
     /// - Parameter workBytes: the least `MemoryBudget.workBytes` of the origin and the transaction's shards.
     package init(workBytes: Int, home: ShardID? = nil, isRun: Bool = false, isGroup: Bool = false, allowsFragments: Bool = false)
@@ -45,28 +44,32 @@ package struct TransactionOptions {
     }
 
     init?(_ reader: inout ByteReader) {
-        var first: UInt8? = reader.integer(UInt8.self)
-        allowsFilters = first == TransactionOptions.allowsFiltersMark
-        if allowsFilters { first = reader.integer(UInt8.self) }
-        copiesElements = first == TransactionOptions.copiesElementsMark
-        guard let shard = copiesElements ? reader.integer(UInt8.self) : first, let bytes = reader.integer(UInt32.self) else {
-            return nil
+        guard let fields = TaggedFields<Tag>(&reader) else {
+            guard let options = UntypedTransactions.options(&reader) else { return nil }
+            self = options
+            return
         }
-        home = shard == TransactionOptions.noHome ? nil : ShardID(Int(shard))
-        bytesMax = min(TransactionOptions.bytesLimit, Int(bytes & ~TransactionOptions.runFlag & ~TransactionOptions.groupFlag))
-        let flags: UInt32 = bytes & (TransactionOptions.runFlag | TransactionOptions.groupFlag)
-        isRun = flags == TransactionOptions.runFlag
-        isGroup = flags == TransactionOptions.groupFlag
-        allowsFragments = flags == TransactionOptions.runFlag | TransactionOptions.groupFlag
+        guard fields[.home] <= ShardID.countMax else { return nil }
+        home = fields[.home] == 0 ? nil : ShardID(fields[.home] - 1)
+        bytesMax = min(TransactionOptions.bytesLimit, fields[.bytesMax])
+        isRun = fields[.isRun] != 0
+        isGroup = fields[.isGroup] != 0
+        allowsFragments = fields[.allowsFragments] != 0
+        copiesElements = fields[.copiesElements] != 0
+        allowsFilters = fields[.allowsFilters] != 0
+        if [isRun, isGroup, allowsFragments].count(where: \.self) > 1 { return nil }
     }
 
     func append(to buffer: ByteBuffer) {
-        if allowsFilters { buffer.append(byte: TransactionOptions.allowsFiltersMark) }
-        if copiesElements { buffer.append(byte: TransactionOptions.copiesElementsMark) }
-        buffer.append(byte: home.map { UInt8($0.rawValue) } ?? TransactionOptions.noHome)
-        let flags: UInt32 =
-            (isRun || allowsFragments ? TransactionOptions.runFlag : 0)
-            | (isGroup || allowsFragments ? TransactionOptions.groupFlag : 0)
-        buffer.append(integer: UInt32(bytesMax) | flags)
+        if !isTyped { return UntypedTransactions.append(self, to: buffer) }
+        var fields: TaggedFields<Tag> = TaggedFields()
+        fields.add(.bytesMax, bytesMax)
+        fields.add(.home, home.map { $0.rawValue + 1 } ?? 0)
+        fields.add(.isRun, isRun ? 1 : 0)
+        fields.add(.isGroup, isGroup ? 1 : 0)
+        fields.add(.allowsFragments, allowsFragments ? 1 : 0)
+        fields.add(.copiesElements, copiesElements ? 1 : 0)
+        fields.add(.allowsFilters, allowsFilters ? 1 : 0)
+        fields.append(to: buffer)
     }
 }

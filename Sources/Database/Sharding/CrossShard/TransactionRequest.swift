@@ -69,6 +69,8 @@ package struct TransactionRequest {
         }
     }
 
+    var isTyped: Bool { options?.isTyped == true }
+
     /// The keys of all commands.
     package func keys(_ table: CommandTable) -> [ByteView] {
         let inner: Arguments = Arguments()
@@ -89,6 +91,8 @@ enum TransactionReply {
     case overdue
     /// Nothing was executed, because a slot has moved or is frozen. The integer is -2.
     case moved
+    /// A refusal with a `RetryCause`. The integer is -2 less its raw value, and the error follows.
+    case retry(RetryCause, error: String)
 
     func write(to writer: ReplyWriter) {
         switch self {
@@ -98,6 +102,9 @@ enum TransactionReply {
             reply.withView { writer.replies(shaped: $0) }
         case .overdue: writer.integer(-1)
         case .moved: writer.integer(-2)
+        case .retry(let cause, let error):
+            writer.integer(-2 - Int(cause.rawValue))
+            writer.error(text: error)
         }
     }
 }
@@ -108,20 +115,26 @@ package enum TransactionOutcome {
     case reply(ByteView, database: Int?)
     /// Nothing was executed, and the request must be routed again.
     case moved
+    /// Nothing was executed, and another attempt may succeed.
+    case retry(RetryCause, error: ByteView)
     /// There is no reply for the client, so its connection must be closed.
     case unknown
 
-    package init(_ bytes: ByteView) {
-        if bytes.equals(ByteView(":-2\r\n")) {
-            self = .moved
-        } else if !bytes.isEmpty && bytes[0] == UInt8(ascii: "-") {
-            self = .reply(bytes, database: nil)
-        } else if let end = bytes.firstIndex(of: 0x0A), end > 2, let database = parseInteger(bytes.slice(1, end - 2)),
-            (0..<Int64(Execution.databases)).contains(database)
-        {
-            self = .reply(bytes.dropFirst(end + 1), database: Int(database))
-        } else {
-            self = .unknown
+    /// - Parameter isTyped: `TransactionOptions.isTyped`.
+    package init(_ bytes: ByteView, isTyped: Bool = true) {
+        self = .unknown
+        if !bytes.isEmpty && bytes[0] == UInt8(ascii: "-") {
+            let cause: RetryCause? = isTyped ? nil : UntypedTransactions.retryCause(of: bytes)
+            self = cause.map { .retry($0, error: bytes) } ?? .reply(bytes, database: nil)
+        } else if let end = bytes.firstIndex(of: 0x0A), end > 2, let number = parseInteger(bytes.slice(1, end - 2)) {
+            let rest: ByteView = bytes.dropFirst(end + 1)
+            if (0..<Int64(Execution.databases)).contains(number) {
+                self = .reply(rest, database: Int(number))
+            } else if number == -2 && rest.isEmpty {
+                self = .moved
+            } else if number < 0, let cause = UInt8(exactly: -2 - number).flatMap(RetryCause.init) {
+                self = .retry(cause, error: rest)
+            }
         }
     }
 }

@@ -188,18 +188,6 @@ package struct PlacementRules: Equatable {
         return PlacementRule.command(pinning: Array(patterns.prefix(8)), to: pinned ?? PlacementRule.tag(for: patterns))
     }
 
-    private func command(joiningWholeKeys keys: [ByteView], to pinned: [UInt8]?) -> String {
-        var patterns: [[UInt8]] = []
-        for key in keys where patterns.count < 8 && tag(of: key).array != pinned {
-            var pattern: [UInt8] = PlacementRule.widened(PlacementRule.pattern(for: key))
-            // A longer rule would win over the usual prefix.
-            let rule: PlacementRule? = all.last { $0.isPrefix ? key.array.starts(with: $0.name) : key.array == $0.name }
-            if let rule, rule.name.count >= pattern.count { pattern = rule.pattern }
-            if !patterns.contains(pattern) { patterns.append(pattern) }
-        }
-        return PlacementRule.command(pinning: patterns, to: pinned ?? PlacementRule.tag(for: patterns))
-    }
-
     // MARK: encoding
 
     func append(to buffer: ByteBuffer) {

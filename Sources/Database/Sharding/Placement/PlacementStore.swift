@@ -149,7 +149,7 @@ extension Execution {
     /// The command of `kvctl` for the error of a refused script or SORT. The node's health report repeats it.
     func suggestRule(joining keys: [ByteView]) -> String {
         let command: String = rules.command(joining: keys, at: clusterVersion)
-        workload.noteRefusal(suggesting: command, self)
+        local.workload.noteRefusal(suggesting: command, self)
         return command
     }
 

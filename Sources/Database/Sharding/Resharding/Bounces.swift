@@ -58,7 +58,7 @@ final class Bounces {
         _ item: StateMachine.Item, _ arguments: Arguments, reason: Bounce.Reason, error: String,
         _ execution: Execution
     ) {
-        execution.statistics.commandsBounced += 1
+        execution.local.statistics.commandsBounced += 1
         execution.deliveries.bounce(item) {
             Bounce.append(item, arguments, reason: reason, error: error, to: $0)
         }

@@ -309,7 +309,7 @@ final class MoveSource {
                 subscribers.append(to: payload)
             }, execution)
         store.beginCleaning(execution)
-        execution.statistics.slotsMovedOut += UInt64(store.move.slots.count)
+        execution.local.statistics.slotsMovedOut += UInt64(store.move.slots.count)
         ShardChannelHost(execution: execution).endSubscriptions(to: store.leaving, epoch: store.move.epoch)
         if execution.changeTracker.observers.contains(.caches) { execution.deliveries.changedAll() }
         execution.shardState.transactions.deferred.retry(execution)
@@ -327,7 +327,7 @@ final class MoveSource {
     func abort(_ reason: String, _ execution: Execution) {
         if store.move.isForRules && store.move.isOpenForRules { return RuleChanger(execution).refuse(reason) }
         if !store.move.isOutgoing { return }
-        execution.statistics.movesAborted += 1
+        execution.local.statistics.movesAborted += 1
         store.send(.abort, payload: Array(reason.utf8), execution)
         store.beginCleaning(failure: reason, execution)
         check(deadline == nil, "an aborted move pauses no writes")

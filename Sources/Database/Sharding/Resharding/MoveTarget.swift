@@ -169,7 +169,7 @@ final class MoveTarget {
         execution.setShardRecord(record)
         store.move.phase = .finished
         store.save(execution)
-        execution.statistics.slotsMovedIn += UInt64(store.move.slots.count)
+        execution.local.statistics.slotsMovedIn += UInt64(store.move.slots.count)
         for other in record.slots.shards where other != record.shard {
             execution.send(ShardMessage(kind: .slots, payload: record.slots.encoded), to: other)
         }

@@ -175,7 +175,7 @@ struct SettingsCopy {
 
 extension StateMachine {
     /// The newest setting in use that a new shard of an earlier cluster version would ignore; nil if any shard can be added.
-    package var newShardRequirement: (feature: String, version: ClusterVersion)? {
+    var newShardRequirement: (feature: String, version: ClusterVersion)? {
         if execution.configuration.capturesChanges || !execution.changeQueues.isEmpty {
             return ("change streams", .changeStreams)
         }

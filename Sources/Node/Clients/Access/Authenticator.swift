@@ -10,7 +10,7 @@ import RESP
 /// no password and becomes the user `default`.
 final class Authenticator: NodeComponent {
     private static let retryInterval: Nanoseconds = .milliseconds(50)
-    /// A node that fails at the first election keeps a new cluster at version 1, so `awaitsNewCluster` needs a limit.
+    /// The leader may have no memory limit, so `awaitsNewCluster` needs a time limit.
     private static let newClusterWaitMax: Nanoseconds = .milliseconds(1000)
     private static let wrongPassword: String = "WRONGPASS invalid username-password pair or user is disabled."
 
@@ -110,13 +110,12 @@ final class Authenticator: NodeComponent {
         }
     }
 
-    /// Whether a new cluster's version or first memory budget is still on its way. Until then, new commands would be refused, and
-    /// nothing would stop a command that exhausts the memory of every node.
+    /// Whether a new cluster's first memory budget is still on its way. Until then, nothing would stop a command that exhausts the
+    /// memory of every node.
     private func awaitsNewCluster(_ connection: ClientConnection) -> Bool {
         guard replica.changes == 0 else { return false }
         let lacksBudget: Bool = context.account.limitBytes != MemoryAccount.unlimited && replica.budget.nodeLimitBytes == 0
-        return (replica.clusterVersion == .first || lacksBudget)
-            && context.now.instant - connection.login.command.seenAt < Authenticator.newClusterWaitMax
+        return lacksBudget && context.now.instant - connection.login.command.seenAt < Authenticator.newClusterWaitMax
     }
 
     /// Call when a command exceeds the parser's limits for unauthenticated clients. Returns true if stale users may be the cause;

@@ -29,7 +29,7 @@ final class DenialRecorder {
 
     /// The state machine has refused a command of this node's client.
     func noteDeniedByStateMachine(at index: Int) {
-        let (denial, command, place, connection) = replica.machine.execution.deliveries.denials[index]
+        let (denial, command, place, connection) = replica.machine.deliveries.denials[index]
         note(denial, place, clients[connection])
         var counts: NodeStatistics.CommandCount = context.statistics.commandCounts[command.index]
         counts.rejected += 1

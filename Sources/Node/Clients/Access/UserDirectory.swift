@@ -82,9 +82,9 @@ final class UserDirectory: NodeComponent {
             }
             return usersChanged()
         }
-        let version: ClusterVersion = replica.clusterVersion
+        let version: ClusterVersion = replica.servedVersion
         if resetter.isAwaited && replica.users.wereSet { return }
-        guard awaitsFirstUsers, proposedAt != version, version >= .accessControl, replica.leader != nil, let first else { return }
+        guard awaitsFirstUsers, proposedAt != version, replica.leader != nil, let first else { return }
         proposedAt = version
         let isSharded: Bool = context.topology.isSharded
         if isSharded && context.id.shard != .first { return }

@@ -31,13 +31,12 @@ struct UserResetter {
     }
 
     private var option: String { name == nil ? "--reset-users" : "--reset-user" }
-    private var version: ClusterVersion { name == nil ? .userReset : .singleUserReset }
 
     /// Call when the users or the marks may have changed.
     mutating func stateChanged() { isActive = true }
 
     mutating func step(_ context: NodeContext, _ replica: Replica, _ proposer: Proposer) {
-        let mark: UserResetMark? = replica.machine.execution.userResetMark(of: context.id)
+        let mark: UserResetMark? = replica.machine.clients.userResetMark(of: context.id)
         guard let users = wanted else {
             isActive = false
             if !hasOption && mark != nil && !exchange(&hasCleared, with: true) { proposer.propose(.resetUsers) }
@@ -48,7 +47,7 @@ struct UserResetter {
         let isCurrent: Bool = replica.leader != nil && replica.machine.appliedTerm == replica.raft.term
         let isInFirstShard: Bool = !context.topology.isSharded || context.id.shard == .first
         let voters: [NodeID] = replica.raft.configuration.voters
-        if isCurrent, isInFirstShard, replica.clusterVersion >= version, !replica.raft.isResyncing, request?.voters != voters,
+        if isCurrent, isInFirstShard, !replica.raft.isResyncing, request?.voters != voters,
             voters.contains(context.id), replica.machine.shard?.isRejoining != true
         {
             proposer.propose(words: UserResetMark.request(users, only: name, voters: voters))
@@ -61,12 +60,6 @@ struct UserResetter {
         if !isInFirstShard {
             wanted = nil
             context.log(.warning, "\(option) counts only on the nodes of shard 0; remove it from this node")
-        } else if replica.clusterVersion < version {
-            context.log(
-                .warning,
-                "\(option) needs cluster version \(version.rawValue), and the cluster has \(replica.clusterVersion.rawValue). Start "
-                    + "every member with this release and without --hold-version; if one is gone for good, use 'kvctl recover' and "
-                    + "reset the users of the new cluster")
         } else {
             context.log(
                 .warning,

@@ -95,7 +95,7 @@ final class GuestReads: NodeComponent {
         backlog.requests.append(request)
         backlog.charge.bytes += request.items.count
         if !have(.acceptsLease, request) { backlog.needsRoundUntil = backlog.finished + backlog.requests.count }
-        if backlog.requests.count == 1 && !replica.holdsBackReads && have(.stampOnly, request) {
+        if backlog.requests.count == 1 && !replica.holdsBackReads && have(.unconfirmed, request) {
             serveFirstRequest(of: backlog, .confirmed(context.now.wall))
         } else if !backlog.isPaused {
             awaitReadIndex(for: backlog, from: backlog.requests.count - 1)
@@ -186,9 +186,9 @@ final class GuestReads: NodeComponent {
             return ReadStamp(high: UInt64(clamping: bytes), low: 0).append(to: replies)
         }
         // An empty reply is the encoding of `ShardReply.locked`.
-        if !options.isDisjoint(with: [.stamped, .stampOnly]) || machine.isLocked(command, arguments) { return }
+        if options.contains(.unconfirmed) || machine.isLocked(command, arguments) { return }
         if options.contains(.covered) { beginPart(machine) }
-        defer { machine.execution.search.isPart = false }
+        defer { machine.local.search.isPart = false }
         if !read(command, arguments, item, at: wall, limit: limit, machine) {
             writer.error(text: ErrorText.replyTooLarge(limit: limit, wasExecuted: false))
         }
@@ -196,9 +196,9 @@ final class GuestReads: NodeComponent {
 
     /// Begins this shard's reply to a read of all shards.
     private func beginPart(_ machine: StateMachine) {
-        machine.execution.search.isPart = true
+        machine.local.search.isPart = true
         guard let record = machine.shard?.record else { return }
-        ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: machine.execution.rulesGeneration).append(to: replies)
+        ReadStamp(high: record.slots.slots(of: record.shard).coverage, low: machine.sharding.rulesGeneration).append(to: replies)
     }
 
     /// A guest passes the error on, and its client must not conclude that the fault is the guest's.
@@ -233,7 +233,7 @@ final class GuestReads: NodeComponent {
             }
             if !isHit { isAnswered = false }
             // The calls of a script count on its client's node only.
-            machine.execution.deliveries.removeCalls()
+            machine.deliveries.removeCalls()
             report(database: item.database, machine)
         } else if machine.changesNothing(command, arguments, client) {
             isAnswered = answerPoll(command, arguments, item, at: wall, limit: limit, machine)
@@ -299,7 +299,7 @@ final class GuestReads: NodeComponent {
     private func executeBlock(_ item: CommandBatch.Item, at wall: WallTime, limit: Int, _ machine: StateMachine) {
         guard let reader = TransactionItem.Reader(arguments), !machine.isLocked(nil, arguments) else { return }
         if GuestReadOptions(rawValue: item.connection).contains(.covered) { beginPart(machine) }
-        defer { machine.execution.search.isPart = false }
+        defer { machine.local.search.isPart = false }
         let (start, writer): (Int, ReplyWriter) = (replies.count, ReplyWriter(replies, version: item.version))
         let isPoll: Bool = GuestReadOptions(rawValue: item.connection).contains(.poll)
         writer.array(reader.commands)
@@ -345,7 +345,7 @@ final class GuestReads: NodeComponent {
         replies.limitGrowth(to: limit)
         func execute() {
             machine.read(
-                machine.execution.variant(of: command), arguments: arguments, database: item.database, readTime: wall,
+                machine.variant(of: command), arguments: arguments, database: item.database, readTime: wall,
                 random: context.random.next(),
                 reply: ReplyWriter(replies, version: item.version), user: item.user,
                 tracksAccess: !options.contains(.noTouch) && !isRepeated, context: isInBlock ? .multi : .toplevel)
@@ -359,8 +359,8 @@ final class GuestReads: NodeComponent {
     /// Passes on the key misses and the denials of the last command.
     @inline(__always)
     private func report(database: Int, _ machine: StateMachine) {
-        if !machine.execution.events.isEmpty { misses.propose(database: database) }
-        if !machine.execution.deliveries.isEmpty { replica.sink.deliver(after: nil) }
+        if !machine.events.isEmpty { misses.propose(database: database) }
+        if !machine.deliveries.isEmpty { replica.sink.deliver(after: nil) }
     }
 
     /// Nil while the state can't be read.

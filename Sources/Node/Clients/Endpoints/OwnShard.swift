@@ -219,7 +219,6 @@ final class OwnShard: ShardEndpoint {
         }
         connection.requests.advance(from: request.stage, to: .logged, in: shard)
         proposer.announceReadTime()
-        item.tracksAccess = tracksAccess(item)
         large.begin(item, request.arguments, in: request.block?.bytes ?? connection.input, of: connection)
         return .inFragments
     }
@@ -247,14 +246,10 @@ final class OwnShard: ShardEndpoint {
         proposer.queue.unretainedOpenBuffer._withUnsafeGuaranteedRef {
             CommandBatch.appendItem(
                 item.kind, database: item.database, connection: item.connection, version: item.version, user: item.user,
-                tracksAccess: tracksAccess(item), arguments: arguments, to: $0)
+                tracksAccess: item.tracksAccess, arguments: arguments, to: $0)
         }
         proposer.itemAdded()
     }
-
-    /// Only cluster version 6 has a mark for CLIENT NO-TOUCH in the log.
-    @inline(__always)
-    private func tracksAccess(_ item: CommandBatch.Item) -> Bool { item.tracksAccess || replica.clusterVersion < .noTouchMark }
 
     // MARK: reads
 

@@ -22,7 +22,7 @@ struct Polls {
     let context: NodeContext
     let replica: Replica
 
-    private var predictor: PollPredictor { replica.machine.execution.polls.predictor }
+    private var predictor: PollPredictor { replica.machine.local.polls.predictor }
 
     /// Rules out most writes in a few instructions.
     @inline(__always)

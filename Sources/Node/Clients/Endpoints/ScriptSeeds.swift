@@ -33,7 +33,6 @@ struct ScriptSeeds {
 
     /// Call directly before the script goes into the shard's log.
     func propose(for connection: ClientConnection, ahead: Int, to shard: any ShardEndpoint) {
-        if (shard as? ShardSession)?.clusterVersion ?? replica.clusterVersion < .scriptSeeds { return }
         shard.propose(.scriptSeed, [connection.id.rawValue, seed(of: connection, ahead: ahead)])
     }
 }

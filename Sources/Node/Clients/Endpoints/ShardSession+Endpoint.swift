@@ -64,13 +64,12 @@ extension ShardSession: ShardEndpoint {
 
     @inline(__always)
     private func pollKey(of request: Request, _ connection: ClientConnection) -> PollPredictor.Key? {
-        if !request.hasPollForm && !request.command.runsScript || clusterVersion < .forwardedPolls { return nil }
+        if !request.hasPollForm && !request.command.runsScript { return nil }
         return polls.key(ofForwarded: request, of: connection)
     }
 
-    /// A leader of an earlier release serves no MULTI block as a read.
     private func mayBypassLog(_ request: Request, of connection: ClientConnection) -> Bool {
-        request.isPlainRead || request.block?.isRead == true && connection.tracking == nil && clusterVersion >= .readMarks
+        request.isPlainRead || request.block?.isRead == true && connection.tracking == nil
     }
 
     /// Nil if the connection's next command may go to the shard now. It is queued while the shard has no leader.

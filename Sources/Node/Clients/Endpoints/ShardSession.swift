@@ -110,17 +110,13 @@ final class ShardSession {
     var leaderStatus: ShardStatus? { links[shard].leader?.status }
 
     /// The cluster version that the shard is known to have reached.
-    var clusterVersion: ClusterVersion { max(lastVersion, leaderStatus?.role.clusterVersion ?? .shards) }
+    var clusterVersion: ClusterVersion { links[shard].clusterVersion }
 
     /// The error for a request that needs a later `clusterVersion`, if that is low only because no leader has reported it yet.
     var unknownVersionError: String? { links[shard].term == .zero ? noLeaderError : nil }
 
-    /// A shard's version never decreases, so a failover must not bring the older limits back.
-    private var lastVersion: ClusterVersion = .shards
-
     func noteLeaderStatus() {
         isBusy = leaderStatus?.role.isBusy == true
-        lastVersion = clusterVersion
     }
 
     /// Whether new commands are refused, because the shard has had no reachable leader for too long.
@@ -142,7 +138,7 @@ final class ShardSession {
     }
 
     /// Whether the shard admits the replies of transactions and scripts by this node's allowance.
-    var admitsWholeReplies: Bool { clusterVersion >= .wholeReplies && leaderStatus?.workBytes != MemoryBudget.unlimited }
+    var admitsWholeReplies: Bool { leaderStatus?.workBytes != MemoryBudget.unlimited }
 
     func announceAllowance() {
         guard attachment != nil, let status = leaderStatus else { return }
@@ -166,9 +162,8 @@ final class ShardSession {
     }
 
     /// Adds an item for the shard's log, in fragments if it is large.
-    func addWrite(_ header: CommandBatch.Item, _ arguments: Arguments, _ pending: Pending) {
-        var (item, pending): (CommandBatch.Item, Pending) = (header, pending)
-        if !item.tracksAccess && clusterVersion < .noTouchMark { item.tracksAccess = true }
+    func addWrite(_ item: CommandBatch.Item, _ arguments: Arguments, _ pending: Pending) {
+        var pending: Pending = pending
         if item.needsFragments(arguments, context.options.limits) {
             addFragments(item, arguments)
         } else {
@@ -361,7 +356,7 @@ final class ShardSession {
 
     /// - Parameter isBacklogged: the shard may trim the feed, but its replies must still count (`UnconfirmedReplies`).
     func confirmFeed(isBacklogged: Bool = false) {
-        if isBacklogged && clusterVersion >= .wholeReplies {
+        if isBacklogged {
             if exchange(&unconfirmedBytes, with: 0) > 0 { propose(.feedReceived, [position.rawValue, 0]) }
             confirmationDue = context.now.instant + ShardSession.backlogInterval
             return

@@ -21,9 +21,9 @@ enum SubscriberQuery: String {
     }
 
     func answer(_ arguments: Arguments, for node: NodeID, _ machine: StateMachine, _ writer: ReplyWriter) {
-        func subscriberCount(_ name: ByteView) -> Int { machine.execution.subscriptions.find(kind, name)?.count(of: node) ?? 0 }
+        func subscriberCount(_ name: ByteView) -> Int { machine.clients.subscriptions.find(kind, name)?.count(of: node) ?? 0 }
         func names(matching pattern: ByteView?) -> [[UInt8]] {
-            machine.execution.subscriptions.names(kind, matching: pattern).filter { $0.withView(subscriberCount) > 0 }
+            machine.clients.subscriptions.names(kind, matching: pattern).filter { $0.withView(subscriberCount) > 0 }
         }
         switch self {
         case .patternCount: writer.integer(names(matching: nil).count)

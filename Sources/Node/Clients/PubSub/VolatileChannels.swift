@@ -58,7 +58,7 @@ final class VolatileChannels {
         var reader = ByteReader(payload)
         guard let kind = reader.integer(UInt8.self), kind <= 1, let count = reader.integer(UInt32.self),
             let channel = reader.bytes(Int(count)), let message = reader.bytes(reader.remaining)
-        else { return transport.close(link, because: "a pub/sub message is malformed") }
+        else { return transport.close(link, malformed: "pub/sub message") }
         _ = replica.machine.publishVolatile(channel, message, isShard: kind == 1)
         deliveries.deliver()
     }

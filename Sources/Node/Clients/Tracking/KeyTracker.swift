@@ -125,7 +125,7 @@ final class KeyTracker: NodeComponent {
     /// Notes the keys that a command of a tracking client reads.
     func noteRead(_ command: Command, _ arguments: Arguments, by connection: ClientConnection, inTransaction: Bool = false) {
         if !KeyTracker.isRead(command) || connection.tracking?.notesKeys(at: connection.requests.answeredCount) != true { return }
-        noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.execution.deliveries.list.count : nil)
+        noteKeys(command, arguments, by: connection, at: inTransaction ? replica.machine.deliveries.list.count : nil)
     }
 
     /// Call after each command of a tracking client. If the command was a script, each key that it read is tracked from the
@@ -139,7 +139,7 @@ final class KeyTracker: NodeComponent {
         {
             return
         }
-        let deliveries: Deliveries = replica.machine.execution.deliveries
+        let deliveries: Deliveries = replica.machine.deliveries
         // Some of the keys are unknown, so the client must not keep the script's result.
         if deliveries.hasDroppedReports { return deliveries.changedAll() }
         for position in start..<deliveries.list.count {
@@ -286,7 +286,7 @@ final class KeyTracker: NodeComponent {
     /// A flush involves all shards even if this one has all keys, so it is applied here before its reply arrives. As without
     /// shards, its client gets the reply first.
     private func awaitsFlush(_ connection: ClientConnection) -> Bool {
-        guard connection.requests.wait == .shards, let call = connection.requests.call, replica.machine.execution.hasAllKeys
+        guard connection.requests.wait == .shards, let call = connection.requests.call, replica.machine.sharding.hasAllKeys
         else { return false }
         let command: Command = replica.table.indexed[call.commandIndex]
         return command.placement == .allShards && command.scope == .write || context.traits.local(command) == .exec

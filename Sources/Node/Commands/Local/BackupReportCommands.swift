@@ -26,23 +26,19 @@ struct BackupReportCommands: LocalCommandFamily {
             report.archiveLagMilliseconds = lag < 0 ? nil : UInt64(lag)
             report.archiveFailure = arguments[6].array
         }
-        propose(report.words, since: .backupReports)
+        propose(report.words)
     }
 
     private func reportRemoteCopy() {
         guard let lag = parseInteger(arguments[2]), lag >= -2 else { return replyError("ERR expected a lag of at least -2") }
         let stored: UInt64 = lag >= 0 ? UInt64(lag) : lag == -1 ? RemoteCopyRecord.noRemote : RemoteCopyRecord.unknownLag
         propose(
-            RemoteCopyRecord.report(cluster: context.options.clusterID.low, lagMilliseconds: stored, failure: arguments[3].array),
-            since: .remoteCopyReports)
+            RemoteCopyRecord.report(cluster: context.options.clusterID.low, lagMilliseconds: stored, failure: arguments[3].array))
     }
 
-    private func propose(_ words: [[UInt8]], since version: ClusterVersion) {
+    private func propose(_ words: [[UInt8]]) {
         if node.replica.isRefusingCommands { return replyError(node.replica.refusal) }
         if node.space.refused == .all { return replyError(node.space.error) }
-        if machine.clusterVersion < version {
-            return replyError("ERR backup reports need cluster version \(version.rawValue); upgrade all nodes")
-        }
         own.write(.internalCommand, words: words, for: connection)
     }
 }

@@ -90,10 +90,7 @@ struct ConfigurationCommands: LocalCommandFamily {
             if let error = upgrader.refusal(ofFeatureOf: version) { return replyError(error) }
             changes.append((position, normalized))
         }
-        let replicated = changes.filter {
-            let parameter = context.configuration.parameters[$0.position]
-            return parameter.isReplicated && !isUnchangedDuringUpgrade(parameter.name, $0.value)
-        }
+        let replicated = changes.filter { context.configuration.parameters[$0.position].isReplicated }
         if replicated.isEmpty {
             Self.set(changes, on: node)
             return connection.writer.ok()
@@ -112,7 +109,8 @@ struct ConfigurationCommands: LocalCommandFamily {
     /// A command of its own would be a name that ACL rules accept here, and that the previous release refuses.
     private func finalizeUpgrade() {
         guard let number = parseInteger(arguments[3]).flatMap({ UInt8(exactly: $0) }) else {
-            return replyError("ERR cluster-version must be a number from 1 to \(context.options.release.newest)")
+            return replyError(
+                "ERR cluster-version must be a number from \(ClusterVersion.floor) to \(context.options.release.newest)")
         }
         if let error = upgrader.finalize(at: ClusterVersion(rawValue: number)) { return replyError(error) }
         connection.writer.ok()
@@ -128,14 +126,6 @@ struct ConfigurationCommands: LocalCommandFamily {
         }
         context.effects.settings = context.configuration.driver
         for client in node.clients.all { client.parser.limits = context.configuration.requestLimits }
-    }
-
-    /// Whether a parameter is being set to its current value while a peer still runs a release that can't replicate it. Earlier
-    /// releases accepted that (`maxmemory 0`), so it must not fail during a rolling upgrade.
-    private func isUnchangedDuringUpgrade(_ name: String, _ value: String) -> Bool {
-        guard let version = Array(name.utf8).withView({ ClusterParameter.named($0)?.version }) else { return false }
-        return machine.parameter(name) == value
-            && node.transport.connectedPeers.contains { $0.release.map { $0.newest < version } == true }
     }
 
     private func configResetStat() {

@@ -20,7 +20,7 @@ struct PipelineCommand: LocalCommandFamily {
         let (order, writer): (PipelineOrder?, ReplyWriter) = (connection.runs.order, connection.writer)
         writer.map(2)
         writer.bulk("order")
-        writer.bulk(ByteView((order ?? machine.execution.crossShard.pipelineOrder).name))
+        writer.bulk(ByteView((order ?? machine.sharding.parameters.pipelineOrder).name))
         writer.bulk("source")
         writer.bulk(text: order == nil ? "cluster" : "connection")
     }

@@ -33,10 +33,8 @@ struct PlacementCommands: LocalCommandFamily {
             index += isPin ? 3 : 2
         }
         if let error = node.replica.isRefusingCommands ? node.replica.refusal : obstacleInOtherShards { return replyError(error) }
-        let shardCount: Int? = allShardsMoveKeys ? machine.shard?.record.slots.shardCount ?? 1 : nil
-        if shardCount != nil,
-            let reason = onceRefusal(of: machine.execution.rules.setting(rules, removing: removed, movesKeys: true))
-        {
+        let shardCount: Int = machine.shard?.record.slots.shardCount ?? 1
+        if let reason = onceRefusal(of: machine.sharding.rules.setting(rules, removing: removed, movesKeys: true)) {
             return replyError("ERR \(reason)")
         }
         let request: ShardRequest = .place(PlacementRules(rules), removing: removed, movingAmong: shardCount)
@@ -46,37 +44,21 @@ struct PlacementCommands: LocalCommandFamily {
     private func onceRefusal(of proposed: PlacementRules) -> String? {
         let shards: [OnceLoad.Shard] = (machine.shard?.record.slots.shards ?? []).compactMap { shard in
             shard == node.ownShard
-                ? OnceLoad.Shard(shard, version: machine.clusterVersion, load: OnceLoad(machine, at: context.now.wall))
+                ? OnceLoad.Shard(shard, load: OnceLoad(machine, at: context.now.wall))
                 : node.shardLinks?.shards[shard.rawValue].leader?.status?.onceShard(shard)
         }
         return OnceLoad.refusal(ofRules: proposed, among: shards, machine)
     }
 
-    private var allShardsMoveKeys: Bool {
-        let others: [ShardID] = machine.shard?.record.slots.shards.filter { $0 != node.ownShard } ?? []
-        return machine.clusterVersion >= .movingRuleChanges
-            && others.allSatisfy {
-                node.shardLinks?.shards[$0.rawValue].leader?.status?.role.clusterVersion ?? .first >= .movingRuleChanges
-            }
-    }
-
-    /// Every shard must vote, and an older one would ignore the question.
+    /// Every shard must vote.
     private var obstacleInOtherShards: String? {
-        for shard in machine.shard?.record.slots.shards ?? [] where shard != node.ownShard {
-            guard let status = node.shardLinks?.shards[shard.rawValue].leader?.status else {
-                return ErrorText.rulesNeedLeader(of: shard)
-            }
-            if status.role.clusterVersion < .placementRules {
-                return
-                    "ERR placement rules need cluster version 6, but shard \(shard) has \(status.role.clusterVersion); upgrade all nodes first"
-            }
-        }
-        return nil
+        let others: [ShardID] = machine.shard?.record.slots.shards.filter { $0 != node.ownShard } ?? []
+        return others.first { node.shardLinks?.shards[$0.rawValue].leader == nil }.map(ErrorText.rulesNeedLeader(of:))
     }
 
     /// The state that this node has applied, which may lag.
     private func list() {
-        let (rules, change): ([PlacementRule], RuleChange) = (machine.execution.rules.all, machine.execution.ruleChange)
+        let (rules, change): ([PlacementRule], RuleChange) = (machine.sharding.rules.all, machine.sharding.ruleChange.state)
         let writer: ReplyWriter = connection.writer
         writer.map(6)
         writer.bulk(text: "rules")
@@ -89,7 +71,7 @@ struct PlacementCommands: LocalCommandFamily {
         writer.bulk(text: "change-id")
         writer.integer(Int(change.id))
         for text in ["change-phase", "\(change.phase)", "change-failure", change.failure] { writer.bulk(text: text) }
-        for text in ["change-cursor", "\(machine.execution.ruleChangeProgress)"] { writer.bulk(text: text) }
+        for text in ["change-cursor", "\(machine.sharding.ruleChange.cursor)"] { writer.bulk(text: text) }
         writer.bulk(text: "hash-tag-patterns")
         writer.array(rules.count { !$0.matchesWholeKey })
         for rule in rules where !rule.matchesWholeKey { rule.pattern.withView { writer.bulk($0) } }

@@ -13,7 +13,7 @@ struct RedisClusterCommands: LocalCommandFamily {
         if connection.mode.fixed == .standalone { return replyError(Self.disabled) }
         switch local {
         case .clusterHelp: return CommandHelp.reply("CLUSTER", help, connection.writer)
-        case .clusterKeySlot: return connection.writer.integer(machine.execution.rules.slot(of: arguments[2]))
+        case .clusterKeySlot: return connection.writer.integer(machine.sharding.rules.slot(of: arguments[2]))
         default: break
         }
         if let reason = clusterRejectionReason(local) { return replyError(reason) }

@@ -63,14 +63,7 @@ struct ReshardingCommands: LocalCommandFamily {
                 "ERR the cluster is held at version \(held), but shard \(count) has version \(status.role.clusterVersion): start its "
                     + "nodes with --hold-version \(held) and empty data directories")
         }
-        let version: ClusterVersion = min(status.role.clusterVersion, machine.clusterVersion)
-        if let needed = machine.newShardRequirement, version < needed.version {
-            let reason: String =
-                "the cluster has \(needed.feature), so all nodes of the new shard must be running, "
-                + "on a release with cluster version \(needed.version)"
-            return replyError(ErrorText.newShardUnreachable(number: count, from: node.id, reason: reason))
-        }
-        propose(.add(members, version: version))
+        propose(.add(members, version: min(status.role.clusterVersion, machine.clusterVersion)))
     }
 
     private func describe() {
@@ -169,7 +162,7 @@ struct ReshardingCommands: LocalCommandFamily {
         var slots: [Int: (keys: Int, bytes: Int)] = [:]
         var large: [(database: Int, key: [UInt8], bytes: Int)] = []
         machine.measureKeys(from: &cursor, count: ReshardingCommands.measuredKeysMax) { key, database, bytes in
-            let slot: Int = machine.execution.rules.slot(of: key)
+            let slot: Int = machine.sharding.rules.slot(of: key)
             slots[slot] = ((slots[slot]?.keys ?? 0) + 1, (slots[slot]?.bytes ?? 0) + bytes)
             if bytes >= ReshardingCommands.largeKeyBytes {
                 large.append((database, key.slice(0, min(key.count, 1024)).array, bytes))

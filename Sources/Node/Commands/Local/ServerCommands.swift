@@ -28,7 +28,7 @@ struct ServerCommands: LocalCommandFamily {
 
     private func listModules() {
         let writer: ReplyWriter = connection.writer
-        let modules: [BuiltInModule] = BuiltInModule.all.filter { machine.clusterVersion >= $0.since }
+        let modules: [BuiltInModule] = BuiltInModule.all
         writer.array(modules.count)
         for module in modules {
             writer.map(4)
@@ -62,21 +62,13 @@ struct ServerCommands: LocalCommandFamily {
             text +=
                 "Client \(worst.address) has \(worst.output.count >> 20) MiB of replies waiting for it: it reads too slowly.\n"
         }
-        let execution: Execution = machine.execution
-        let once: OnceRetention = OnceRetention(execution)
+        let once: OnceRetention = OnceRetention(machine)
         if case let held = once.heldSeconds(at: max(context.now.wall, machine.time)), held < once.promisedSeconds {
             text +=
                 "KV.ONCE remembers ids for only \(held) s instead of \(once.promisedSeconds) s: "
                 + "add memory or shards, or use it for fewer commands.\n"
         }
-        if machine.clusterVersion < .onceWindow,
-            execution.storedBytes(of: .onceReplies) > execution.share(of: .onceReplies) / 10 * 9
-        {
-            text +=
-                "KV.ONCE is refused while its stored replies take \(MemoryBudget.text(execution.share(of: .onceReplies))), and they "
-                + "are above 90 % of that: add memory, or use it for fewer commands or shorter replies.\n"
-        }
-        if execution.storedBytes(of: .outboxes) > 1 << 20, execution.statistics.droppedEvents > 0 {
+        if machine.memory.storedBytes(of: .outboxes) > 1 << 20, machine.local.statistics.droppedEvents > 0 {
             text += "Messages wait for another shard, and keyspace events were dropped: check that shard 0 is available.\n"
         }
         reply((text.isEmpty ? "Nothing is wrong with this node's memory.\n" : text) + systemStateReport)
@@ -85,7 +77,7 @@ struct ServerCommands: LocalCommandFamily {
     /// The large kinds of state other than keys; empty if there are none.
     private var systemStateReport: String {
         let lines: [String] = SystemUse.allCases.compactMap { use in
-            let bytes: Int = machine.execution.storedBytes(of: use)
+            let bytes: Int = machine.memory.storedBytes(of: use)
             return bytes < 1 << 20 ? nil : "  \(use.noun): \(MemoryBudget.text(bytes))\n"
         }
         if lines.isEmpty { return "" }

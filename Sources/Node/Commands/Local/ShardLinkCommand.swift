@@ -62,7 +62,6 @@ struct ShardLinkCommand: LocalCommandFamily {
 
     /// An unsharded cluster refuses the new nodes, and knows them from their hellos.
     private func addRejections(of shard: ShardID, _ report: inout Report) {
-        let needed: (feature: String, version: ClusterVersion)? = machine.newShardRequirement
         for entry in context.peerRejections.recent(at: context.now.instant) {
             guard let hello = entry.hello else {
                 report.problems.append("a connection from \(entry.host) failed: \(entry.reason)")
@@ -73,18 +72,12 @@ struct ShardLinkCommand: LocalCommandFamily {
                 report.problems.append("node \(hello.sender) at \(entry.host) was refused: \(entry.reason)")
             } else if hello.shard?.flags.contains(.candidate) == false {
                 report.problems.append(notNew(hello.sender))
-            } else if let needed, hello.release.newest < needed.version {
-                report.problems.append("the cluster has \(needed.feature), which the release of node \(hello.sender) lacks")
             } else if context.now.instant - entry.time < ShardLinkCommand.waitingTime {
                 report.nodes.append(hello.sender)
-                // An earlier release doesn't say whether it leads.
-                if hello.shard?.flags.contains(.leads) == false { continue }
+                if hello.shard?.flags.contains(.leads) != true { continue }
                 report.leader = hello.sender
                 report.memberCount = Int(hello.shard?.memberCount ?? 0)
             }
         }
-        guard let needed, !context.topology.hasLinks, report.nodes.count < report.memberCount else { return }
-        report.leader = nil
-        report.problems.append("the cluster has \(needed.feature), so all nodes of the new shard must be running")
     }
 }

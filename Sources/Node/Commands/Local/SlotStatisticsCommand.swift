@@ -34,7 +34,7 @@ struct SlotStatisticsCommand: LocalCommandFamily {
             max(first, last) < KeySlot.count
         else { return replyError("ERR Invalid or out of range slot") }
         if first > last { return replyError("ERR Start slot number \(first) is greater than end slot number \(last)") }
-        list(ownSlots.ranges.flatMap { $0.clamped(to: Int(first)..<Int(last) + 1) }, machine.execution.storedKeyCountsBySlot())
+        list(ownSlots.ranges.flatMap { $0.clamped(to: Int(first)..<Int(last) + 1) }, machine.sharding.keyCountsBySlot())
     }
 
     private func listInOrder() {
@@ -58,7 +58,7 @@ struct SlotStatisticsCommand: LocalCommandFamily {
             if isRepeated { return replyError("ERR Multiple filters of the same type are disallowed.") }
             index += 1
         }
-        let (keyCounts, sign): ([UInt32], Int) = (machine.execution.storedKeyCountsBySlot(), isAscending == true ? 1 : -1)
+        let (keyCounts, sign): ([UInt32], Int) = (machine.sharding.keyCountsBySlot(), isAscending == true ? 1 : -1)
         let rows: [(rank: Int, slot: Int)] = ownSlots.ranges.joined().map { (sign * value(statistic, of: $0, keyCounts), $0) }
         list(rows.ordered { $0 < $1 }.prefix(limit ?? 16).map(\.slot), keyCounts)
     }

@@ -31,7 +31,7 @@ struct SnapshotCommands: LocalCommandFamily {
 
     /// KV.SNAPSHOT TAKE [STRICT|CAUSAL] [TIMEOUT milliseconds] [WHOLE]: replies with the id once the snapshot has started. With
     /// WHOLE, a snapshot that would be partial is aborted. Without TIMEOUT, the snapshot waits for every part that makes
-    /// progress. Earlier releases report none, so the time that may pass without progress grows with the state.
+    /// progress. The time that may pass without progress grows with the state.
     private func snapshotTake() {
         if context.topology.isSharded && context.id.shard != .first {
             return replyError("ERR only a node of shard 0 can start a snapshot, which then covers all shards; see KV.SHARDS")

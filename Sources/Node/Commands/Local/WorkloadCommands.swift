@@ -23,11 +23,11 @@ struct WorkloadCommands: LocalCommandFamily {
     private static let patternsMax: Int = 512
 
     func workload() {
-        let (execution, writer): (Execution, ReplyWriter) = (machine.execution, connection.writer)
-        let (workload, commands): (Workload, Int) = (execution.workload, Int(clamping: context.statistics.commandsDispatched))
+        let writer: ReplyWriter = connection.writer
+        let (workload, commands): (Workload, Int) = (machine.local.workload, Int(clamping: context.statistics.commandsDispatched))
         if arguments.count > 2 {
             guard arguments.count == 3, arguments[2].equalsIgnoringCase("reset") else { return replyError("ERR syntax error") }
-            execution.workload = Workload(start: (node.uptimeSeconds, commands))
+            machine.local.workload = Workload(start: (node.uptimeSeconds, commands))
             return writer.ok()
         }
         let clients: [ClientConnection] = node.clients.all
@@ -69,7 +69,7 @@ struct WorkloadCommands: LocalCommandFamily {
         guard let number = parseInteger(arguments[2]), var cursor = KeyCursor(number: UInt64(bitPattern: number)) else {
             return replyError("ERR invalid cursor")
         }
-        let rules: PlacementRules = machine.execution.rules
+        let rules: PlacementRules = machine.sharding.rules
         let pinsEverything: Bool = rules.all.contains { $0.pattern == KeyPrefix.any && $0.tag != nil }
         var tallies: [[UInt8]: Tally] = [:]
         machine.measureKeys(from: &cursor, count: WorkloadCommands.measuredKeysMax) { key, database, bytes in

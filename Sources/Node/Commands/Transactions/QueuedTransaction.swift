@@ -80,15 +80,15 @@ final class QueuedTransaction {
     func expect(bytes: Int) { expectedBytes = (expectedBytes ?? 0) + bytes }
 
     /// Describes the commands that are queued so far.
-    func summarize(_ item: CommandBatch.Item, _ execution: Execution) -> OnceQuery.Block {
+    func summarize(_ item: CommandBatch.Item, _ machine: StateMachine) -> OnceQuery.Block {
         var (reader, ranges): (ByteReader, [Range<Int>]) = (ByteReader(counts.view), [])
         while let count = reader.variable() {
             let start: Int = ranges.last?.upperBound ?? 0
             ranges.append(start..<start + Int(count))
         }
         commandArguments.rebase(bytes.view)
-        var block: OnceQuery.Block = OnceQuery.Block(item, execution)
-        block.add(ranges, of: commandArguments, execution)
+        var block: OnceQuery.Block = OnceQuery.Block(item, machine)
+        block.add(ranges, of: commandArguments, machine)
         return block
     }
 

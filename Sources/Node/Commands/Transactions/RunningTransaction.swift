@@ -103,13 +103,13 @@ final class RunningTransaction: TransactionHost {
     func didExecute(_ command: Command, _ commandArguments: Arguments) {
         guard let current = state else { unreachable("a node counts only its own clients' transactions") }
         let connection: ClientConnection = current.connection
-        let database: Int = replica.machine.execution.database
+        let database: Int = replica.machine.running.database
         // Update the database only for SELECT. Without a SELECT in the transaction, later commands are not held back and may
         // already have selected another database.
         if command.kind == .select { connection.database = database }
         state?.database = database
         recorder.noteExecutedInTransaction(command, commandArguments, connection, database: database)
-        recorder.showScriptCalls(in: replica.machine.execution.deliveries, from: current.deliveryStart)
+        recorder.showScriptCalls(in: replica.machine.deliveries, from: current.deliveryStart)
         if connection.tracking != nil {
             tracker.noteRead(command, commandArguments, by: connection, inTransaction: true)
             tracker.noteFinished(command, by: connection, from: current.deliveryStart)
@@ -125,6 +125,6 @@ final class RunningTransaction: TransactionHost {
                 replyBytes: connection.output.count &- current.replyStart)
         }
         state?.replyStart = connection.output.count
-        state?.deliveryStart = replica.machine.execution.deliveries.list.count
+        state?.deliveryStart = replica.machine.deliveries.list.count
     }
 }

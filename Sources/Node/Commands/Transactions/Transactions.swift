@@ -155,7 +155,7 @@ final class Transactions: NodeComponent {
         }
         if transaction.isFailed {
             if transaction.summary?.commands == CommandBatch.argumentsMax { transaction.summary = nil }
-            transaction.summary?.add(arguments, replica.machine.execution)
+            transaction.summary?.add(arguments, replica.machine)
         } else {
             if let error = prepare(command, arguments, transaction, connection) {
                 return refuse(arguments, in: transaction, of: connection, error)
@@ -183,10 +183,9 @@ final class Transactions: NodeComponent {
     )
         -> Dispatch
     {
-        let execution: Execution = replica.machine.execution
         var summary: OnceQuery.Block? =
-            OnceLookups.precedes(error) ? transaction.summarize(connection.item(.transaction), execution) : nil
-        summary?.add(arguments, execution)
+            OnceLookups.precedes(error) ? transaction.summarize(connection.item(.transaction), replica.machine) : nil
+        summary?.add(arguments, replica.machine)
         defer { transaction.summary = summary }
         return refuseQueued(connection, transaction, error)
     }
@@ -208,7 +207,7 @@ final class Transactions: NodeComponent {
         if let error = limitExceeded(by: arguments, in: transaction) { return error }
         // As in Redis, check the memory limit when queueing. Skip this if commands in flight may still free memory; EXEC checks
         // again.
-        if staysHere, connection.requests.hasOnly(.read), let error = replica.machine.execution.memoryRefusal(of: command) {
+        if staysHere, connection.requests.hasOnly(.read), let error = replica.machine.memory.refusal(of: command) {
             return error
         }
         // All arguments of a transaction go into the log.
@@ -285,7 +284,7 @@ final class Transactions: NodeComponent {
         if transaction.isFailed {
             let error: String = "EXECABORT Transaction discarded because of previous errors."
             guard let id,
-                let query = transaction.summary?.query(id: id, watches: connection.isWatching, replica.machine.execution)
+                let query = transaction.summary?.query(id: id, watches: connection.isWatching, replica.machine)
             else { return abort(command, arguments, connection, error: error) }
             let request: Request = Request(command: command, arguments: arguments, item: connection.item(.transaction))
             let outcome: Dispatch = lookups.take(request, query, otherwise: error, of: connection)

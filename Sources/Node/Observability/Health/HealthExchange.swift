@@ -79,7 +79,7 @@ final class HealthExchange: NodeComponent {
         requests.sample()
         requests.closeOverdue()
         reserve.closeIdle()
-        let isObserver: Bool = context.options.server.listeners.http != nil && hasReports(context.options.release)
+        let isObserver: Bool = context.options.server.listeners.http != nil
         if isObserver || !observers.isEmpty { disk.probeIfQuiet() }
         announceIfChanged()
         if isObserver { askIfDue() }
@@ -90,9 +90,7 @@ final class HealthExchange: NodeComponent {
     @inline(never)
     private func accompanyStatus() {
         statusRound = directory.keepalives
-        observers = links.all.filter {
-            $0.link != nil && $0.peer.listeners.http != nil && links.transport.shares(.unaskedHealthReports, with: $0.peer)
-        }
+        observers = links.all.filter { $0.link != nil && $0.peer.listeners.http != nil }
         let rounds: UInt64 = UInt64(1 + observers.count / HealthExchange.observersPerStatusMax)
         let period: StatusPeriod = StatusPeriod(atMost: Nanoseconds(ShardLinks.keepaliveInterval.rawValue * rounds))
         guard !observers.isEmpty, period.includes(round: statusRound, of: context.id) else { return }
@@ -126,13 +124,11 @@ final class HealthExchange: NodeComponent {
         let others: [RemoteNode] = context.topology.hasLinks ? links.all : []
         ticksUntilRound = HealthExchange.ticksPerRound(nodes: transport.peers.count + others.count)
         reportAgeMax = HealthExchange.reportAgeMax(nodes: transport.peers.count + others.count)
-        for peer in transport.peers where hasReports(peer.release) {
+        for peer in transport.peers {
             if let link = transport.openLink(to: peer.id) { transport.send(.healthRequest, on: link) { _ in } }
         }
-        for node in others where hasReports(node.peer.release) {
-            guard let link = node.link else { continue }
-            let isRecent: Bool = currentReport(of: node.peer, on: link) != nil
-            if isRecent && links.transport.shares(.unaskedHealthReports, with: node.peer) { continue }
+        for node in others {
+            guard let link = node.link, currentReport(of: node.peer, on: link) == nil else { continue }
             links.transport.send(.healthRequest, on: link) { _ in }
         }
     }
@@ -143,8 +139,6 @@ final class HealthExchange: NodeComponent {
             reportAgeMax, Nanoseconds(link.statusPeriod.time.rawValue + HealthExchange.lateness.rawValue))
         return peer.report.flatMap { $0.link == link.id && context.now.instant - $0.at <= ageMax ? $0.text : nil }
     }
-
-    private func hasReports(_ release: Release?) -> Bool { release.map { $0.newest >= .healthReports } ?? false }
 
     /// Takes a `healthRequest` or a `healthReport`. A malformed report leaves its node unknown.
     func take(_ frame: PeerFrame, from peer: Peer?, on link: PeerLink, of carrier: PeerTransport) {
@@ -193,7 +187,7 @@ final class HealthExchange: NodeComponent {
         {
             observation.report = report
         } else {
-            observation.problem = hasReports(peer.release) ? "it has not reported yet" : "it runs an older release"
+            observation.problem = "it has not reported yet"
         }
         observation.isRunning = true
         return observation

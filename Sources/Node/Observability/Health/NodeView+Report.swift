@@ -34,7 +34,7 @@ extension NodeView {
     var backupRecord: BackupRecord? { replica.machine.backupRecord(ofCluster: options.clusterID.low) }
 
     var changeLagSeconds: Int {
-        replica.machine.execution.oldestQueuedChangeTime.map { Int(max(0, now.wall.milliseconds - $0) / 1000) } ?? 0
+        replica.machine.changeStreams.oldestQueuedTime.map { Int(max(0, now.wall.milliseconds - $0) / 1000) } ?? 0
     }
 
     /// Its work depends on the number of shards and of open transactions, but not on the data.
@@ -52,12 +52,12 @@ extension NodeView {
         report.heldVersion = Int(upgrader.heldVersion?.rawValue ?? 0)
         report.ownHeldVersion = Int(options.release.heldVersion?.rawValue ?? 0)
         report.changeLagSeconds = changeLagSeconds
-        let lossTime: Int64 = replica.machine.execution.statistics.lastLostChangeTime
+        let lossTime: Int64 = replica.machine.local.statistics.lastLostChangeTime
         report.hasLostChanges = lossTime > 0 && now.wall.milliseconds - lossTime < 1000 * Int64(NodeReport.changeLossSeconds)
-        report.isImporting = replica.machine.execution.isImporting
-        report.oversizedIndexes = replica.machine.execution.search.engine?.oversizedCount ?? 0
+        report.isImporting = replica.machine.isImporting
+        report.oversizedIndexes = replica.machine.local.search.engine?.oversizedCount ?? 0
         report.isImportAbandoned =
-            report.isImporting && !replica.machine.execution.importState.hasImporter(at: now.wall.milliseconds)
+            report.isImporting && !replica.machine.importState.hasImporter(at: now.wall.milliseconds)
         if let record = backupRecord { report.backup = NodeView.backup(record) }
         if let record = replica.machine.remoteCopyRecord(ofCluster: options.clusterID.low) {
             report.backup.remoteSince = Int(clamping: record.firstReportAt)
@@ -72,7 +72,7 @@ extension NodeView {
         let members: [NodeID] = raft.configuration.members.ordered()
         report.role = raft.role == .leader ? "leader" : raft.role == .follower ? "follower" : "candidate"
         report.term = Int(clamping: raft.term.rawValue)
-        report.leader = Int(replica.leader?.rawValue ?? 0)
+        report.leader = Int(replica.knownLeader?.rawValue ?? 0)
         report.voters = members.filter { raft.configuration.isVoter($0) }.map { Int($0.rawValue) }
         report.learners = members.filter { !raft.configuration.isVoter($0) }.map { Int($0.rawValue) }
         for member in members where member != id && transport.openLink(to: member) == nil {
@@ -91,7 +91,7 @@ extension NodeView {
             report.outOfService = "its data has diverged, and it is resyncing"
         } else if disk.isStuck {
             report.outOfService = "its disk has no space for the log"
-        } else if replica.isRefusingCommands && replica.leader != nil {
+        } else if replica.isRefusingCommands && replica.knownLeader != nil {
             report.outOfService = replica.refusal
         }
     }
@@ -120,7 +120,7 @@ extension NodeView {
         addRefusedNodes(to: &report)
         report.causalLeadMilliseconds = Int(machine.causalTime.milliseconds - now.wall.milliseconds)
         report.hasOldLocks = machine.hasLocks(takenBy: now.wall.microseconds - NodeView.lockMicrosecondsMax)
-        report.suggestedRule = machine.execution.workload.suggestedRule(at: now.wall, machine.execution) ?? ""
+        report.suggestedRule = machine.sharding.suggestedRule(at: now.wall) ?? ""
         guard let moves = machine.shard?.moves, moves.move.phase != .finished else { return }
         let move: SlotMove = moves.move
         report.movePhase = move.phase.name
@@ -144,22 +144,22 @@ extension NodeView {
 
     private func addResources(to report: inout NodeReport) {
         let machine: StateMachine = replica.machine
-        report.refusesForMemory = machine.execution.budget.isExhausted
+        report.refusesForMemory = machine.memory.budget.isExhausted
         report.refusesForDisk = space.refused != .nothing
         report.isDiskLow = space.own.level != .sufficient
         report.hasDigestConflict = digests.conflict != nil
         if let (time, index) = digests.lastDivergence, time.wholeSeconds(until: now.instant) < NodeView.divergenceSeconds {
             report.divergedIndex = Int(clamping: index.rawValue)
         }
-        report.evicts = machine.execution.memory.policy != .noEviction
+        report.evicts = machine.memory.parameters.policy != .noEviction
         report.memoryWarning = memory.warning
         report.storageWarning = storageWarning
         report.accessWarning = users.warning
         report.keyBytes = machine.keyBytes
-        report.maxmemory = machine.execution.memory.limit
+        report.maxmemory = machine.memory.parameters.limit
         report.memoryBytes = memory.report.usedBytes(data: machine.dataBytes)
         report.memoryLimitBytes = memory.report.limitBytes
-        let once: OnceRetention = OnceRetention(machine.execution)
+        let once: OnceRetention = OnceRetention(machine)
         report.oncePromisedSeconds = once.promisedSeconds
         report.onceHeldSeconds = once.heldSeconds(at: max(now.wall, machine.time))
         report.diskFreeBytes = Int(clamping: space.own.free)

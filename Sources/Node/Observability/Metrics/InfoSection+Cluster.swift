@@ -241,7 +241,7 @@ extension InfoSection {
             .gauge("certificate_expiry_timestamp_seconds", "Unix time when the node's certificate expires; 0 without one.") {
                 Int(($0.driver.certificateExpiry?.milliseconds ?? 0) / 1000)
             },
-            .gauge("change_streams", "The rules of KV.CHANGES.") { $0.machine.execution.changeRules.count },
+            .gauge("change_streams", "The rules of KV.CHANGES.") { $0.machine.changeStreams.ruleCount },
             .counter("change_entries", "Entries appended to the change streams in this shard.") {
                 $0.dataStatistics.changeEntries
             },
@@ -252,30 +252,30 @@ extension InfoSection {
                 $0.dataStatistics.lostChanges
             },
             .gauge("change_backlog_bytes", "The entries that wait in this shard for their change streams.") {
-                $0.machine.execution.storedBytes(of: .changes)
+                $0.machine.memory.storedBytes(of: .changes)
             },
             .gauge("change_lag_seconds", "The age of the oldest of those entries.") { $0.node.changeLagSeconds },
             .gauge("change_entries_unread", "The largest lag of a consumer group of a change stream in this shard.") {
-                $0.machine.execution.unreadChangeCount
+                $0.machine.changeStreams.unreadCount
             },
-            .gauge("search_indexes", "The indexes of FT.CREATE.") { SearchCatalog($0.machine.execution).all(.index).count },
+            .gauge("search_indexes", "The indexes of FT.CREATE.") { $0.machine.search.catalog.all(.index).count },
             .gauge("search_index_bytes", "The memory of this node's search indexes.") {
-                $0.machine.execution.search.engine?.memoryBytes ?? 0
+                $0.machine.local.search.engine?.memoryBytes ?? 0
             },
             .gauge("search_indexes_oversized", "Search indexes that don't fit into this node's memory.") {
-                $0.machine.execution.search.engine?.oversizedCount ?? 0
+                $0.machine.local.search.engine?.oversizedCount ?? 0
             },
             .gauge("import_active", "1 during a live import from Redis, while keys don't expire.") {
-                $0.machine.execution.isImporting ? 1 : 0
+                $0.machine.isImporting ? 1 : 0
             },
             .gauge("import_connected", "1 if a live import is active, has not failed, and has stored a batch in the last 30 s.") {
-                $0.machine.execution.importState.hasImporter(at: $0.node.now.wall.milliseconds) ? 1 : 0
+                $0.machine.importState.hasImporter(at: $0.node.now.wall.milliseconds) ? 1 : 0
             },
             .gauge("import_started_timestamp_seconds", "Unix time when the active live import began; 0 without one.") {
-                Int($0.machine.execution.importState.startTime / 1000)
+                Int($0.machine.importState.startTime / 1000)
             },
             .gauge("import_last_batch_timestamp_seconds", "Unix time of the active live import's last batch; 0 without one.") {
-                Int($0.machine.execution.importState.lastBatchTime / 1000)
+                Int($0.machine.importState.lastBatchTime / 1000)
             },
             .gauge(
                 "last_backup_timestamp_seconds",

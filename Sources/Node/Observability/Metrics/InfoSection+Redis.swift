@@ -78,7 +78,7 @@ extension InfoSection {
     private static func memoryLimit(_ name: String, _ help: String, _ bytes: @escaping @Sendable (MemoryBudget) -> Int) -> Metric
     {
         .gauge(name, help + ", in bytes; 0 if the nodes' memory is unknown.") {
-            $0.machine.execution.budget.workBytes == MemoryBudget.unlimited ? 0 : bytes($0.machine.execution.budget)
+            $0.machine.memory.budget.workBytes == MemoryBudget.unlimited ? 0 : bytes($0.machine.memory.budget)
         }
     }
 
@@ -108,7 +108,7 @@ extension InfoSection {
             .gauge("number_of_libraries", "Function libraries loaded.") { $0.scripts.libraries },
             .gauge("maxmemory", "Memory limit for the keys, in bytes; 0 means no limit.") { $0.memoryLimit },
             .text("maxmemory_human", "`maxmemory`, human-readable.") { Metric.human($0.memoryLimit) },
-            .text("maxmemory_policy", "Eviction policy.") { $0.machine.execution.memory.policy.name.description },
+            .text("maxmemory_policy", "Eviction policy.") { $0.machine.memory.parameters.policy.name.description },
             .gauge("node_memory_limit_bytes", "Memory limit of this process, in bytes; 0 if unknown.") {
                 $0.node.memory.report.limitBytes
             },
@@ -131,7 +131,7 @@ extension InfoSection {
                 max(0, $0.nodeRemaining)
             },
             .gauge("writes_refused_for_memory", "1 while writes that may grow the data are refused with OOM.") {
-                $0.machine.execution.budget.isExhausted ? 1 : 0
+                $0.machine.memory.budget.isExhausted ? 1 : 0
             },
             .text("memory_warning", "Warning about low memory, if any.") { $0.node.memory.warning },
             .number("mem_fragmentation_ratio", .gauge, "`used_memory_rss` divided by this node's own `used_memory`.") {
@@ -152,7 +152,7 @@ extension InfoSection {
             },
             .gauge("once_replies", "KV.ONCE ids that are stored with their reply.") { $0.once.replyCount },
             .gauge("once_compact_ids", "KV.ONCE ids that are stored without their reply.") { $0.once.compactIDCount },
-            .gauge("once_promised_window_seconds", "`once-window-seconds`; 0 before cluster version 7.") {
+            .gauge("once_promised_window_seconds", "`once-window-seconds`.") {
                 $0.once.promisedSeconds
             },
             .gauge("once_held_window_seconds", "This shard has forgotten no KV.ONCE id that is younger than this.") {
@@ -171,7 +171,7 @@ extension InfoSection {
         ])
 
     private static func size(_ name: String, _ use: SystemUse) -> Metric {
-        .gauge(name, "Estimated size of the \(use.noun), in bytes.") { $0.machine.execution.storedBytes(of: use) }
+        .gauge(name, "Estimated size of the \(use.noun), in bytes.") { $0.machine.memory.storedBytes(of: use) }
     }
 
     static let stats = InfoSection(
@@ -215,10 +215,10 @@ extension InfoSection {
             .counter("keyspace_hits", "Key lookups that found the key.") { $0.dataStatistics.hits },
             .counter("keyspace_misses", "Key lookups that did not find the key.") { $0.dataStatistics.misses },
             .gauge("pubsub_channels", "Pub/sub channels with subscribers, in the whole cluster.") {
-                $0.machine.execution.topics(.channel).topicCounts.channels
+                $0.machine.clients.topics(.channel).topicCounts.channels
             },
             .gauge("pubsub_patterns", "Pub/sub patterns with subscribers, in the whole cluster.") {
-                $0.machine.execution.topics(.pattern).topicCounts.patterns
+                $0.machine.clients.topics(.pattern).topicCounts.patterns
             },
             .gauge("pubsubshard_channels", "Shard channels (SSUBSCRIBE) with subscribers, in this shard.") {
                 $0.machine.topicCounts.shards
@@ -267,8 +267,8 @@ extension InfoSection {
     static let modules = InfoSection(
         name: "modules",
         metrics: [
-            .rows("module", "The built-in modules: JSON from cluster version 7 on, and search from 8 on.") { source in
-                BuiltInModule.all.filter { source.machine.clusterVersion >= $0.since }.map {
+            .rows("module", "The built-in modules.") { _ in
+                BuiltInModule.all.map {
                     Metric.Row("", [("name", .text($0.name)), ("ver", .integer(Int64(BuiltInModule.version)))])
                 }
             }
@@ -382,5 +382,5 @@ extension Metric {
 }
 
 extension MetricSource {
-    fileprivate var once: OnceRetention { OnceRetention(machine.execution) }
+    fileprivate var once: OnceRetention { OnceRetention(machine) }
 }

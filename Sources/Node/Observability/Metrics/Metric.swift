@@ -149,7 +149,7 @@ final class MetricSource {
     var keyCounts: [KeyCounts] { KeyCounts.sum(KeyCounts.all(of: machine) + added.flatMap(\.keyCounts)) }
 
     var memoryLimit: Int {
-        let limit: Int = machine.execution.memory.limit
+        let limit: Int = machine.memory.parameters.limit
         return limit > KeyCounts.numberMax ? limit : limit * ownerCount
     }
 

@@ -84,10 +84,9 @@ final class Profiler: ExecutionObserver {
         isSampling = sampler.beginBatch(isCounted: true)
         followSettings()
         if !timesEveryCommand { return }
-        let execution: Execution = replica.machine.execution
         for position in batch.served..<batch.reads.count {
             batch.reads[position].command = batch.reads[position].command.map {
-                .passUnretained(execution.variant(of: $0.takeUnretainedValue()))
+                .passUnretained(replica.machine.variant(of: $0.takeUnretainedValue()))
             }
         }
     }
@@ -161,8 +160,7 @@ final class Profiler: ExecutionObserver {
     }
 
     private func findClient(of call: inout Call) {
-        let execution: Execution = replica.machine.execution
-        let (item, isRead): (StateMachine.Item, Bool) = (execution.item, execution.isRead)
+        let (item, isRead): (StateMachine.Item, Bool) = (replica.machine.current, replica.machine.running.isRead)
         let isResponsible: Bool = isRead || replica.leader == context.id
         if !isRead, case .internalCommand = item.kind {
             call.client = CommandLog.Client(of: nil)
@@ -179,7 +177,7 @@ final class Profiler: ExecutionObserver {
     }
 
     private func findKeys(of command: Command, _ words: Arguments.Views, for call: inout Call) {
-        let execution: Execution = replica.machine.execution
+        let machine: StateMachine = replica.machine
         var command: Command = command
         if command.kind == .once {
             arguments.take(words, from: 2, count: words.count - 2)
@@ -189,8 +187,8 @@ final class Profiler: ExecutionObserver {
         // A command with very many keys makes none of them hot.
         for (index, flags) in (command.keys(in: arguments) ?? []).prefix(64)
         where !flags.contains(.notKey) && index < arguments.count {
-            if countsEveryCommand && call.slot == nil { call.slot = execution.rules.slot(of: arguments[index]) }
-            call.keys.append(TopKeys.Key(arguments[index], database: execution.database, seed: execution.seed))
+            if countsEveryCommand && call.slot == nil { call.slot = machine.sharding.rules.slot(of: arguments[index]) }
+            call.keys.append(TopKeys.Key(arguments[index], database: machine.running.database, seed: machine.seed))
         }
     }
 

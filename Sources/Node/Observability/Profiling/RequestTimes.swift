@@ -6,19 +6,19 @@ struct StageTimes: Equatable {
     var queue: UInt64 = 0
     var disk: UInt64 = 0
     var replication: UInt64 = 0
-    var execution: UInt64 = 0
+    var executing: UInt64 = 0
     var otherShards: UInt64 = 0
 
     /// The stages, with their names in KV.TOP.
     var stages: [(name: String, microseconds: UInt64)] {
-        [("queue", queue), ("disk", disk), ("replication", replication), ("execution", execution), ("other-shards", otherShards)]
+        [("queue", queue), ("disk", disk), ("replication", replication), ("execution", executing), ("other-shards", otherShards)]
     }
 
     static var fieldCount: Int { 6 }
 
     @inline(never)
     func encode(into buffer: ByteBuffer) {
-        for value in [requests, queue, disk, replication, execution, otherShards] { buffer.append(variable: value) }
+        for value in [requests, queue, disk, replication, executing, otherShards] { buffer.append(variable: value) }
     }
 
     /// In the order of `encode`. It ignores the fields of a newer release.
@@ -28,7 +28,7 @@ struct StageTimes: Equatable {
         case 1: queue = value
         case 2: disk = value
         case 3: replication = value
-        case 4: execution = value
+        case 4: executing = value
         case 5: otherShards = value
         default: break
         }
@@ -38,7 +38,7 @@ struct StageTimes: Equatable {
     func combined(with other: StageTimes, _ combine: (UInt64, UInt64) -> UInt64) -> StageTimes {
         StageTimes(
             requests: combine(requests, other.requests), queue: combine(queue, other.queue), disk: combine(disk, other.disk),
-            replication: combine(replication, other.replication), execution: combine(execution, other.execution),
+            replication: combine(replication, other.replication), executing: combine(executing, other.executing),
             otherShards: combine(otherShards, other.otherShards))
     }
 }
@@ -150,7 +150,7 @@ final class RequestTimes {
             rest -= part
             return part / 1000
         }
-        batch.execution = take(executionNanoseconds(from: taken, to: end))
+        batch.executing = take(executionNanoseconds(from: taken, to: end))
         if let proposedAt {
             let waited: UInt64 = (proposedAt - taken).rawValue
             batch.queue = take(waited - min(waited, executionNanoseconds(from: taken, to: proposedAt)))

@@ -34,9 +34,7 @@ final class ShardProfiling {
     }
 
     private func link(to node: RemoteNode?) -> PeerLink? {
-        guard let node, let link = node.link, link.output.count < ShardProfiling.backlogBytesMax,
-            min(links[node.id.shard].clusterVersion, replica.clusterVersion) >= .profiling
-        else { return nil }
+        guard let node, let link = node.link, link.output.count < ShardProfiling.backlogBytesMax else { return nil }
         return link
     }
 

@@ -192,7 +192,7 @@ final class SnapshotArchive {
         // The manifest of a large cluster takes several MiB, and a part's summary grows with the nodes too.
         let large: [Item] = items.filter {
             $0.hasEnded
-                && ($0.manifest?.parts.count ?? 0 > SnapshotOptions.earlierParticipantsMax
+                && ($0.manifest?.parts.count ?? 0 > SnapshotOptions.smallManifestParticipantsMax
                     || $0.summary?.sources.count ?? 0 >= SnapshotOptions.unabridgedParticipantsMax)
         }
         for item in large.dropLast(SnapshotFile.keptMax) where item.files.isEmpty { remove(item.id) }

@@ -42,15 +42,13 @@ final class ExpiryBarrier {
     private func admits(_ batch: ReadQueue.Batch?, at wall: WallTime, since: Instant, due: WallTime, _ machine: StateMachine)
         -> Bool
     {
-        if replica.clusterVersion < .distinctCommandTimes { return true }
         // A leader's first entry has no time, so the log's time may be from before the election.
         let tolerance: Int64 = replica.stampedTerm == machine.appliedTerm ? ExpiryBarrier.toleranceMicroseconds : 0
         let needed: WallTime = WallTime(microseconds: wall.microseconds &- tolerance)
         if machine.time < needed && due <= needed { return hasAdvanced(since: since, orPropose: .readTime, [0]) }
         // The leader batches expiries until a read asks it not to. Only that read waits, and later ones renew its request early.
         let remaining: Int64 = machine.expiryObservedUntil.microseconds &- wall.microseconds
-        guard machine.clusterVersion >= .pacedExpiry, remaining < StateMachine.expiryObservedMicroseconds / 2, let batch,
-            observesExpiry(batch, machine)
+        guard remaining < StateMachine.expiryObservedMicroseconds / 2, let batch, observesExpiry(batch, machine)
         else { return true }
         return hasAdvanced(since: since, orPropose: .expiryObserved, []) || remaining > 0
     }

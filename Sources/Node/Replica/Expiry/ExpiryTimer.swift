@@ -17,11 +17,7 @@ struct ExpiryTimer {
     /// When an entry is needed, or when to ask again.
     mutating func deadline(for machine: StateMachine, now: Now) -> Instant {
         guard entry == nil, let due = machine.nextExpiryTime else { return .never }
-        if due > now.wall || batchEnd <= now.instant || now.wall < machine.expiryObservedUntil
-            || machine.clusterVersion < .pacedExpiry
-        {
-            return instant(of: due, now)
-        }
+        if due > now.wall || batchEnd <= now.instant || now.wall < machine.expiryObservedUntil { return instant(of: due, now) }
         if urgent?.index != machine.appliedIndex {
             let end: WallTime = WallTime(microseconds: now.wall.microseconds + Int64((batchEnd - now.instant).rawValue / 1000))
             urgent = (machine.appliedIndex, machine.nextUrgentExpiryTime(upTo: end))

@@ -155,8 +155,7 @@ final class ReadIndexQueue: NodeComponent {
 
     private func followParameters() {
         parameters = replica.readParameters
-        // Earlier releases would close a link on a lease message.
-        replica.setLeaseMilliseconds(replica.followedVersion >= .leaseReads ? parameters.leaseMilliseconds : 0)
+        replica.setLeaseMilliseconds(parameters.leaseMilliseconds)
     }
 
     private func grantLocalReads() {

@@ -73,9 +73,7 @@ final class BusyKeepalive: NodeComponent {
     /// Call before executing commands, and `leave` afterwards. A node that hangs anywhere else falls silent at once.
     func enter() {
         depth += 1
-        guard depth == 1, let begin, linkCount != 0, context.lifecycle.isActive,
-            replica.clusterVersion >= .scriptQuotas
-        else { return }
+        guard depth == 1, let begin, linkCount != 0, context.lifecycle.isActive else { return }
         if !isRequestCurrent { buildRequest() }
         hasBegun = true
         begin(request)
@@ -115,7 +113,7 @@ final class BusyKeepalive: NodeComponent {
     @inline(never)
     private func addLinksToOtherShards() {
         request.ownShardCount = request.links.count
-        for shard in otherShards.shards where min(shard.clusterVersion, replica.clusterVersion) >= .busyKeepalivesBetweenShards {
+        for shard in otherShards.shards {
             // A status shows that the node has this one's hello, which a keepalive must not pass.
             for node in shard.nodes where node.status != nil {
                 if let link = node.link { request.links.append(link.id) }
@@ -134,7 +132,7 @@ final class BusyKeepalive: NodeComponent {
     func take(_ payload: ByteView, from peer: NodeID, on link: PeerLink) {
         var reader = ByteReader(payload)
         guard let term = reader.integer(UInt64.self), let leads = reader.integer(UInt8.self) else {
-            return transport.close(link, because: "a busy keepalive is malformed")
+            return transport.close(link, malformed: "busy keepalive")
         }
         guard term == replica.raft.term.rawValue, replica.raft.leader == (leads == 1 ? peer : context.id) else { return }
         if leads == 1 { replica.receiveHeartbeat(from: peer) } else { replica.noteBusy(peer) }

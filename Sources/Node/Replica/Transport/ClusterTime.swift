@@ -38,7 +38,7 @@ final class ClusterTime {
         link.output.buffer.append(integer: link.peerInstant.map { ($0.reported + (now - $0.heardAt)).nanoseconds } ?? 0)
     }
 
-    /// Reads what `encodeClock` wrote. Earlier releases send nothing.
+    /// Reads what `encodeClock` wrote.
     func receiveClock(_ reader: inout ByteReader, of peer: Peer, on link: PeerLink) {
         guard let wall = reader.integer(Int64.self), let reported = reader.integer(UInt64.self),
             let returned = reader.integer(UInt64.self), wall.magnitude <= 1 << 58, reported <= 1 << 62

@@ -88,7 +88,7 @@ final class LeaderSpreader {
     // MARK: wishes
 
     func receiveWish(_ payload: ByteView, from node: NodeID, on link: PeerLink) {
-        guard let wish = LeaderWish(payload) else { return transport.close(link, because: "a leader wish is malformed") }
+        guard let wish = LeaderWish(payload) else { return transport.close(link, malformed: "leader wish") }
         followers[node, default: Follower()].wish = wish
         chosenTerm = max(chosenTerm, wish.chosenTerm)
         replica.unwillingLeaders = transport.peers.map(\.id).filter { followers[$0]?.wish?.rank ?? .ordinary < .ordinary }
@@ -101,7 +101,7 @@ final class LeaderSpreader {
 
     private func sendWish() {
         let wish: LeaderWish = LeaderWish(rank: rank, chosenTerm: chosenTerm)
-        for peer in transport.peers where followers[peer.id]?.sentWish != wish && transport.shares(.leaderWishes, with: peer) {
+        for peer in transport.peers where followers[peer.id]?.sentWish != wish {
             guard let link = transport.openLink(to: peer.id) else { continue }
             followers[peer.id, default: Follower()].sentWish = wish
             transport.send(.leaderWish, on: link) { wish.encode(into: $0) }
@@ -138,7 +138,7 @@ final class LeaderSpreader {
         if replica.machine.shard?.moves.isIdle == false { return false }
         // The next leader may not have the log that follows a state file on its way, and the transfer would start again.
         if replica.raft.peers.contains(where: { $0.state == .stateFile && $0.recentActive }) { return false }
-        // A node of an earlier release can't say that an operator has chosen this leader.
+        // A peer may be about to say that an operator has chosen this leader.
         return transport.connectedPeers.allSatisfy { followers[$0.id]?.wish != nil }
     }
 

@@ -10,7 +10,6 @@ package enum MessageCodec {
         case preVoteResponse, voteRequest, voteResponse, append, appendAccepted, appendRejected, heartbeat
         case heartbeatResponse, readIndexRequest, readIndexResponse, timeoutNow, installStateFile, installStateFileResponse
         case resyncStatus, readmission
-        // From cluster version 5.
         case leaseRequest, leaseResponse, leaseReadRequest
     }
 

@@ -24,21 +24,21 @@ package enum PeerFrameType: UInt8, Sendable {
     case message = 8
     /// Tells the receiver that it was removed from the cluster. Carries the cluster id and the node id (`Membership`).
     case removal = 9
-    /// The sender is busy running a command or script (`BusyKeepalive`). Since cluster version 3.
+    /// The sender is busy running a command or script (`BusyKeepalive`).
     case busyKeepalive = 10
-    /// Keys that the sender's clients have read (`KeyUsage`). Since cluster version 4.
+    /// Keys that the sender's clients have read (`KeyUsage`).
     case keyUsage = 11
-    /// Asks or confirms that an entry is on disk (`LogProbe`). Since cluster version 5.
+    /// Asks or confirms that an entry is on disk (`LogProbe`).
     case logProbe = 12
-    /// The sender's other listeners and announced addresses (`ListenerAddresses`). Sent to releases that support cluster version 5.
+    /// The sender's other listeners and announced addresses (`ListenerAddresses`).
     case listeners = 13
-    /// Who should lead (`LeaderWish`). Sent to releases that support cluster version 8.
+    /// Who should lead (`LeaderWish`).
     case leaderWish = 14
-    /// Asks for the receiver's report; it has no payload. Sent to releases that support cluster version 6, in any shard.
+    /// Asks for the receiver's report; it has no payload. It may go to any shard.
     case healthRequest = 52
     /// `NodeReport.text`: the answer, or unasked with a `shardStatus` (`HealthExchange`).
     case healthReport = 53
-    /// The id of a snapshot whose part the sender is still writing. Since cluster version 7, also between shards.
+    /// The id of a snapshot whose part the sender is still writing. Also between shards.
     case snapshotProgress = 54
     /// A request for a chunk of a state file (`StateFileRequest`).
     case stateFileRequest = 16
@@ -64,14 +64,14 @@ package enum PeerFrameType: UInt8, Sendable {
     case keyInterests = 26
     /// A leader's report of such changes (`KeyNotice`).
     case keyChanges = 27
-    /// What the sender knows of the past of the receiver's shard (`RollbackDetector`). Only for a release with cluster version 6.
+    /// What the sender knows of the past of the receiver's shard (`RollbackDetector`).
     case shardHistory = 46
-    /// A question for a shard's addresses (UInt8 its number), or the answer (`ShardMembers`). Since cluster version 7.
+    /// A question for a shard's addresses (UInt8 its number), or the answer (`ShardMembers`).
     case addressLookup = 58
-    /// A guest's command has executed slowly, and a probe of the round trip (`ShardProfiling`). Since cluster version 7.
+    /// A guest's command has executed slowly, and a probe of the round trip (`ShardProfiling`).
     case slowCommand = 57
     case linkProbe = 59
-    /// Asks a leader for its status once it has a version of the settings (UInt64). Sent to releases that support cluster version 8.
+    /// Asks a leader for its status once it has a version of the settings (UInt64).
     case settingsQuery = 60
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
@@ -168,7 +168,7 @@ package struct PeerFrame {
         return WallTime(microseconds: high << 32 | Int64(header.integer(at: 24, as: UInt32.self)))
     }
 
-    /// Sets the causal time of the unfinished frame at `start`. Releases without cluster version 6 reject such a frame.
+    /// Sets the causal time of the unfinished frame at `start`.
     static func setCausalTime(_ time: WallTime, of type: PeerFrameType, at start: Int, in buffer: ByteBuffer) {
         buffer.overwrite(at: start + 8, integer: UInt32(time.microseconds >> 32) << 8 | UInt32(type.rawValue))
         buffer.overwrite(at: start + 24, integer: UInt32(truncatingIfNeeded: time.microseconds))
@@ -228,7 +228,7 @@ package struct PeerHello: Equatable, Sendable {
     package static let protocolVersion: UInt32 = 4
     /// The oldest supported version.
     package static let protocolVersionMin: UInt32 = 4
-    /// Precedes `Release.heldVersion`, the last field. Earlier releases ignore both.
+    /// Precedes `Release.heldVersion`, the last field.
     private static let holdTag: UInt8 = 0xA6
 
     package var version: UInt32
@@ -243,7 +243,7 @@ package struct PeerHello: Equatable, Sendable {
     package var knownState: KnownPeerState
     /// The last entry of the sender's log.
     package var lastIndex: LogIndex
-    /// Nil from an earlier release, and within a group that is not a shard.
+    /// Nil within a group that is not a shard.
     var shard: ShardHello?
 
     package init(

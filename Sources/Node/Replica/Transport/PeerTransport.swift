@@ -65,11 +65,6 @@ final class PeerTransport: NodeComponent {
         if self[peer.id] === peer { peersByID[UInt64(peer.id.rawValue)] = nil }
     }
 
-    /// Whether the releases of this node and of a peer both have a feature, whatever the cluster's version.
-    func shares(_ feature: ClusterVersion, with peer: Peer) -> Bool {
-        min(context.options.release.newest, peer.release?.newest ?? .first) >= feature
-    }
-
     /// Reports that a removed peer's link is no longer in use, and returns the link so that the caller can send a last frame.
     func releaseLink(ofRemoved peer: Peer) -> PeerLink? {
         guard let link = peer.link.flatMap({ links[$0.rawValue] }) else { return nil }
@@ -174,10 +169,12 @@ final class PeerTransport: NodeComponent {
     }
 
     /// Closes an open link for a protocol error.
-    func close(_ link: PeerLink, because reason: String) {
-        context.log(.warning, "closed the link with \(link.peer.map { "node \($0)" } ?? link.address): \(reason)")
+    func close(_ link: PeerLink, because reason: String, as event: LogLine.Event? = nil) {
+        context.log(.warning, "closed the link with \(link.peer.map { "node \($0)" } ?? link.address): \(reason)", as: event)
         close(link)
     }
+
+    func close(_ link: PeerLink, malformed frame: String) { close(link, because: "a \(frame) is malformed", as: .badFrame) }
 
     /// Closes a link after its output is sent. It stays in `links` until the driver reports the close.
     func closeAfterOutput(_ link: PeerLink) {
@@ -298,10 +295,7 @@ final class PeerTransport: NodeComponent {
     }
 
     private func addCausalTime(to type: PeerFrameType, at start: Int, on link: PeerLink) {
-        guard type.carriesCausalTime, link.isOpen, let peer = link.peer, self[peer]?.release?.newest ?? .first >= .causalTime
-        else {
-            return
-        }
+        guard type.carriesCausalTime, link.isOpen else { return }
         PeerFrame.setCausalTime(context.causalClock.latest, of: type, at: start, in: link.output.buffer)
     }
 
@@ -318,13 +312,13 @@ final class PeerTransport: NodeComponent {
     }
 
     /// Sends the addresses at which clients reach this node.
-    func sendOwnAddresses(on link: PeerLink, withListeners: Bool) {
+    func sendOwnAddresses(on link: PeerLink) {
         let server: ServerInformation = context.options.server
         if server.clientPort != 0 && !server.clientAddress.isEmpty {
             let address: ClientAddress = server.listeners.announced.client ?? server.ordinaryAddress
             send(.clientAddress, on: link) { $0.append(text: address.text) }
         }
-        if withListeners && !server.listeners.isEmpty { send(.listeners, on: link) { $0.append(text: server.listeners.text) } }
+        if !server.listeners.isEmpty { send(.listeners, on: link) { $0.append(text: server.listeners.text) } }
     }
 
     func listForOutput(_ link: PeerLink) {

@@ -42,8 +42,6 @@ final class RemoteNode {
     fileprivate(set) var isIgnored: Bool = false
     /// From its hello on that link.
     fileprivate(set) var hello: ShardHello?
-    /// Whether that link is a channel of snapshots.
-    fileprivate(set) var hasChannel: Bool = false
     fileprivate(set) var attachment: Attachment?
     /// When its last attachment ended.
     fileprivate(set) var detachedAt: Instant
@@ -87,7 +85,7 @@ final class ShardLinks: NodeComponent {
         fileprivate(set) var settingsVersion: UInt64 = 0
         /// These four are as its last known leader reported.
         fileprivate(set) var quorumReplicas: Int = 0
-        fileprivate(set) var clusterVersion: ClusterVersion = .shards
+        fileprivate(set) var clusterVersion: ClusterVersion = .floor
         fileprivate(set) var keyCounts: [KeyCounts] = []
         fileprivate(set) var stateBytes: Int = 0
         /// The highest `stateBytes` so far.
@@ -113,8 +111,6 @@ final class ShardLinks: NodeComponent {
     private static let nodesOfShardMax: Int = 32
 
     let transport: PeerTransport
-    /// Whether a node of an earlier release, started like this one, takes its links to be channels.
-    private let hasChannelsWithEarlierReleases: Bool
     private let context: NodeContext
     private let replica: Replica
     private var nodes: NumberMap<RemoteNode> = NumberMap()
@@ -135,7 +131,6 @@ final class ShardLinks: NodeComponent {
     init(_ context: NodeContext, _ replica: Replica) {
         (self.context, self.replica) = (context, replica)
         transport = PeerTransport(context, pacer: DialPacer(context.id, context.incarnation))
-        hasChannelsWithEarlierReleases = context.topology.slots.shardCount <= SnapshotOptions.earlierParticipantsMax
         followTopology()
     }
 
@@ -295,8 +290,7 @@ final class ShardLinks: NodeComponent {
         (node.link, node.peer.incarnation, node.peer.release) = (link, hello.incarnation, hello.release)
         node.peer.listeners = ListenerAddresses()
         node.hello = hello.shard
-        node.hasChannel = hello.shard?.flags.contains(.offersChannel) ?? hasChannelsWithEarlierReleases
-        context.log(.debug, "linked with node \(node.id) of shard \(node.id.shard) at \(link.address)")
+        context.log(.debug, "linked with node \(node.id) of shard \(node.id.shard) at \(link.address)", as: .linked(node.id))
         return node
     }
 
@@ -359,11 +353,9 @@ final class ShardLinks: NodeComponent {
         shards[shard.rawValue].peakBytes = max(self[shard].peakBytes, self[shard].stateBytes)
     }
 
-    /// Asks a shard's leader to report as soon as it has that version of the settings. An earlier release does so unasked.
+    /// Asks a shard's leader to report as soon as it has that version of the settings.
     func askForSettings(_ version: UInt64, of shard: ShardID) {
-        guard let leader = self[shard].leader, let link = leader.link, leader.settings.asked < version,
-            transport.shares(.settingsQueries, with: leader.peer)
-        else { return }
+        guard let leader = self[shard].leader, let link = leader.link, leader.settings.asked < version else { return }
         leader.settings.asked = version
         transport.send(.settingsQuery, on: link) { $0.append(integer: version) }
     }
@@ -379,6 +371,11 @@ final class ShardLinks: NodeComponent {
     }
 
     private func problem(with status: ShardStatus, from node: RemoteNode) -> Conflict? {
+        if status.role.clusterVersion < .floor {
+            return Conflict(
+                shard: node.id.shard, reason: "shard \(node.id.shard) has cluster version \(status.role.clusterVersion)",
+                advice: Release.upgradeAdvice)
+        }
         guard let own = replica.shardState else { return nil }
         if status.shardCount != own.record.initialCount && status.shardCount > 0 && own.record.initialCount > 0 {
             return Conflict(

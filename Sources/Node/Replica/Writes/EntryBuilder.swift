@@ -85,7 +85,7 @@ final class EntryBuilder: NodeComponent {
     /// Takes a frame in which a follower forwards a batch to the leader of a term.
     func receiveForwarded(_ frame: ByteView, from peer: NodeID, on link: PeerLink) {
         guard let batch = ForwardedBatch(frame), batch.header.owner == peer else {
-            return transport.close(link, because: "a frame of commands is malformed")
+            return transport.close(link, malformed: "frame of commands")
         }
         add(batch)
     }

@@ -9,7 +9,6 @@ struct ForwardedBatch {
     let bytes: ByteView
 
     var lastNumber: UInt64 { header.first + UInt64(header.count) - 1 }
-    var items: ByteView { bytes.dropFirst(CommandBatch.batchHeaderBytes) }
 
     /// Nil if the frame is malformed.
     init?(_ frame: ByteView) {
@@ -18,18 +17,5 @@ struct ForwardedBatch {
             let header = CommandBatch.batchHeader(&reader), header.count > 0
         else { return nil }
         (self.term, self.header, bytes) = (Term(term), header, frame.dropFirst(8))
-    }
-
-    /// Passes on a batch that has the same number of other items. It is valid during the call.
-    func replacingItems(with items: ByteBuffer, _ body: (ForwardedBatch) -> Void) {
-        let frame: ByteBuffer = ByteBuffer()
-        defer { withExtendedLifetime((frame, items)) {} }
-        frame.append(integer: term.rawValue)
-        CommandBatch.appendBatchHeader(
-            owner: header.owner, incarnation: header.incarnation, first: header.first, count: header.count,
-            byteCount: items.count, to: frame)
-        frame.append(items.view)
-        guard let batch = ForwardedBatch(frame.view) else { unreachable("the items match the batch's count") }
-        body(batch)
     }
 }

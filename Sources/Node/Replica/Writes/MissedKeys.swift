@@ -9,7 +9,7 @@ struct MissedKeys {
     let proposer: Proposer
 
     func propose(database: Int) {
-        let (events, bytesMax) = (replica.machine.execution.events, context.options.limits.fragmentBytesMax)
+        let (events, bytesMax) = (replica.machine.events, context.options.limits.fragmentBytesMax)
         let bytes = ByteBuffer(capacity: 64)
         var ends: [Int] = []
         events.forEachKey { key in

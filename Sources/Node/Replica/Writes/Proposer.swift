@@ -105,14 +105,12 @@ final class Proposer: NodeComponent {
     /// Ensures that the commands that this node proposes next see a later TIME than the reads that it has answered.
     @inline(__always)
     func announceReadTime() {
-        if replica.machine.execution.origin.clock.hasUnannouncedRead { proposeReadTime() }
+        if replica.machine.clock.hasUnannouncedRead { proposeReadTime() }
     }
 
     @inline(never)
     private func proposeReadTime() {
-        if replica.clusterVersion >= .distinctCommandTimes {
-            propose(.readTime, replica.machine.execution.origin.clock.announceReads())
-        }
+        propose(.readTime, replica.machine.clock.announceReads())
     }
 
     // MARK: sending
@@ -124,9 +122,9 @@ final class Proposer: NodeComponent {
     func sendToLeader() {
         if !confirmations.isEmpty { proposeConfirmationsIfDue() }
         queue.seal(now: context.now.instant)
-        if replica.leader != context.id { entries.ownBuffer.finishCurrent() }
+        if replica.knownLeader != context.id { entries.ownBuffer.finishCurrent() }
         let term: Term = replica.raft.term
-        guard let leader = replica.leader else {
+        guard let leader = replica.knownLeader else {
             sentTo = nil
             return
         }

@@ -141,9 +141,7 @@ final class GuestSubscribers {
 extension ShardSession {
     /// Tells the shard a subscriber's name, by which it can resume later.
     func registerName(of connection: ClientConnection) {
-        // A node that has just started may not have heard from the shard yet.
-        let version: ClusterVersion = leaderStatus == nil ? max(clusterVersion, replica.clusterVersion) : clusterVersion
-        guard version >= .pubSubInAllShards, replica.machine.isHistoryEnabled, !DefaultClientNames.contains(connection.name),
+        guard replica.machine.isHistoryEnabled, !DefaultClientNames.contains(connection.name),
             subscribers.register(connection)
         else { return }
         let id: [UInt8] = withUnsafeBytes(of: connection.id.rawValue.littleEndian) { [UInt8]($0) }

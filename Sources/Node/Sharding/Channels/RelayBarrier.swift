@@ -51,7 +51,6 @@ final class RelayBarrier: NodeComponent {
     // MARK: events
 
     func noteRelayed(_ number: UInt64, in shard: ShardID, by connection: ClientConnection) {
-        guard shards.session(of: .first)?.clusterVersion ?? replica.clusterVersion >= .pubSubInAllShards else { return }
         // The numbers begin again when either shard is replaced.
         if let old = all[UInt64(shard.rawValue)], number <= old.published { end(old) }
         let relays: Relays = all[UInt64(shard.rawValue)] ?? Relays(shard, since: context.now.instant)

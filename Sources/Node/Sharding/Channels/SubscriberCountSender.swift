@@ -96,10 +96,9 @@ final class SubscriberCountSender: NodeComponent {
         if counts.isEmpty && copies.allSatisfy({ $0.version == version }) { copies = [] }
     }
 
-    /// No event reports the subscriptions from before the cluster was sharded or upgraded, or those in a state file.
+    /// No event reports the subscriptions from before the cluster was sharded, or those in a state file.
     private func readOwnState() {
-        guard generation != replica.generation, context.id.shard == .first, context.topology.isSharded,
-            replica.clusterVersion >= .pubSubInAllShards, !replica.isSuspended
+        guard generation != replica.generation, context.id.shard == .first, context.topology.isSharded, !replica.isSuspended
         else { return }
         generation = replica.generation
         replaceCounts(with: replica.machine.subscriberCounts(of: context.id, context.incarnation))
@@ -126,7 +125,7 @@ final class SubscriberCountSender: NodeComponent {
         }
         if copy.sent == nil && copy.unsent.isEmpty { copy.version = version }
         copy.behindSince = copy.version == version ? nil : copy.behindSince ?? context.now.instant
-        guard copy.sent == nil, !copy.unsent.isEmpty, takesCounts(copy) == true, !copy.endpoint.isCongested(forBytes: 0),
+        guard copy.sent == nil, !copy.unsent.isEmpty, takesCounts, !copy.endpoint.isCongested(forBytes: 0),
             copy.endpoint.refusal(bytes: 0, isWrite: true, mayGrow: false) == nil
         else { return }
         var words: [[UInt8]] = [[InternalCommand.subscriberCounts.rawValue]]
@@ -143,16 +142,12 @@ final class SubscriberCountSender: NodeComponent {
         if copy.endpoint === shards.own { context.isTurnWanted = true }
     }
 
-    /// Nil while the shard's version is unknown. The shards have removed the counts of a node that is stopping.
-    private func takesCounts(_ copy: Copy) -> Bool? {
-        if context.lifecycle.hasEndedIncarnation { return false }
-        guard let session = copy.endpoint as? ShardSession else { return replica.clusterVersion >= .pubSubInAllShards }
-        return session.clusterVersion >= .pubSubInAllShards ? true : session.leaderStatus == nil ? nil : false
-    }
+    /// The shards have removed the counts of a node that is stopping.
+    private var takesCounts: Bool { !context.lifecycle.hasEndedIncarnation }
 
     /// Until when clients wait for a shard; nil if they don't.
     private func waitEnd(for copy: Copy) -> Instant? {
-        guard let since = copy.behindSince, takesCounts(copy) != false else { return nil }
+        guard let since = copy.behindSince, takesCounts else { return nil }
         return min(since, (copy.endpoint as? ShardSession)?.unavailableSince ?? since) + SubscriberCountSender.patience
     }
 

@@ -18,9 +18,7 @@ struct AddressLookup {
 
     /// Call once for each round of keepalives.
     func ask() {
-        guard let leader = links[ShardID.first].leader, let link = leader.link,
-            min(links[ShardID.first].clusterVersion, replica.clusterVersion) >= .addressLookups
-        else { return }
+        guard let leader = links[ShardID.first].leader, let link = leader.link else { return }
         for shard in links.slots.shards where shard != .first && links[shard].nodes.contains(where: lacksAddress) {
             links.transport.send(.addressLookup, on: link) { $0.append(byte: UInt8(shard.rawValue)) }
         }

@@ -40,7 +40,7 @@ final class RollbackDetector {
     }
 
     func report(to node: RemoteNode) {
-        if let link = node.link { report(to: node.id.shard, of: node.peer.release, on: link) }
+        if let link = node.link { report(to: node.id.shard, on: link) }
     }
 
     /// Such a node is refused and gets no link, but it must stop serving its own clients.
@@ -49,11 +49,11 @@ final class RollbackDetector {
         guard hello.mismatch(with: context.options) == nil, let claim = hello.shard,
             admission.isFormer(claim, of: hello.sender.shard)
         else { return }
-        report(to: hello.sender.shard, of: hello.release, on: link)
+        report(to: hello.sender.shard, on: link)
     }
 
-    private func report(to shard: ShardID, of release: Release?, on link: PeerLink) {
-        guard let release, min(release.newest, replica.clusterVersion) >= .shardReplacement, replica.resync == nil,
+    private func report(to shard: ShardID, on link: PeerLink) {
+        guard !replica.isBelowFloor, replica.resync == nil,
             let identity = replica.shardState?.members(of: shard)?.identity
         else { return }
         let index: LogIndex = indexes[shard].flatMap { $0.identity == identity ? $0.index : nil } ?? .zero

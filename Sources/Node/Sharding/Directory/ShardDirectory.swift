@@ -74,11 +74,10 @@ final class ShardDirectory: NodeComponent {
             followDirectory(of: links.takeChangedShards())
             followed = (links.changes, machine.shard?.directoryChanges, replica.generation)
             hasUnstoredMembers = true
-            // Another shard may have ended a hold, and a shard of one node has no keepalives of its own.
-            if role.leads { upgrader.raiseVersionIfSupported() }
+            // Another shard may have ended a hold or reported the hash seed, and a shard of one node has no keepalives of its own.
+            upgrader.raiseVersionIfSupported()
         }
         if replica.resync != nil && !hasDialledAll { dialAll() }
-        if context.options.isNewShard && machine.isBlank { createCandidate() }
         if hasUnstoredMembers && (role.leads || role.serves) && proposer.queue.appliedThrough >= lastProposal {
             storeReportedMembers()
         }
@@ -89,15 +88,6 @@ final class ShardDirectory: NodeComponent {
         hasDialledAll = true
         for node in links.all where node.link == nil { node.peer.unlinkedSince = Instant(nanoseconds: 0) }
         links.noteChange()
-    }
-
-    /// On the leader of a new shard: creates the shard, once a node of the cluster has reported the hash seed.
-    private func createCandidate() {
-        guard replica.raft.role == .leader, replica.canServe, proposer.queue.appliedThrough >= lastProposal,
-            let status = links.all.lazy.compactMap(\.status).first(where: { $0.role.identity != 0 && $0.role.status == .member })
-        else { return }
-        proposer.propose(.shardCreated, UInt64(context.id.shard.rawValue), 0, context.random.next() | 1, status.seed)
-        lastProposal = proposer.lastNumber
     }
 
     private func followDirectory(of shards: [ShardID]) {
@@ -215,10 +205,8 @@ final class ShardDirectory: NodeComponent {
         for node in exchange(&asking, with: []) where awaitsSettings(node) { send(status, to: node) }
     }
 
-    /// An earlier release doesn't ask, so it always counts as waiting.
     private func awaitsSettings(_ node: RemoteNode) -> Bool {
-        let awaited: UInt64 = links.transport.shares(.settingsQueries, with: node.peer) ? node.settings.awaited : .max
-        return node.settings.reported < min(awaited, role.settingsVersion)
+        node.settings.reported < min(node.settings.awaited, role.settingsVersion)
     }
 
     /// It precedes the feeds, so a guest knows the new owner when its command is bounced. Only the two shards of a move announce it.
@@ -243,14 +231,13 @@ final class ShardDirectory: NodeComponent {
         current.status = record?.status ?? .member
         current.serves = replica.leader != nil && !replica.isRefusingCommands && !context.lifecycle.isStopping
         guard let record, replica.raft.role == .leader, replica.canServe, !replica.isRefusingCommands,
-            replica.appliedIndex >= replica.raft.termStart, !rollbacks.isInDoubt, !upgrader.awaitsFirstRaise
+            replica.appliedIndex >= replica.raft.termStart, !rollbacks.isInDoubt
         else { return current }
         (current.leads, current.settingsVersion, current.refusedWrites) = (true, record.settingsVersion, space.refused)
         current.quorumReplicas = replica.raft.configuration.voters.count / 2
-        let execution: Execution = replica.machine.execution
-        current.isOutOfMemory = execution.budget.maxmemoryRemaining <= 0 && execution.memory.policy == .noEviction
+        current.isOutOfMemory = replica.budget.maxmemoryRemaining <= 0 && replica.machine.memory.parameters.policy == .noEviction
         current.isBusy = scripts.isOverdue
-        current.clusterVersion = execution.clusterVersion
+        current.clusterVersion = replica.clusterVersion
         return current
     }
 
@@ -277,7 +264,7 @@ final class ShardDirectory: NodeComponent {
     /// Sends what a node needs to know first on a new link.
     func linkOpened(to node: RemoteNode) {
         guard let link = node.link else { return }
-        links.transport.sendOwnAddresses(on: link, withListeners: true)
+        links.transport.sendOwnAddresses(on: link)
         rollbacks.report(to: node)
         send(status, to: node)
         if links.slots.epoch > 0 { links.transport.send(.slotMap, on: link, links.slots.append) }

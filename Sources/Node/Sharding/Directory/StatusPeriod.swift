@@ -39,7 +39,6 @@ extension NodeOptions {
 
     /// The period that this node asks for, in a cluster of about that many nodes.
     func statusPeriod(nodes: Int) -> StatusPeriod {
-        if release.newest < .unaskedHealthReports { return .everyRound }
         let time: Nanoseconds = Nanoseconds(shardLinkSilenceMax.rawValue / 2)
         return StatusPeriod(atMost: server.listeners.http == nil ? time : min(time, HealthExchange.reportGapMax(nodes: nodes)))
     }

@@ -56,11 +56,7 @@ final class GuestHost: NodeComponent {
         guard isMessages || batch.header.owner == node.id else { return false }
         // Once a batch is dropped, all later ones must be dropped too, until the guest attaches again and resends them.
         if node.attachment == nil { return true }
-        if isMessages, replica.clusterVersion < .stableKeyVersions, let items = ExpiryFirstEdits.rewrite(batch.items) {
-            batch.replacingItems(with: items) { entries.add($0) }
-        } else {
-            entries.add(batch)
-        }
+        entries.add(batch)
         if isMessages {
             senders.removeAll { $0.node === node }
             senders.append((node, batch.lastNumber))
@@ -120,7 +116,6 @@ final class GuestHost: NodeComponent {
     /// Copies the feed to the link a few frames at a time. The feed keeps the rest, and its own limit applies.
     private func sendFeed(to node: RemoteNode, _ feeds: GuestFeeds) {
         let feed: GuestFeed? = feeds[node.id].flatMap { $0.incarnation == node.peer.incarnation ? $0 : nil }
-        feed?.marksUnchanged = node.peer.release?.newest ?? .first >= .forwardedPolls
         let droppedThrough: LogIndex = feed?.droppedThrough ?? feeds.startIndex
         while let attachment = node.attachment {
             if attachment.link.output.count > min(context.options.limits.feedBytesMax, frameBytesMax) {

@@ -48,10 +48,9 @@ final class ScriptSources {
 
     /// The source of what a command runs, as far as this node knows it. `script` is the command's first argument.
     func source(for command: Command, _ script: ByteView) -> [UInt8]? {
-        let execution: Execution = replica.machine.execution
-        if command.kind == .functionCall { return execution.preparedRunner().source(ofFunction: script, execution)?.array }
+        if command.kind == .functionCall { return replica.machine.scripts.source(ofFunction: script)?.array }
         guard command.kind == .evalSHA else { return script.array }
-        return SHA1.hash(digits: script).flatMap { execution.script($0)?.array ?? scripts[$0]?.source }
+        return SHA1.hash(digits: script).flatMap { replica.machine.scripts.source($0)?.array ?? scripts[$0]?.source }
     }
 
     /// Makes sure that a shard has the scripts with these hashes in hexadecimal, as far as this node knows their sources.
@@ -61,9 +60,8 @@ final class ScriptSources {
 
     private func supply(_ digits: ByteView, to shard: any ShardEndpoint) {
         forgetIfFlushed()
-        let execution: Execution = replica.machine.execution
-        guard let hash = SHA1.hash(digits: digits), !execution.isScriptLoaded(hash) else { return }
-        let cached: ByteView? = execution.script(hash)
+        guard let hash = SHA1.hash(digits: digits), !replica.machine.scripts.isLoaded(hash) else { return }
+        let cached: ByteView? = replica.machine.scripts.source(hash)
         if shard === own && cached != nil || shard.outage != nil { return }
         guard let script = scripts[hash] ?? cached.flatMap({ add(hash, $0) }) else { return }
         use(script)

@@ -70,7 +70,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
 
     func canReceive(_ hello: PeerHello, on link: PeerLink) -> Bool { true }
     func colour(ofFrameTo peer: NodeID) -> SnapshotID {
-        if links[peer]?.hasChannel != true { return .none }
+        if links[peer]?.link == nil { return .none }
         snapshots.sendNews(to: peer)
         return snapshots.colour(ofFrameTo: peer)
     }
@@ -88,16 +88,16 @@ final class ShardFrameRouter: PeerTransportDelegate {
             if frame.type == .shardHistory && directory.rollbacks.receive(frame.payload, from: nil) { return }
             return links.transport.close(link, because: "its first frame was not a valid hello")
         }
-        if frame.type.isCounted && node.hasChannel && !snapshots.admits(frame, from: node.id, on: link) { return }
+        if frame.type.isCounted && !snapshots.admits(frame, from: node.id, on: link) { return }
         if !take(frame, from: node, on: link) {
-            links.transport.close(link, because: "a frame of type \(frame.type) is malformed or unexpected")
+            links.transport.close(link, because: "a frame of type \(frame.type) is malformed or unexpected", as: .badFrame)
         }
     }
 
     private func take(_ hello: PeerHello, on link: PeerLink) {
         directory.rollbacks.reportIfReplaced(senderOf: hello, on: link)
         guard let node = links.take(hello, on: link) else { return }
-        if node.hasChannel { snapshots.channelOpened(to: node.id, incarnation: hello.incarnation, on: link) }
+        snapshots.channelOpened(to: node.id, incarnation: hello.incarnation, on: link)
         directory.linkOpened(to: node)
     }
 

@@ -22,8 +22,7 @@ package struct ShardStatus: Equatable {
         var isBusy: Bool = false
         /// The size of the shard's quorum, less one: a committed entry is on at least this many replicas.
         var quorumReplicas: Int = 0
-        /// It is sent from version 6 on.
-        var clusterVersion: ClusterVersion = .shards
+        var clusterVersion: ClusterVersion = .floor
 
         var withoutSettings: Role {
             var role: Role = self
@@ -61,9 +60,8 @@ package struct ShardStatus: Equatable {
     /// Only a leader reports them.
     var members: ShardMembers?
     var resources: Resources = Resources()
-    /// Only a leader reports them, from version 6 on.
+    /// Only a leader reports these two.
     var keyCounts: [KeyCounts] = []
-    /// Likewise. Releases up to 0.6.0 neither send nor read it.
     var onceLoad: OnceLoad?
 
     init() {}
@@ -85,18 +83,19 @@ package struct ShardStatus: Equatable {
             term: Term(term), leads: head[0] & 1 != 0, serves: head[0] & 2 != 0, identity: identity, status: status,
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
             isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
-        role.clusterVersion = max(.shards, ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0))
-        let databases: Int =
-            role.clusterVersion < .extendedShardStatus ? 0 : min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
-        keyCounts = (0..<databases).compactMap { _ in KeyCounts(&reader) }
-        if role.clusterVersion >= .extendedShardStatus && keyCounts.count == databases { onceLoad = OnceLoad(&reader) }
+        if role.leads {
+            role.clusterVersion = ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0)
+            let databases: Int = min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
+            keyCounts = (0..<databases).compactMap { _ in KeyCounts(&reader) }
+            if keyCounts.count == databases { onceLoad = OnceLoad(&reader) }
+        }
         (shardCount, self.receiverIdentity, appliedIndex) = (Int(head[1]), receiverIdentity, LogIndex(applied))
         (self.workBytes, diskError, self.members) = (Int(clamping: workBytes), error.text, ShardMembers(members))
         if error.count > ShardStatus.errorBytesMax || !members.isEmpty && self.members?.identity != identity { return nil }
     }
 
     func onceShard(_ shard: ShardID) -> OnceLoad.Shard? {
-        onceLoad.map { OnceLoad.Shard(shard, version: role.clusterVersion, load: $0) }
+        onceLoad.map { OnceLoad.Shard(shard, load: $0) }
     }
 
     private static func field(_ reader: inout ByteReader) -> ByteView? {
@@ -121,7 +120,7 @@ package struct ShardStatus: Equatable {
         output.append(integer: UInt64(clamping: stateBytes))
         output.append(integer: seed)
         output.append(byte: role.status.rawValue)
-        if role.clusterVersion < .extendedShardStatus { return }
+        if !role.leads { return }
         output.append(byte: role.clusterVersion.rawValue)
         output.append(byte: UInt8(keyCounts.count))
         for counts in keyCounts { counts.append(to: output) }
@@ -197,19 +196,17 @@ struct GuestReadOptions: OptionSet {
     static let noTouch: GuestReadOptions = GuestReadOptions(rawValue: 1)
     /// PUBSUB counts only the guest's own subscribers, as on its cluster port.
     static let ownSubscribers: GuestReadOptions = GuestReadOptions(rawValue: 2)
-    /// With these two, an origin of an earlier release asks for a digest of the keys. The reply is "locked", so it uses a
-    /// transaction. A read with `stampOnly` needs no read index.
-    static let stamped: GuestReadOptions = GuestReadOptions(rawValue: 4)
-    static let stampOnly: GuestReadOptions = GuestReadOptions(rawValue: 8)
+    /// The read needs no read index, because its reply is only an estimate.
+    static let unconfirmed: GuestReadOptions = GuestReadOptions(rawValue: 8)
     /// The reply begins with a stamp that holds the `SlotSet.coverage` of the shard's slots, and its `rulesGeneration`.
     static let covered: GuestReadOptions = GuestReadOptions(rawValue: 16)
     /// The reply is a `KeyProbe`.
     static let probe: GuestReadOptions = GuestReadOptions(rawValue: 32)
-    /// The leader may serve it under its lease. An earlier release ignores this.
+    /// The leader may serve it under its lease.
     static let acceptsLease: GuestReadOptions = GuestReadOptions(rawValue: 64)
-    /// The only argument is a `ReadList`, and the other options apply to each of its reads. Since cluster version 6.
+    /// The only argument is a `ReadList`, and the other options apply to each of its reads.
     static let list: GuestReadOptions = GuestReadOptions(rawValue: 128)
-    /// With `stampOnly`: the stamp holds the memory that the keys take (`HomeChooser`). Since cluster version 6.
+    /// The reply is a stamp that holds the memory that the keys take (`HomeChooser`).
     static let sizes: GuestReadOptions = GuestReadOptions(rawValue: 1 << 8)
     /// With `list`: the reads are those of a MULTI block.
     static let inTransaction: GuestReadOptions = GuestReadOptions(rawValue: 1 << 9)
@@ -218,9 +215,8 @@ struct GuestReadOptions: OptionSet {
     /// With `list`: only unchanged reads are of use, so the others are not executed.
     static let atomic: GuestReadOptions = GuestReadOptions(rawValue: 1 << 11)
     /// It is a write, a script or a MULTI block. The reply is "locked" unless it changes nothing (`Polls`).
-    /// Since cluster version 7.
     static let poll: GuestReadOptions = GuestReadOptions(rawValue: 1 << 16)
-    /// The arguments are an `OnceQuery`. Only for a leader that reports `ShardStatus.onceLoad`.
+    /// The arguments are an `OnceQuery`.
     static let onceQuery: GuestReadOptions = GuestReadOptions(rawValue: 1 << 20)
 
     /// Adds `acceptsLease` if that is the connection's read consistency.

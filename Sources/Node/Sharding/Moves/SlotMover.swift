@@ -33,19 +33,14 @@ final class SlotMover: NodeComponent {
         guard activeDeadline <= context.now.instant, let move = replica.machine.shard?.moves.transfer else { return }
         pacer.share = background.share(debt: replica.machine.moveDebt)
         if isChecking {
-            proposer.propose(.ruleStep, [replica.machine.execution.ruleChange.id, UInt64(pacer.check(now: context.now.instant))])
+            proposer.propose(
+                .ruleStep, [replica.machine.sharding.ruleChange.state.id, UInt64(pacer.check(now: context.now.instant))])
         } else if let reason = obstacle(to: move) {
             proposer.propose(words: ShardRequest.abort(id: move.id, reason: reason).words)
         } else {
             let budget: MoveBudget = pacer.step(move, sending: replica.machine.keyInTransit, now: context.now.instant)
-            var numbers: [UInt64] = [move.id, UInt64(budget.visits), UInt64(budget.bytes)]
-            if let wholeBytes = budget.wholeBytesMax, commonVersion ?? .shards >= .largeKeyMoves {
-                numbers.append(UInt64(wholeBytes))
-                if commonVersion ?? .shards >= .verifiedLargeKeyMoves {
-                    numbers.append(UInt64(pacer.checkBytes))
-                }
-            }
-            proposer.propose(.moveStep, numbers)
+            let sizes: [Int] = [budget.visits, budget.bytes] + (budget.wholeBytesMax.map { [$0, pacer.checkBytes] } ?? [])
+            proposer.propose(.moveStep, [move.id] + sizes.map { UInt64($0) })
         }
         lastProposal = proposer.lastNumber
     }
@@ -58,8 +53,8 @@ final class SlotMover: NodeComponent {
         if !replica.machine.wantsMoveStep { return .never }
         let move: SlotMove = shard.moves.transfer
         if obstacle(to: move) != nil { return context.now.instant }
-        // A step that doesn't know the target's version would send a large key in one piece.
-        if move.isOutgoing && commonVersion == nil { return .never }
+        // `obstacle` needs the status of every target.
+        if move.isOutgoing && peers.contains(where: { endpoints.session(of: $0)?.leaderStatus == nil }) { return .never }
         return pacer.nextStep(of: move, applied: lastApplied(of: move, shard), now: context.now.instant)
     }
 
@@ -86,18 +81,12 @@ final class SlotMover: NodeComponent {
         awaited = (move.id, move.lastMessage, awaitedMessages(of: move, shard))
     }
 
-    /// Whether the shard looks for keys that would make a change of cluster version 6 fail.
+    /// Whether the shard looks for keys that would make a change fail, which stored data can have begun without moving keys.
     private var isChecking: Bool {
-        replica.machine.execution.ruleChange.phase == .checking && !replica.machine.execution.ruleChange.movesKeys
+        replica.machine.sharding.ruleChange.state.phase == .checking && !replica.machine.sharding.ruleChange.state.movesKeys
     }
 
     private var peers: [ShardID] { replica.machine.shard?.moves.peers ?? [] }
-
-    /// The cluster version that this shard and its targets have; nil while one of them has no known leader.
-    private var commonVersion: ClusterVersion? {
-        let versions: [ClusterVersion] = peers.compactMap { endpoints.session(of: $0)?.leaderStatus?.role.clusterVersion }
-        return versions.count == peers.count ? versions.reduce(replica.clusterVersion, min) : nil
-    }
 
     private func obstacle(to move: SlotMove) -> String? { move.isOutgoing ? peers.compactMap(obstacle(in:)).first : nil }
 
@@ -105,10 +94,6 @@ final class SlotMover: NodeComponent {
         guard let status = endpoints.session(of: peer)?.leaderStatus else { return nil }
         // A shard never refuses a message, so the source must stop when the target's disk is full.
         if status.role.refusedWrites != .nothing { return "shard \(peer) refuses writes: \(status.diskError)" }
-        if status.role.clusterVersion < .onceWindow && OnceRetention(replica.machine.execution).exceedsEarlierLimits {
-            return "shard \(peer) has cluster version \(status.role.clusterVersion) and would forget KV.ONCE ids; "
-                + "upgrade and start all its nodes first"
-        }
         // KV.SHARD MOVE could not check this if the target had no leader then.
         guard let move = replica.machine.shard?.moves.move, move.isAtStart, let target = status.onceShard(peer) else {
             return nil

@@ -48,7 +48,6 @@ final class ClusterWideCommands: NodeComponent {
     func take(_ request: Request, of connection: ClientConnection) throws(Refusal) -> Dispatch {
         check(connection.requests.count(before: request.stage) == 0, "a command for all shards overtakes no request")
         let isSetting: Bool = request.command.placement == .setting
-        if request.isBlock, let error = refusal(of: "search", request.arguments, before: .search) { throw Refusal(error) }
         if let error = refusal(of: request.command, request.arguments, in: isSetting ? [.first] : links.slots.owners) {
             throw Refusal(error)
         }
@@ -109,21 +108,18 @@ final class ClusterWideCommands: NodeComponent {
         }
     }
 
-    /// Sends the item in `scratch` to shard 0.
-    /// ACL LOAD. Its users keep their ids, and so their connections, only if every shard has that rule.
+    /// ACL LOAD.
     func loadUsers(_ words: [[UInt8]], for connection: ClientConnection) {
-        guard replica.clusterVersion >= .stableUserIDs else { return changeSetting(words, for: connection) }
-        let older: [ShardSession] = shards.sessions.filter { $0.clusterVersion < .stableUserIDs }
-        if let error = older.lazy.compactMap(\.unknownVersionError).first { return clients.replyError(connection, error) }
-        changeSetting(words + (older.isEmpty ? [Array("\(links.slots.shardCount)".utf8)] : []), for: connection)
+        changeSetting(words + [checkedShards], for: connection)
     }
 
+    /// Sends the item in `scratch` to shard 0.
     private func write(
         _ kind: CommandBatch.ItemKind, _ command: Command, for connection: ClientConnection,
         then completion: @escaping ShardEndpoint.Completion
     ) {
         var item: CommandBatch.Item = connection.item(kind)
-        // A setting touches no key, and the other shards may not know the mark.
+        // A setting touches no key.
         item.tracksAccess = true
         shards[.first].write(Request(command: command, arguments: scratch, item: item), of: connection, then: completion)
     }
@@ -132,15 +128,12 @@ final class ClusterWideCommands: NodeComponent {
         if arguments.byteCount > ClusterWideCommands.settingBytesMax {
             return "ERR a command for all shards has at most \(ClusterWideCommands.settingBytesMax) bytes; it was not executed"
         }
-        // `change` adds one argument.
-        if arguments.count >= CommandBatch.argumentsMax {
-            return "ERR a command for all shards has at most \(CommandBatch.argumentsMax - 1) arguments; it was not executed"
+        // `change` adds one argument, and `checkedShards` is another.
+        let isChecked: Bool = command.containerKind == .changes || command.definition.group == .search
+        if case let limit = CommandBatch.argumentsMax - (isChecked ? 2 : 1), arguments.count > limit {
+            return "ERR a command for all shards has at most \(limit) arguments; it was not executed"
         }
         if command.access == .setParameter, let error = refusal(ofParameters: arguments) { return error }
-        if command.containerKind == .changes, let error = refusal(of: "KV.CHANGES", arguments, before: .changeStreams) {
-            return error
-        }
-        if command.definition.group == .search, let error = refusal(of: "search", arguments, before: .search) { return error }
         return shards.refusal(
             by: all, bytes: arguments.byteCount, isWrite: command.scope == .write, mayGrow: space.mayGrow(command, arguments))
     }
@@ -158,15 +151,6 @@ final class ClusterWideCommands: NodeComponent {
         return nil
     }
 
-    private func refusal(of feature: String, _ arguments: Arguments, before version: ClusterVersion) -> String? {
-        // `take` adds a second argument.
-        if arguments.count + 1 >= CommandBatch.argumentsMax { return "ERR syntax error" }
-        guard let older = shards.sessions.first(where: { $0.clusterVersion < version }) else { return nil }
-        return older.unknownVersionError
-            ?? "ERR \(feature) needs cluster version \(version), which shard \(older.shard) has not reported; "
-            + "nothing was changed"
-    }
-
     // MARK: reads
 
     /// Asks the shards that have slots, and asks again unless their answers cover each slot exactly once, by the same rules.
@@ -180,7 +164,7 @@ final class ClusterWideCommands: NodeComponent {
                 return bounced.retry(stored, of: connection.id)
             }
             responder.endShardWait(of: connection.id, isRead: true) {
-                ReplyMerge(command).write(answers.map(\.reply), replica.machine.execution, random: context.random.next(), to: $0)
+                replica.machine.sharding.merge(answers.map(\.reply), to: command, random: context.random.next(), into: $0)
             }
         }
     }
@@ -254,7 +238,7 @@ final class ClusterWideCommands: NodeComponent {
     private func nameOfLoadedLibrary(_ source: ByteView) -> [UInt8]? {
         guard let name = nameOfLibrary(source) else { return nil }
         let key: [UInt8] = [UInt8(ascii: "f")] + name
-        return key.withView { replica.machine.execution.systemValue(.script, $0) }?.equals(source) == true ? name : nil
+        return key.withView { replica.machine.scripts.stored($0) }?.equals(source) == true ? name : nil
     }
 
     func beforeProposing() { if !changes.isEmpty { changes.removeAll(where: answerIfDone) } }

@@ -41,14 +41,13 @@ final class CrossShardReads {
         request.isNew && request.command.scope == .read && request.command.isDivisible
     }
 
-    /// Its shards must have cluster version 6.
     func split(divisible request: Request) -> SplitRead {
         let read: SplitRead = begin(request)
         _ = add(request.command, request.arguments, to: read)
         return read
     }
 
-    /// Nil if the MULTI block needs locks. Its shards must have cluster version 6.
+    /// Nil if the MULTI block needs locks.
     func split(block request: Request, from connection: ClientConnection) -> SplitRead? {
         guard request.block?.isRead == true, request.byteCount <= CommandRun.bytesMax, connection.tracking == nil,
             let reader = TransactionItem.Reader(request.arguments)

@@ -101,7 +101,7 @@ final class SearchRounds {
 
     private func merge(_ parts: [[UInt8]], asked: [UInt8]) -> SearchMerge {
         guard let error = parts.first(where: { $0.first == UInt8(ascii: "-") }) else {
-            return replica.machine.execution.searchEngine.merge(parts, asked: asked)
+            return replica.machine.search.merge(parts, asked: asked)
         }
         return .reply { writer in error.withView { writer.preformatted($0) } }
     }
@@ -171,20 +171,20 @@ final class SearchRounds {
 
     /// Nil if the keys must not be deleted: another client may have moved the alias or replaced the index.
     private func check(_ deletion: Deletion, foundBy part: [UInt8], for connection: ClientConnection) -> Deletion? {
-        let execution: Execution = replica.machine.execution
-        guard let index = execution.searchEngine.index(named: deletion.index, thatGave: part, execution) else {
+        let search: SearchView = replica.machine.search
+        guard let index = search.index(named: deletion.index, thatGave: part) else {
             // This node has yet to apply the definition, or the shards have.
             find(deletion, for: connection)
             return nil
         }
         var checked: Deletion = deletion
-        (checked.index, checked.definition) = (index, SearchCatalog(execution).value(.index, index))
+        (checked.index, checked.definition) = (index, search.catalog.value(.index, index))
         let isReplaced: Bool =
             deletion.definition != nil && (deletion.definition != checked.definition || deletion.index != index)
         let error: String? =
             isReplaced
             ? "ERR the index was changed meanwhile; it and some of its documents remain"
-            : execution.searchEngine.denial(of: [Array("ft.dropindex".utf8), index], user: deletion.item.user, execution)
+            : search.denial(of: [Array("ft.dropindex".utf8), index], user: deletion.item.user)
         guard let error else { return checked }
         fail(encodedError(error), connection)
         return nil

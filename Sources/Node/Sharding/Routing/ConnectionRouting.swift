@@ -18,7 +18,7 @@ final class ConnectionRouting {
     var channels: ShardChannels?
     /// Its user's rules when it subscribed in other shards; empty if they were not the same each time.
     var subscriberRules: [UInt8] = []
-    /// Its channels and patterns in shard 0, which reports them since cluster version 7.
+    /// Its channels and patterns in shard 0, which reports them.
     private var topics: Set<SubscriberCount.Name> = []
     /// What `RequestQueue.answeredCount` will be once its last forwarded change of subscriptions is answered.
     var subscribesThrough: UInt64 = 0

@@ -53,12 +53,8 @@ final class Destinations {
     var isStopping: Bool { context.lifecycle.hasEndedIncarnation }
     var table: CommandTable { replica.table }
 
-    /// The shard that has all keys, if it also has cluster version 6. It then takes what would otherwise concern all shards.
-    var ownerOfAllKeys: ShardID? {
-        context.topology.ownerOfAllKeys.flatMap {
-            ($0 == own ? replica.clusterVersion : links[$0].clusterVersion) >= .ownerOfAllKeys ? $0 : nil
-        }
-    }
+    /// The shard that has all keys. It takes what would otherwise concern all shards.
+    var ownerOfAllKeys: ShardID? { context.topology.ownerOfAllKeys }
 
     func exists(_ shard: ShardID) -> Bool { shard.rawValue < slots.shardCount }
 
@@ -92,7 +88,7 @@ final class Destinations {
             return ownerOfAllKeys.map(Destination.shard)
                 ?? .refused("ERR \(Destinations.name(of: command)) works only while one shard has all keys; nothing was executed")
         case .namedShard: return ofNamedShard(arguments[arguments.count - 1])
-        case .firstShard: return ofImport(in: .first)
+        case .firstShard: return .shard(.first)
         case .unsupported: return unsupported(Destinations.name(of: command))
         }
     }
@@ -122,13 +118,7 @@ final class Destinations {
         guard let number = parseInteger(name), (0..<Int64(slots.shardCount)).contains(number) else {
             return .refused("ERR the cluster has the shards 0 to \(slots.shardCount - 1); nothing was executed")
         }
-        return ofImport(in: ShardID(Int(number)))
-    }
-
-    /// The shard may send the others a message of cluster version 6.
-    private func ofImport(in shard: ShardID) -> Destination {
-        let older: ShardID? = slots.shards.first { $0 != own && links[$0].clusterVersion < .shardedImport }
-        return older.map { .refused(ErrorText.importNeedsUpgrade(in: $0)) } ?? .shard(shard)
+        return .shard(ShardID(Int(number)))
     }
 
     static func mustStandAlone(_ command: Command) -> String {
@@ -189,7 +179,7 @@ final class Destinations {
 
     private func ofLocal(_ command: Command, _ arguments: Arguments, _ connection: ClientConnection) -> Destination {
         switch context.traits.local(command) {
-        case .sync where connection.listener != .cluster && !replica.machine.execution.hasAllKeys:
+        case .sync where connection.listener != .cluster && !replica.machine.sharding.hasAllKeys:
             return .refused("ERR SYNC copies only one shard, and only on the cluster port; 'kvctl export' copies all shards")
         default: return .anyShard
         }

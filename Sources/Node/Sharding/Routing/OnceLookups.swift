@@ -36,7 +36,7 @@ final class OnceLookups {
     /// Takes a request that has been refused before it was sent. Nil if the refusal stands.
     @inline(never)
     func take(_ request: Request, refusedWith error: String, of connection: ClientConnection) -> Dispatch? {
-        guard OnceLookups.precedes(error), let query = OnceQuery(request.item, request.arguments, replica.machine.execution)
+        guard OnceLookups.precedes(error), let query = OnceQuery(request.item, request.arguments, replica.machine)
         else { return nil }
         return take(request, query, otherwise: request.isBlock ? TransactionNeeds.abortError(error) : error, of: connection)
     }
@@ -65,7 +65,7 @@ final class OnceLookups {
         let mayHaveID: Bool = request.item.kind == .transaction || request.words[0].withView { $0.equalsIgnoringCase("kv.once") }
         if mayHaveID && OnceLookups.precedes(error) {
             arguments.replace(with: request.words)
-            if let query = OnceQuery(request.item, arguments, replica.machine.execution) {
+            if let query = OnceQuery(request.item, arguments, replica.machine) {
                 return ask(query, request.item, request, otherwise: error, for: connection)
             }
         }
@@ -82,8 +82,6 @@ final class OnceLookups {
         let (id, isBlock): (ConnectionID, Bool) = (connection.id, item.kind == .transaction)
         let failForNow: (String) -> Void = { [unowned self] in fail(id, isBlock ? TransactionNeeds.abortError($0) : $0) }
         if let outage = shard.refusal(bytes: 0, isWrite: false, mayGrow: false) { return failForNow(outage) }
-        // The leader of an earlier release reports no load, and answers no query.
-        if let status = shards.session(of: home)?.leaderStatus, status.onceLoad == nil { return fail(id, error) }
         guard let command = replica.table.find(ByteView("kv.once")) else { unreachable("the request is a KV.ONCE") }
         var request: Request = Request(command: command, arguments: Arguments(), item: item)
         request.arguments.replace(with: query.words)

@@ -196,7 +196,7 @@ final class Router {
         let position: UInt64 = connection.requests.nextPosition
         let outcome: Dispatch = try crossShard.take(request, in: all, scripts: route.scripts, of: connection)
         if request.isNew && !connection.isIdle && connection.tracking != nil {
-            interests.noteSent(request, by: connection, at: position, isTransaction: !crossShard.isSplitRead(request, in: all))
+            interests.noteSent(request, by: connection, at: position, isTransaction: !CrossShardReads.isDivisibleRead(request))
         }
         return outcome
     }

@@ -30,7 +30,7 @@ final class Topology {
     /// - Parameter generation: `Replica.generation`.
     @inline(__always)
     func follow(_ machine: StateMachine, generation: UInt64) {
-        if !hasLinks && !machine.execution.isSharded { return }
+        if !hasLinks && !machine.isSharded { return }
         update(machine, generation: generation)
     }
 
@@ -41,8 +41,8 @@ final class Topology {
         let (wasSharded, map): (Bool, SlotMap) = (isSharded, machine.shard?.record.slots.merging(slots) ?? SlotMap(shardCount: 1))
         isSharded = machine.shard != nil
         hasLinks = hasLinks || isSharded
-        if map != slots || wasSharded != isSharded || rules != machine.execution.rules { changes += 1 }
-        rules = machine.execution.rules
+        if map != slots || wasSharded != isSharded || rules != machine.sharding.rules { changes += 1 }
+        rules = machine.sharding.rules
         slots = map
         didChange(wasSharded)
     }

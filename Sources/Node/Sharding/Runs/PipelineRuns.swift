@@ -207,8 +207,8 @@ extension TransactionOutcome {
     /// had no room for.
     var isRefusalOfBlock: Bool {
         switch self {
-        case .moved: true
-        case .reply(let reply, let database): database == nil && reply.text.hasPrefix("-" + TransactionItem.abortPrefix)
+        case .moved, .retry: true
+        case .reply(let reply, let database): database == nil && ErrorCode(ofReply: reply) == .execAbort
         case .unknown: false
         }
     }

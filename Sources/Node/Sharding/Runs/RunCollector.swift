@@ -79,10 +79,8 @@ final class RunCollector {
     /// A few writes among many reads are better sent alone, because read runs take no locks. A shard that is only read must
     /// take the writes to its log too.
     private func suitsTransaction(mixed run: CommandRun) -> Bool {
-        min(run.shardChanges, run.waitCount) >= context.options.limits.writeRunChangesMin && replica.clusterVersion >= .mixedRuns
-            && run.shards.allSatisfy { shard in
-                isReady(shard, forWrites: true) && shards.session(of: shard).map { $0.clusterVersion >= .mixedRuns } != false
-            }
+        min(run.shardChanges, run.waitCount) >= context.options.limits.writeRunChangesMin
+            && run.shards.allSatisfy { isReady($0, forWrites: true) }
     }
 
     /// The longest run at the front of the input.
@@ -153,10 +151,7 @@ final class RunCollector {
 
     /// A shard that is down or slow must not hold up the commands before its first, or keep their keys locked.
     private func isReady(_ shard: ShardID, forWrites isWrite: Bool) -> Bool {
-        let session: ShardSession? = shards.session(of: shard)
-        guard replica.clusterVersion >= .pipelineRuns,
-            session.map({ $0.clusterVersion >= .pipelineRuns && !$0.expectsTooMuch }) ?? (replica.leader != nil)
-        else { return false }
+        guard shards.session(of: shard).map({ !$0.expectsTooMuch }) ?? (replica.leader != nil) else { return false }
         return !shards[shard].isCongested(forBytes: 0) && shards[shard].refusal(bytes: 0, isWrite: isWrite, mayGrow: true) == nil
     }
 }

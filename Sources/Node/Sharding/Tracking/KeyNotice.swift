@@ -12,10 +12,10 @@ struct KeyNotice {
         static let prefixes: Flags = Flags(rawValue: 1)
         /// From a guest: it needs no more changes. From a leader: any key may have changed.
         static let reset: Flags = Flags(rawValue: 2)
-        /// From a leader, since cluster version 7: `ScriptReport`s take the place of the names.
+        /// From a leader: `ScriptReport`s take the place of the names.
         static let scriptReports: Flags = Flags(rawValue: 4)
 
-        /// From a guest, since cluster version 7: what it wants to know about the calls of its scripts from now on.
+        /// From a guest: what it wants to know about the calls of its scripts from now on.
         var wants: ScriptCalls.Wants { ScriptCalls.Wants(rawValue: rawValue >> 4) }
         func adding(_ wants: ScriptCalls.Wants) -> Flags { Flags(rawValue: rawValue | wants.rawValue << 4) }
     }

@@ -239,7 +239,7 @@ final class RemoteInterests: NodeComponent {
 
     private func sendWants() {
         asksForCalls = false
-        for session in endpoints.sessions where session.clusterVersion >= .scriptCallReports {
+        for session in endpoints.sessions {
             let interests: Interests = self.interests(in: session)
             if wants(interests) != interests.sentWants {
                 send([], .empty, interests)
@@ -250,7 +250,6 @@ final class RemoteInterests: NodeComponent {
     }
 
     private func wants(_ interests: Interests) -> ScriptCalls.Wants {
-        if interests.session.clusterVersion < .scriptCallReports { return [] }
         let reads: ScriptCalls.Wants = interests.tracksScripts ? .reads : []
         return monitors.isActive ? reads.union(.lines) : reads
     }

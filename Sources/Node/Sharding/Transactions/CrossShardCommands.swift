@@ -55,9 +55,8 @@ final class CrossShardCommands {
     {
         check(connection.requests.count(before: request.stage) == 0, "a command across shards overtakes no request")
         let command: Command = request.command
-        let block: SplitRead? =
-            request.isBlock && commonVersion(of: all) >= .readMarks ? reads.split(block: request, from: connection) : nil
-        let isSplit: Bool = isSplitRead(request, in: all)
+        let block: SplitRead? = request.isBlock ? reads.split(block: request, from: connection) : nil
+        let isSplit: Bool = CrossShardReads.isDivisibleRead(request)
         if let error = refusal(of: request, by: all, needsLocks: !isSplit && block == nil) { throw Refusal(error) }
         // While a shard has no leader, a transaction would only keep the other shards' keys locked.
         if shards.isCongested(all) { return .noCapacity }
@@ -71,8 +70,7 @@ final class CrossShardCommands {
         let words: [[UInt8]] = (request.isBlock ? nil : connection.requests.call?.words) ?? request.arguments.copies
         let stored: StoredRequest = StoredRequest(request.item, words, watched: request.watched, from: shards.own.shard)
         stored.copiesElements = request.bounced?.copiesElements == true || takesRareBranch("elementsCopied")
-        let mayBeGrouped: Bool = groups.suits(request, of: connection) && commonVersion(of: all) >= .writeGroups
-        if mayBeGrouped && groups.hold(command, stored, in: all, of: connection) { return .taken }
+        if groups.suits(request, of: connection) && groups.hold(command, stored, in: all, of: connection) { return .taken }
         if !request.isBlock && waits.begin(command, stored, for: connection) { return .taken }
         if request.isNew && takesRareBranch("transactionRoutedAgain") {
             bounced.retry(stored, of: connection.id)
@@ -82,47 +80,35 @@ final class CrossShardCommands {
         return .taken
     }
 
-    /// Whether a command goes to each of its shards directly, and not through a home.
-    func isSplitRead(_ request: Request, in all: [ShardID]) -> Bool {
-        CrossShardReads.isDivisibleRead(request) && commonVersion(of: all) >= .readMarks
-    }
-
     private func refusal(of request: Request, by all: [ShardID], needsLocks: Bool) -> String? {
         // It would store the reply of an attempt that got nothing.
         if !request.isBlock && request.command.kind == .once && blocked.mayBlock(request.command, request.arguments) {
             let error: String = ErrorText.needsOneShard("a blocking command in KV.ONCE needs all its keys in one shard")
             return suggestingRule(in: error, for: StoredRequest(request, from: shards.own.shard))
         }
-        let (limits, bytes): (CrossShardParameters, Int) = (replica.crossShard, request.byteCount)
-        if bytes > limits.bytesMax && commonVersion(of: all) < .transactionOptions && unknownVersionError(of: all) == nil {
-            return limits.refusal(ofLarge: "arguments")
-        }
         // A `TransactionRequest` has two arguments of its own, and a MULTI block a third.
         if request.arguments.count - (request.isBlock ? 1 : 0) > CommandBatch.argumentsMax - 3 {
             return ErrorText.needsOneShard("a command across shards is limited to \(CommandBatch.argumentsMax - 3) arguments")
         }
         // Values that travel take disk space, even if the command only reads them.
-        return shards.refusal(by: all, bytes: bytes, isWrite: needsLocks, mayGrow: !request.isWrite || request.mayGrow(space))
+        return shards.refusal(
+            by: all, bytes: request.byteCount, isWrite: needsLocks, mayGrow: !request.isWrite || request.mayGrow(space))
     }
 
     // MARK: transactions
 
     /// Sends a waiting request to its home.
     ///
-    /// - Parameters:
-    ///   - home: nil until the values that would travel have been measured.
-    ///   - isOldFormat: one of its shards can't read `TransactionOptions`.
+    /// - Parameter home: nil until the values that would travel have been measured.
     private func transact(
-        _ command: Command, _ request: StoredRequest, scripts: [[UInt8]], at home: ShardID? = nil, isOldFormat: Bool = false,
+        _ command: Command, _ request: StoredRequest, scripts: [[UInt8]], at home: ShardID? = nil,
         for connection: ClientConnection
     ) {
         let (id, arguments): (ConnectionID, Arguments) = (connection.id, Arguments())
-        let hasOptions: Bool = !isOldFormat && replica.clusterVersion >= .transactionOptions
         // The limits depend on the shards, which only the plan tells.
-        var options: TransactionOptions = TransactionOptions(
-            workBytes: 0, home: home, allowsFragments: replica.clusterVersion >= .streamsOfRedis88)
+        var options: TransactionOptions = TransactionOptions(workBytes: 0, home: home, allowsFragments: true)
         options.copiesElements = request.copiesElements
-        sender.encode(request, limit: nil, options: hasOptions ? options : nil, into: arguments)
+        sender.encode(request, options: options, into: arguments)
         let decoded: TransactionRequest = decode(arguments)
         let plan: TransactionPlan
         do throws(TransactionPlan.Refusal) {
@@ -130,27 +116,19 @@ final class CrossShardCommands {
         } catch {
             return refuse(request, error.text, of: id)
         }
-        if hasOptions && commonVersion(of: plan.shards) < .transactionOptions {
-            return transact(command, request, scripts: scripts, isOldFormat: true, for: connection)
-        }
         // An older shard would fail its part alone, or get values that it can't store.
-        if plan.version > max(.shards, commonVersion(of: plan.shards)) {
-            return refuse(request, unknownVersionError(of: plan.shards) ?? ErrorText.upgradeNeeded, of: id)
+        if plan.version > sender.commonVersion(of: plan.shards) {
+            let unknown: String? = plan.shards.lazy.compactMap { self.shards.session(of: $0)?.unknownVersionError }.first
+            return refuse(request, unknown ?? ErrorText.upgradeNeeded, of: id)
         }
         // A shard may have failed while it was asked for sizes.
         if home != nil, let error = shards.refusal(by: plan.shards, isWrite: true) { return refuse(request, error, of: id) }
-        let takesFragments: Bool = hasOptions && commonVersion(of: plan.shards) >= .fragmentedValues
-        // The slots have moved to an older shard since the refusal.
-        if request.copiesElements && !takesFragments {
-            request.copiesElements = false
-            return transact(command, request, scripts: scripts, for: connection)
-        }
-        let allowsFragments: Bool = takesFragments && (plan.hasGatheredCommands || plan.hasClaims)
+        let allowsFragments: Bool = plan.hasGatheredCommands || plan.hasClaims
         if home == nil && plan.hasGatheredCommands {
             let resume: (ShardID, ClientConnection) -> Void = { [unowned self] in
                 transact(command, request, scripts: scripts, at: $0, for: $1)
             }
-            if allowsFragments, let rename = plan.soleRename(decoded) {
+            if let rename = plan.soleRename(decoded) {
                 if rename.target != plan.home {
                     return homes.choose(for: rename, otherwise: plan.home, item: request.item, for: connection, then: resume)
                 }
@@ -158,43 +136,33 @@ final class CrossShardCommands {
                 return homes.choose(among: measured, preferring: plan.home, item: request.item, for: connection, then: resume)
             }
         }
-        if hasOptions {
-            let bytes: Int = sender.workBytes(of: plan.shards)
-            options = TransactionOptions(workBytes: bytes, home: home, allowsFragments: allowsFragments)
-            options.copiesElements = request.copiesElements
-            options.allowsFilters = plan.hasGatheredCommands && commonVersion(of: plan.shards) >= .filters
-            sender.encode(request, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard), options: options, into: arguments)
-        }
+        let bytes: Int = sender.workBytes(of: plan.shards)
+        options = TransactionOptions(workBytes: bytes, home: home, allowsFragments: allowsFragments)
+        options.copiesElements = request.copiesElements
+        options.allowsFilters = plan.hasGatheredCommands
+        let limit: AnnouncedLimit? = AnnouncedLimit(workBytes: bytes, replica.crossShard)
+        sender.encode(request, limit: limit, options: options, among: plan.shards, into: arguments)
         context.statistics.crossShardTransactions += 1
         sources.supply(scripts, to: shards[plan.home])
-        var item: CommandBatch.Item = request.item
-        // The home passes the mark of CLIENT NO-TOUCH on to the other shards.
-        if !item.tracksAccess && !hasOptions { item.tracksAccess = true }
-        let isAdmitted: Bool = commonVersion(of: plan.shards) >= .wholeReplies
-        let publishers: [ShardID] = commonVersion(of: plan.shards) >= .pubSubInAllShards ? plan.shardsThatMayPublishLate : []
-        sender.send(
-            Request(command: command, arguments: arguments, item: item), to: plan.home, among: plan.shards, for: connection
-        ) {
-            [unowned self] outcome in
-            if case .moved = outcome { return bounced.retry(request, of: id) }
-            if case .reply(let error, nil) = outcome, ErrorText.isOtherReplies(error) {
-                request.awaitsMemory = true
-                return bounced.retry(request, of: id)
+        let publishers: [ShardID] = plan.shardsThatMayPublishLate
+        let sent: Request = Request(command: command, arguments: arguments, item: request.item)
+        sender.send(sent, to: plan.home, among: plan.shards, for: connection) { [unowned self] outcome in
+            switch outcome {
+            case .moved: break
+            case .retry(.otherReplies, _): request.awaitsMemory = true
+            case .retry(.largeElements, let error):
+                if exchange(&request.copiesElements, with: true) { return finish(request, .reply(error, database: nil), of: id) }
+            case .reply, .unknown:
+                if !publishers.isEmpty, case .reply(_, .some) = outcome, let client = clients.open(id.rawValue) {
+                    relays.awaitReports(of: publishers, for: client)
+                }
+                return finish(request, outcome, of: id)
             }
-            if takesFragments && !request.copiesElements, case .reply(let error, nil) = outcome,
-                CrossShardParameters.refusesElements(error)
-            {
-                request.copiesElements = true
-                return bounced.retry(request, of: id)
-            }
-            if !publishers.isEmpty, case .reply(_, .some) = outcome, let client = clients.open(id.rawValue) {
-                relays.awaitReports(of: publishers, for: client)
-            }
-            finish(request, outcome, isAdmitted: isAdmitted, of: id)
+            bounced.retry(request, of: id)
         }
     }
 
-    /// Sends a run with writes as one transaction that waits for no lock. Its shards have cluster version 6.
+    /// Sends a run with writes as one transaction that waits for no lock.
     func tryTransaction(
         _ run: CommandRun, for connection: ClientConnection, then completion: @escaping (TransactionOutcome) -> Void
     ) {
@@ -204,13 +172,12 @@ final class CrossShardCommands {
         sender.encode(
             StoredRequest(item, run.transactionWords, from: shards.own.shard),
             limit: AnnouncedLimit(workBytes: bytes, replica.crossShard),
-            options: TransactionOptions(workBytes: bytes, isRun: true), into: arguments)
+            options: TransactionOptions(workBytes: bytes, isRun: true), among: run.shards, into: arguments)
         let request: Request = Request(command: run.entries[0].command, arguments: arguments, item: item)
         sender.send(request, to: run.entries[0].shard, among: run.shards, for: connection, then: completion)
     }
 
-    /// - Parameter isAdmitted: the home has counted the reply against this node's allowance, so it must not be dropped.
-    private func finish(_ request: StoredRequest, _ outcome: TransactionOutcome, isAdmitted: Bool, of id: ConnectionID) {
+    private func finish(_ request: StoredRequest, _ outcome: TransactionOutcome, of id: ConnectionID) {
         // A message from the home could overtake the connection's next WATCH, so this node removes the watches.
         watches.release(request.watched, of: id)
         guard case .reply(let reply, let database) = outcome else { return responder.giveUp(on: id) }
@@ -222,7 +189,8 @@ final class CrossShardCommands {
             return lookups.refuse(request, with: error, of: connection)
         }
         responder.endShardWait(of: id) {
-            if isAdmitted { $0.raiseLimit(by: reply.count) }
+            // The home has counted the reply against this node's allowance, so it must not be dropped.
+            $0.raiseLimit(by: reply.count)
             $0.preformatted(reply)
         }
     }
@@ -238,12 +206,12 @@ final class CrossShardCommands {
     private func suggestingRule(in error: String, for request: StoredRequest) -> String {
         func rule() -> String {
             let arguments: Arguments = Arguments()
-            sender.encode(request, limit: nil, options: nil, into: arguments)
+            sender.encode(request, options: nil, into: arguments)
             return withExtendedLifetime(arguments) {
-                context.topology.rules.command(joining: decode(arguments).keys(replica.table), at: replica.clusterVersion)
+                context.topology.rules.command(joining: decode(arguments).keys(replica.table))
             }
         }
-        return replica.clusterVersion >= .placementRules ? ErrorText.suggesting(rule: rule(), in: error) : error
+        return ErrorText.suggesting(rule: rule(), in: error)
     }
 
     private func decode(_ arguments: Arguments) -> TransactionRequest {
@@ -251,13 +219,5 @@ final class CrossShardCommands {
             unreachable("a node's own request is well-formed")
         }
         return decoded
-    }
-
-    private func commonVersion(of all: [ShardID]) -> ClusterVersion {
-        all.reduce(replica.clusterVersion) { min($0, shards.session(of: $1)?.clusterVersion ?? $0) }
-    }
-
-    private func unknownVersionError(of all: [ShardID]) -> String? {
-        all.compactMap { shards.session(of: $0)?.unknownVersionError }.first
     }
 }

@@ -29,7 +29,7 @@ final class HomeChooser {
         }
         var header: CommandBatch.Item = item
         header.kind = .command
-        rounds.ask(parts, .read([.stampOnly, .sizes]), of: command, item: header, for: connection) {
+        rounds.ask(parts, .read([.unconfirmed, .sizes]), of: command, item: header, for: connection) {
             [marginBytes] answers, connection in
             let sizes: [UInt64] = answers.map { takesRareBranch("homeSizeIsWrong") ? 1 << 40 : min($0.stamp?.high ?? 0, 1 << 62) }
             let usualBytes: UInt64 = shards.firstIndex(of: usual).map { sizes[$0] } ?? 0

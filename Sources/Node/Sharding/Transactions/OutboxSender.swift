@@ -58,7 +58,7 @@ final class OutboxSender: NodeComponent {
                 activeDeadline = min(activeDeadline, context.now.instant + OutboxSender.acknowledgementDelay)
                 continue
             }
-            let identity: [UInt64] = replica.clusterVersion >= .shardReplacement ? session.identity.map { [$0] } ?? [] : []
+            let identity: [UInt64] = session.identity.map { [$0] } ?? []
             proposer.propose(
                 .messagesAcknowledged,
                 [UInt64(session.shard.rawValue), min(session.appliedMessages, outboxes[session.shard].last)] + identity)
@@ -92,18 +92,16 @@ final class OutboxSender: NodeComponent {
         let bytesMax: Int = takesRareBranch("outboxSendsOne") ? 1 : context.options.limits.batchBytesMax
         while state.sentThrough < box.last && items.count < bytesMax {
             state.sentThrough += 1
-            items.append(replica.machine.execution.message(state.sentThrough, to: session.shard))
+            items.append(replica.machine.sharding.message(state.sentThrough, to: session.shard))
         }
         check(state.sentThrough > previous && previous >= box.acknowledged, "a batch has messages, and no acknowledged one")
-        let isOld: Bool = session.leaderStatus?.role.clusterVersion ?? .first < .stableKeyVersions
-        let sent: ByteBuffer = (isOld ? ExpiryFirstEdits.rewrite(items.view) : nil) ?? items
         links.sendCounted(.proposals, on: attachment.link) { output in
             output.append(integer: attachment.term.rawValue)
             CommandBatch.appendBatchHeader(
                 owner: context.id.shard.sender, incarnation: Incarnation(replica.machine.shard?.record.generation ?? 1),
                 first: previous + 1,
-                count: Int(state.sentThrough - previous), byteCount: sent.count, to: output)
-            output.append(sent.view)
+                count: Int(state.sentThrough - previous), byteCount: items.count, to: output)
+            output.append(items.view)
         }
         items.removeAll()
     }

@@ -16,7 +16,20 @@ final class TransactionSender {
         shards = clients.endpoints
     }
 
-    func encode(_ request: StoredRequest, limit: AnnouncedLimit?, options: TransactionOptions?, into arguments: Arguments) {
+    /// The cluster version that this shard and all of these are known to have.
+    func commonVersion(of all: [ShardID]) -> ClusterVersion {
+        all.reduce(replica.clusterVersion) { min($0, shards.session(of: $1)?.clusterVersion ?? $0) }
+    }
+
+    private func isTyped(among all: [ShardID]) -> Bool { commonVersion(of: all) >= .typedOutcomes }
+
+    /// - Parameter all: the shards that `send` gets in this turn.
+    func encode(
+        _ request: StoredRequest, limit: AnnouncedLimit? = nil, options: TransactionOptions?, among all: [ShardID] = [],
+        into arguments: Arguments
+    ) {
+        var options: TransactionOptions? = options
+        options?.isTyped = isTyped(among: all)
         arguments.replace(with: request.words)
         arguments.replace(
             with: TransactionRequest.leadingWords(
@@ -26,7 +39,7 @@ final class TransactionSender {
 
     /// The least working memory among the shards and this node's own.
     func workBytes(of all: [ShardID]) -> Int {
-        all.reduce(replica.machine.execution.budget.workBytes) {
+        all.reduce(replica.machine.memory.budget.workBytes) {
             min($0, shards.session(of: $1)?.leaderStatus?.workBytes ?? .max)
         }
     }
@@ -42,11 +55,11 @@ final class TransactionSender {
         let mayOvertakeReplica: Bool = home != context.id.shard && all.contains(context.id.shard)
         // Until the reply, the request is kept for a retry, and another copy for the command log.
         let charge: MemoryCharge = MemoryCharge(to: context.account, bytes: 2 * request.arguments.byteCount)
-        shards[home].write(request, of: connection) { [unowned self, id = connection.id] reply in
+        shards[home].write(request, of: connection) { [unowned self, id = connection.id, isTyped = isTyped(among: all)] reply in
             charge.bytes = 0
             let outcome: TransactionOutcome =
                 switch reply {
-                case .reply(let bytes): TransactionOutcome(bytes)
+                case .reply(let bytes): TransactionOutcome(bytes, isTyped: isTyped)
                 case .locked: .moved
                 case .unknown: .unknown
                 }

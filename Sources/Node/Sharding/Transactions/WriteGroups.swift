@@ -185,7 +185,7 @@ final class WriteGroups: NodeComponent {
         let (stored, bytes): (StoredRequest, Int) = (group.request(from: home), sender.workBytes(of: all))
         sender.encode(
             stored, limit: AnnouncedLimit(workBytes: bytes, replica.crossShard),
-            options: TransactionOptions(workBytes: bytes, home: home, isGroup: true), into: arguments)
+            options: TransactionOptions(workBytes: bytes, home: home, isGroup: true), among: all, into: arguments)
         noteSent(writeCount: group.writes.count, of: group.writes[0].connection)
         context.statistics.writeGroups += 1
         let request: Request = Request(command: group.writes[0].command, arguments: arguments, item: stored.item)

@@ -55,8 +55,7 @@ final class CrossShardWaits: NodeComponent {
         guard command.flags.contains(.blocking), attempt(of: connection) == nil,
             let parsed = BlockingCommand(command, request.words)
         else { return false }
-        // The transaction replies that the option is unknown, or that the timeout is out of range.
-        if parsed.group?.idleMin != nil && replica.clusterVersion < .streamsOfRedis88 { return false }
+        // The transaction replies that the timeout is out of range.
         if parsed.milliseconds > Int64.max - context.now.wall.milliseconds { return false }
         if let earlier = waits[connection.id.rawValue] { end(earlier) }
         let wait: CrossShardWait = CrossShardWait(parsed, item: request.item, of: connection, now: context.now.instant)

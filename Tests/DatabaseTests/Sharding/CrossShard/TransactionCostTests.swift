@@ -145,7 +145,8 @@ import Testing
         let cluster: ThreeShards = filledCluster()
         cluster.run("lpush {a}list " + String(repeating: "x", count: 500))
         let before: [Digest] = cluster.shards.map { $0.machine.contentDigest() }
-        #expect(cluster.call("lmove {a}list {b}list left left").hasPrefix("-CROSSSLOT the elements of a command across shards"))
+        #expect(
+            cluster.call("lmove {a}list {b}list left left").hasPrefix(":-4|-CROSSSLOT the elements of a command across shards"))
         #expect(cluster.shards.map { $0.machine.contentDigest() } == before && cluster.isIdle)
     }
 

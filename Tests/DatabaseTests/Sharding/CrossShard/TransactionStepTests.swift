@@ -35,7 +35,7 @@ import Testing
         for node: UInt32 in [20_001, 39_999] { send(.lock, 1, share("incr b"), from: node) }
         #expect(cluster.isIdle)
         for id: UInt64 in [1, 1, 2, 3] { send(.lock, id, share("incr b")) }
-        expectEqual(shard.execution.statistics.lockWaits, 2)
+        expectEqual(shard.execution.local.statistics.lockWaits, 2)
         send(.tryLock, 4, share("incr b"))
         send(.lock, 5, [0])
         send(.commit, 3)
@@ -46,14 +46,14 @@ import Testing
         shard.now.microseconds += 70
         for _ in 0..<2 { send(.commit, 1) }
         expectEqual(steps, "locked busy refused done locked")
-        expectEqual(shard.execution.statistics.lockWaitMicroseconds, 70)
+        expectEqual(shard.execution.local.statistics.lockWaitMicroseconds, 70)
         let holds: [Bool] = [start + 69, start + 70].map(shard.state.transactions.participant.hasLocks)
         expectEqual(holds, [false, true])
         send(.lock, 6, share("incr b"))
         shard.execution.budget.maxmemoryCeiling = 0
         send(.release, 3)
         expectEqual(sent.last?.kind, .refused)
-        expectEqual(shard.execution.statistics.memoryRefusals, 1)
+        expectEqual(shard.execution.local.statistics.memoryRefusals, 1)
         #expect(cluster.isIdle)
     }
 
@@ -74,7 +74,7 @@ import Testing
             cluster.start("rename b a")
             #expect(send(kind, nil, [0, 0]).hasPrefix(reply))
         }
-        let counts = shard.execution.statistics
+        let counts = shard.execution.local.statistics
         expectEqual(
             [counts.transactionsCommitted, counts.transactionsAborted, counts.commandsBounced, counts.lockConflicts],
             [
@@ -165,7 +165,7 @@ import Testing
         shard.run("watch f")
         shard.now.microseconds += 1
         shard.run("watch b")
-        expectEqual(shard.execution.statistics.lockWaits, 1)
+        expectEqual(shard.execution.local.statistics.lockWaits, 1)
         try shard.reload()
         let due: Int64 = shard.now.milliseconds + 5_001
         expectEqual(shard.state.transactions.nextTimeout(shard.execution), due)
@@ -174,7 +174,9 @@ import Testing
             shard.tell(.nodeReturned)
             expectEqual(shard.state.transactions.parkedCount, count)
         }
-        expectEqual([shard.execution.statistics.lockTimeouts, shard.execution.statistics.lockWaitMicroseconds], [1, 5_000_000])
+        expectEqual(
+            [shard.execution.local.statistics.lockTimeouts, shard.execution.local.statistics.lockWaitMicroseconds],
+            [1, 5_000_000])
         expectEqual(shard.execution.indexes.watches.watcher(LogDriver.client(1))?.isBroken, true)
     }
 
@@ -191,7 +193,7 @@ import Testing
             expectEqual(store.oldest?.isAnswered, parked == 0)
         }
         cluster.advance(milliseconds: 5_000)
-        expectEqual(shard.execution.statistics.lockTimeouts, 1)
+        expectEqual(shard.execution.local.statistics.lockTimeouts, 1)
     }
 
     @Test func shareQueuedAfterAParkedCommandResumesAfterARestore() throws {
@@ -252,7 +254,7 @@ import Testing
         expectEqual(cluster.call("rename b a"), ":0|+OK")
         shard.execution.budget.nodeCeiling = shard.execution.budget.charged
         #expect(cluster.call("msetnx f 1 c 1").hasPrefix("-OOM"))
-        expectEqual(shard.execution.statistics.memoryRefusals, 1)
+        expectEqual(shard.execution.local.statistics.memoryRefusals, 1)
         expectEqual(cluster.call("eval return(redis.call('del','a')) 2 b a"), ":0|:1")
     }
 

@@ -150,7 +150,7 @@ import Testing
         let before = keys(cluster)
         cluster.start("rename {b}list {a}list")
         var rounds = 0
-        while cluster[home].execution.statistics.transactionsCommitted == 0 && rounds < 1_000 {
+        while cluster[home].execution.local.statistics.transactionsCommitted == 0 && rounds < 1_000 {
             expectEqual(keys(cluster), before)
             let applied = cluster[2].machine.lastApplied(of: ShardID(0).sender)?.number ?? 0
             let sent = cluster[0].state.outboxes[ShardID(2)].last
@@ -227,7 +227,7 @@ import Testing
     @Test func refusalAfterTheLastFragmentDoesNotStopTheCommit() {
         let cluster = cluster(Self.filling(of: "b", "set"))
         cluster.start("rename {b}set {a}set")
-        while cluster[0].execution.statistics.transactionsCommitted == 0 && step(cluster) {}
+        while cluster[0].execution.local.statistics.transactionsCommitted == 0 && step(cluster) {}
         #expect(isStaging(cluster[2]))
         cluster[2].tell(.transfersRefused)
         expectEqual(cluster.settle(), [":0|+OK"])

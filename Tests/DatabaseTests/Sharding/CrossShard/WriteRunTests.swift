@@ -59,7 +59,7 @@ import Testing
         startRun(["incr b", "get a", "get a"], in: cluster)
         expectLines(cluster.settle(), "-EXECABORT…")
         expectEqual(cluster.run("exists b"), ":0")
-        expectEqual(cluster[2].execution.statistics.memoryRefusals, 0)
+        expectEqual(cluster[2].execution.local.statistics.memoryRefusals, 0)
     }
 
     @Test func commandThatExceedsTheMemoryLimitDoesNotStopItsRun() {

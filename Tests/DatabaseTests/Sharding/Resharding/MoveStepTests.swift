@@ -59,7 +59,7 @@ import Testing
         #expect(shard.ask(.abort(id: moves.move.id + 1, reason: "no")).hasPrefix("-ERR"))
         shard.ask(.abort(id: moves.move.id, reason: "stop"))
         shard.take(.failed, moves.move.id, from: 2)
-        expectEqual(shard.execution.statistics.movesAborted, 1)
+        expectEqual(shard.execution.local.statistics.movesAborted, 1)
         step(visits: 4)
         expectEqual(moves.changed.byteCount, cost)
         step(visits: 1)
@@ -97,7 +97,7 @@ import Testing
         for _ in 0..<2 { shard.take(.ready, id, Wire().u64(now - lag), from: 2) }
         expectEqual(shard.messages(to: 2), lag == 51_000 ? "begin keys seal abort" : "begin keys seal take")
         if lag == 51_000 { return }
-        expectEqual([shard.execution.statistics.slotsMovedOut, shard.state.record.slots.epoch], [2, 1])
+        expectEqual([shard.execution.local.statistics.slotsMovedOut, shard.state.record.slots.epoch], [2, 1])
         step(visits: 2)
         expectEqual(shard.execution.keyspaces[0].hiddenCount, 1)
         step()
@@ -149,7 +149,7 @@ import Testing
         shard.tell(.nodeReturned)
         try expect(.finished)
         expectEqual([0, 1, 2].map(shard.messages), ["", "slots", "failed failed ready slots"])
-        expectEqual([shard.execution.statistics.slotsMovedIn, shard.state.record.slots.epoch], [2, 4])
+        expectEqual([shard.execution.local.statistics.slotsMovedIn, shard.state.record.slots.epoch], [2, 4])
         expectEqual(shard.run("keys *", connection: 2), "*1|$1|a")
         #expect(shard.execution.keyspaces[0].moving == nil)
     }
@@ -197,7 +197,7 @@ import Testing
     @Test func bouncedConnectionIsRememberedUntilItEnds() throws {
         begin()
         for command in ["get a", "get f"] { shard.run(command) }
-        expectEqual(shard.execution.statistics.commandsBounced, 2)
+        expectEqual(shard.execution.local.statistics.commandsBounced, 2)
         try shard.reload()
         let found: [Bool] = [(1, 1), (2, 2), (1, 2)].map { shard.machine.hasClients(of: NodeID($0), before: Incarnation($1)) }
         expectEqual(found, [false, false, true])

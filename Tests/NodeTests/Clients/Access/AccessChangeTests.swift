@@ -61,28 +61,6 @@ import Testing
         expectLines([cluster.call("GET k", on: cluster.elect())], reply)
     }
 
-    @Test func theInitialPasswordIsStoredOnceAllNodesSupportUsers() throws {
-        var isUpgraded: Bool = false
-        let cluster = try MiniCluster(2) { options in
-            options.access.begin(withPassword: Array("secret".utf8), commands: .standard)
-            options.noLeaderGrace = .milliseconds(1_000)
-            if options.id == NodeID(2) && !isUpgraded {
-                options.release.semantics.removeLast(options.release.semantics.count - 2)
-            }
-        }
-        cluster.confirmsLogins = true
-        _ = cluster.elect()
-        let client = ShardedClient(cluster)
-        client("AUTH secret", "GET k")
-        cluster.skip(milliseconds: 2_000)
-        expectLines([client()], "+OK -LOADING …; ACL users are available when all nodes run a release that supports them")
-        isUpgraded = true
-        cluster.crash(1)
-        try cluster.start(cluster.machines[1])
-        cluster.skip(milliseconds: 2_000)
-        expectLines([ShardedClient(cluster)("GET k", "AUTH secret", "GET k")], "-NOAUTH … +OK $-1")
-    }
-
     @Test func aNewShardServesNoDataUntilItHasReachedTheOthers() throws {
         let cluster = try MiniCluster(1, shards: 2) { $0.noLeaderGrace = .milliseconds(300) }
         cluster.crash(1)

@@ -234,11 +234,8 @@ private struct Client {
         expectEqual(Client(cluster, leader + 2)("PING"), "+PONG")
     }
 
-    @Test func anUpgradedClusterStaysOpenAndLogsAWarning() throws {
-        let (cluster, _) = try start(1) {
-            $0.release = Release(name: "earlier", semantics: Array(Release.current.semantics[..<2]))
-        }
-        #expect(Client(cluster, 0)("ACL SETUSER u").contains("when all nodes run a release"))
+    @Test func anExistingClusterStaysOpenAndLogsAWarning() throws {
+        let (cluster, _) = try start(1)
         cluster.crash(0)
         cluster.configure = {
             $0.access.protectsNewCluster = true

@@ -17,11 +17,9 @@ import Testing
         user new on >x ~b* +get
         """
 
-    /// - Parameter older: the shard whose nodes run the previous release.
-    private func start(shards: Int, older: Int? = nil) throws -> MiniCluster {
+    private func start(shards: Int) throws -> MiniCluster {
         func configure(_ options: inout NodeOptions) {
             try? options.access.begin(withUsers: [], path: "users.acl", commands: .standard)
-            if options.id.shard.rawValue == older { options.release.semantics = Array(options.release.semantics.prefix(7)) }
         }
         let cluster: MiniCluster =
             try shards == 1 ? MiniCluster(3, configure: configure) : .serving(shards: shards, configure: configure)
@@ -66,15 +64,6 @@ import Testing
         admin("AUTH \(user) x")
         expectEqual(load(by: admin), "+OK")
         expectEqual(admin.machine.closed.contains(admin.id.rawValue), user == "deleted")
-    }
-
-    @Test(arguments: [0, 1], [0, 1]) func allShardsRenewTheIDsWhileOneIsOlder(older: Int, node: Int) throws {
-        let cluster: MiniCluster = try start(shards: 2, older: older)
-        let client: (String...) -> String = cluster.client(on: 0)
-        expectEqual(client("AUTH same x"), "+OK")
-        expectEqual([load(by: ShardedClient(cluster, on: node)), client()], ["+OK", "closed"])
-        let ids: [[UInt64]?] = cluster.machines.map { $0.node?.machine.users.all.map(\.id) }
-        expectEqual(ids[0], ids[1])
     }
 
     @Test(arguments: ["2", "1"]) func aShardThatTheNodeHasNotCheckedRenewsTheIDs(checked: String) throws {

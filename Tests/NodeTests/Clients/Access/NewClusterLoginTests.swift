@@ -31,14 +31,4 @@ import Testing
             #expect(replies.hasPrefix("-OOM node ") && replies.hasSuffix("\r\n+OK\r\n"), "\(replies)")
         }
     }
-
-    @Test func aNodeThatFailsBeforeTheVersionIsRaisedDelaysLoginsOnlyBriefly() throws {
-        let cluster = try start(nodes: 3)
-        cluster.run(milliseconds: 100)
-        cluster.crash(2)
-        let leader = cluster.machines[cluster.elect()]
-        expectEqual(cluster.ask("SET k 1", leader, milliseconds: 1_200), "+OK\r\n")
-        expectEqual(leader.node?.machine.clusterVersion, .first)
-        expectEqual(cluster.ask("SET k 2", leader), "+OK\r\n")
-    }
 }

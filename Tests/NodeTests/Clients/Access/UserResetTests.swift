@@ -12,10 +12,8 @@ import Testing
         var passwords: [NodeID: String] = [:]
         /// The user for `--reset-user`; nil for `--reset-users`.
         var name: String?
-        var hasOldNode: Bool = false
 
         func configure(_ options: inout NodeOptions) {
-            if hasOldNode && options.id == NodeID(3) { options.release.semantics.removeSubrange(5...) }
             guard let password = passwords[options.id] else { return }
             let text: [UInt8] = Array("user \(name ?? "default") on >\(password) ~* &* +@all".utf8)
             try? options.access.begin(withUsers: text, path: "users", commands: .standard)
@@ -154,17 +152,6 @@ import Testing
         expectEqual(accepts(cluster, "lost", on: 3), true)
         try restart(cluster, 0, 1, with: "new")
         expectEqual([0, 3, 5].map { accepts(cluster, "new", on: $0) }, [true, true, true])
-    }
-
-    @Test func atVersionFiveTheResetWaitsForTheUpgrade() throws {
-        flags.hasOldNode = true
-        let cluster: MiniCluster = try lockedOut()
-        try restart(cluster, 0, 1, with: "new")
-        expectEqual(logs(cluster, "needs cluster version 6"), [1, 1, 0])
-        expectEqual(accepts(cluster, "lost"), true)
-        flags.hasOldNode = false
-        try restart(cluster, 2, with: nil)
-        expectEqual(accepts(cluster, "new"), true)
     }
 
     @Test(arguments: ["user admin on >secret +@all", "user default off", "user default on"])

@@ -30,7 +30,7 @@ import Testing
     /// The hits on the client's node for its own shard, and on the leader for the other.
     private func hits() -> Int {
         [0, cluster.indexOfLeader(in: 1) ?? 0].reduce(0) {
-            $0 + Int(cluster.machines[$1].node?.machine.execution.statistics.hits ?? 0)
+            $0 + Int(cluster.machines[$1].node?.machine.internals.local.statistics.hits ?? 0)
         }
     }
 

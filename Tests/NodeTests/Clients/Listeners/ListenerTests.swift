@@ -134,16 +134,6 @@ import Testing
         #expect(nodes.contains(":7202@") && !nodes.contains("@7103"))
     }
 
-    /// An older release would close the link on a frame that it doesn't know.
-    @Test func listenerAddressesAreNotSentToAnOlderRelease() throws {
-        let (cluster, _, _) = try start { options in
-            if options.id == NodeID(3) { options.release.semantics = Array(options.release.semantics.prefix(4)) }
-        }
-        #expect(Session(cluster, cluster.machines[0], .cluster)("CLUSTER NODES").contains(":7202@"))
-        let nodes = Session(cluster, cluster.machines[2], .cluster)("CLUSTER NODES")
-        #expect(nodes.contains("myself,master") && !nodes.contains(":7201@") && !nodes.contains(":7202@"))
-    }
-
     @Test func listenerAddressesSkipUnknownAndInvalidFields() {
         let text = "later=a:1,cluster=[::1]:7201,sentinel=a b:1,,="
         let listeners = Array(text.utf8).withView { ListenerAddresses($0) }

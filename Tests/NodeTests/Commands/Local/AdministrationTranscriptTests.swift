@@ -86,20 +86,6 @@ import Testing
         expectEqual(console.ask("*1\r\n$1048577", as: 2), "-ERR Protocol error: invalid bulk length (closed)")
     }
 
-    @Test func anUnchangedParameterIsAcceptedWhileAPeerCannotReplicateIt() throws {
-        let bench = try Bench()
-        bench.follow()
-        bench.link(to: 1)
-        func isProposed(_ setting: String, peerVersions: Int) -> Bool {
-            bench.peer(1).release = Release(name: "", semantics: Array(Release.current.semantics.prefix(peerVersions)))
-            let client: ClientConnection = bench.connect(UInt64(bench.clients.count + 1))
-            client.login.isAccepted = true
-            return bench.ask("CONFIG SET \(setting)", on: client) != "+OK"
-        }
-        #expect(!isProposed("maxmemory 0", peerVersions: 3))
-        #expect(isProposed("maxmemory 1", peerVersions: 3) && isProposed("maxmemory 0", peerVersions: 4))
-    }
-
     @Test func persistenceCommandsReportAndScheduleStateFiles() throws {
         let console = try Console()
         console.expect("MSET a 1 b 2 => +OK")

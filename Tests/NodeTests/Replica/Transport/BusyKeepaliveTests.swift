@@ -86,22 +86,21 @@ import Testing
         #expect(leaders == [leader] && cluster.machines.allSatisfy { $0.node?.raft.term == term })
     }
 
-    @Test(arguments: [6, 7]) func aBusyNodeKeepsItsLinksToOtherShardsFromVersion7(version: Int) throws {
-        let release = Release(name: "some", semantics: Array(Release.current.semantics.prefix(version)))
-        let sharded = try MiniCluster.serving(shards: 2) { $0.release = release }
+    @Test func aBusyNodeKeepsItsLinksToOtherShards() throws {
+        let sharded = try MiniCluster.serving(shards: 2)
         sharded.skip(milliseconds: 2_000)
         var asked: BusyKeepaliveRequest?
         sharded.machines[0].node?.beginBusyKeepalives = { asked = $0 }
         expectEqual(sharded.call("INCR b"), ":1")
         let request = try #require(asked)
-        expectEqual([request.ownShardCount, request.links.count], [0, version == 7 ? 1 : 0])
+        expectEqual([request.ownShardCount, request.links.count], [0, 1])
         let link = try #require(sharded.machines[1].sharding.links.all[0].link)
         sharded.paused = [0]
         for _ in 0..<24 {
             for id in request.links { sharded.transmit(request.frame, from: 0, on: id) }
             sharded.skip(milliseconds: 250)
         }
-        expectEqual(sharded.machines[1].sharding.links.all[0].link === link, version == 7)
+        expectEqual(sharded.machines[1].sharding.links.all[0].link === link, true)
     }
 
     @Test func busyKeepalivesNeitherConfirmReadsNorCommitWrites() {

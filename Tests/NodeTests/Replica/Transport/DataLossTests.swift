@@ -273,7 +273,7 @@ import Testing
         try #require(cluster.elect() >= 0)
         cluster.run(milliseconds: 100)
         cluster.crash(2)
-        cluster.configure = { $0.release = Release(name: "9.9", semantics: [1]) }
+        cluster.configure = { $0.release = Release(name: "9.9", semantics: Release.current.semantics.map { $0 ^ 1 }) }
         try cluster.start(cluster.machines[2])
         cluster.run(milliseconds: 1_000)
         #expect(cluster.machines[2].node?.raft.leader == nil && cluster.leader != nil)

@@ -167,17 +167,4 @@ import Testing
         // Each of the other two nodes tries it once.
         #expect(led[0] && led.count { $0 } <= 2)
     }
-
-    @Test func noLeaderMovesBesideANodeOfAnEarlierReleaseUnlessItIsDrained() throws {
-        let cluster = try cluster(shards: 1) { options in
-            options.leaders.zone = "zone2"
-            if options.id == NodeID(3) { options.release.semantics = Array(options.release.semantics.prefix(7)) }
-        }
-        send("KV.TRANSFER-LEADER DRAIN", toMachines: [2], cluster)
-        cluster.skip(milliseconds: 1_500)
-        send("KV.TRANSFER-LEADER UNDRAIN", toMachines: [2], cluster)
-        cluster.skip(milliseconds: 5_000)
-        #expect([[1], [3]].contains(leaders(cluster)))
-        #expect(!cluster.machines.flatMap(\.lines).contains { $0.contains("is unexpected") })
-    }
 }

@@ -135,7 +135,9 @@ import Testing
             edit(&status.role)
             let bytes: [UInt8] = ByteBuffer.bytes(status.encode)
             expectEqual(bytes[0], flags)
-            for part in [bytes[1..<43], bytes[51..<67], bytes.suffix(17)] { expectEqual(part.max(), 0) }
+            for part in [bytes[1..<43], bytes[51..<67], bytes.dropLast(status.role.leads ? 2 : 0).suffix(17)] {
+                expectEqual(part.max(), 0)
+            }
             expectEqual(decoded(status), status)
         }
         var large: ShardStatus = ShardStatus()
@@ -145,7 +147,7 @@ import Testing
         expectEqual(ByteBuffer.bytes(KillOutcome.refused(large.diskError).encode).count, 4_096)
         expectEqual(
             ByteBuffer.bytes(FeedHeader(attachID: 0, through: .zero, appliedNumber: 0, appliedMessages: 0).encode).max(), 0)
-        let options: [GuestReadOptions] = [.noTouch, .ownSubscribers, .stamped, .stampOnly, .covered, .probe]
-        expectEqual(options.map(\.rawValue), [1, 2, 4, 8, 16, 32])
+        let options: [GuestReadOptions] = [.noTouch, .ownSubscribers, .unconfirmed, .covered, .probe]
+        expectEqual(options.map(\.rawValue), [1, 2, 8, 16, 32])
     }
 }

@@ -24,15 +24,15 @@ import Testing
         let head: Wire = Wire().byte(0x13, 9, 2).u64(1, 2, 3, 4, 5, 6).u32(4).raw("full")
         let fifth: Wire = head.u32(25).raw(members).u64(7, 8).byte(1).u64(9, 10, 11, 12, 13).byte(2)
         let counts: Wire = Wire().byte(15).number(4).number(3).number(2_000).number(1)
-        for (version, wire) in [(ClusterVersion.fifth, fifth), (.sixth, fifth.byte(6, 1).raw(counts))] {
-            status.role.clusterVersion = version
-            status.keyCounts = counts.bytes.withView { (view: ByteView) -> [KeyCounts] in
-                var reader: ByteReader = ByteReader(view)
-                return version == .fifth ? [] : KeyCounts(&reader).map { [$0] } ?? []
-            }
-            expectEqual(encodedBytes(status.encode), wire.bytes)
-            expectEqual(wire.bytes.withView { ShardStatus($0) }, Optional(status))
+        let wire: Wire = fifth.byte(8, 1).raw(counts)
+        status.keyCounts = counts.bytes.withView { (view: ByteView) -> [KeyCounts] in
+            var reader: ByteReader = ByteReader(view)
+            return KeyCounts(&reader).map { [$0] } ?? []
         }
+        expectEqual(encodedBytes(status.encode), wire.bytes)
+        expectEqual(wire.bytes.withView { ShardStatus($0) }, Optional(status))
+        // A leader below the floor must be recognized, also if it reports no version.
+        expectEqual(fifth.bytes.withView { ShardStatus($0) }?.role.clusterVersion.rawValue, 0)
         expectEqual(encodedBytes(GuestAttach(id: 1, term: Term(2), position: LogIndex(3)).encode), Wire().u64(1, 2, 3).bytes)
         for (flags, followsGap): (UInt8, Bool) in [(1, true), (2, false)] {
             var header: FeedHeader = FeedHeader(attachID: 1, through: LogIndex(2), appliedNumber: 3, appliedMessages: 4)

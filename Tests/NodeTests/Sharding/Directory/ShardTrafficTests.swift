@@ -19,10 +19,9 @@ import Testing
     private static let loaded: String = "e0e1f9fabfc9d4800c877a703b823ac0578ff8db"
 
     /// Returns just after a round of keepalives of all nodes, so that the next one is more than a second away.
-    private func cluster(shards: Int, nodes: UInt32 = 1, earlier: [UInt32] = [], withHTTP: Bool = false) throws -> MiniCluster {
+    private func cluster(shards: Int, nodes: UInt32 = 1, withHTTP: Bool = false) throws -> MiniCluster {
         let cluster: MiniCluster = try MiniCluster.serving(shards: shards, nodes: nodes) { options in
             if withHTTP { options.server.listeners.http = ClientAddress(text: "0.0.0.0:7201") }
-            if earlier.contains(options.id.rawValue) { options.release.semantics = Array(options.release.semantics.prefix(7)) }
         }
         cluster.skip(milliseconds: 3_000)
         let rounds: [UInt64] = cluster.machines.map(\.sharding.directory.keepalives)
@@ -64,18 +63,6 @@ import Testing
         expectEqual(Set(writes.filter { $0.types.contains(.shardStatus) }.map(\.to)), [cluster.machines[1].id])
         // The message and its acknowledgement, and the query and its answer with the leader's history.
         #expect(writes.flatMap(\.types).count <= 5 * shards)
-    }
-
-    @Test func aNodeOfAnEarlierReleaseHearsOfEverySettingAndIsNotAsked() throws {
-        let cluster: MiniCluster = try cluster(shards: 4, earlier: [10_001])
-        for origin in 1...2 {
-            let writes: [Write] = writes(in: cluster) {
-                expectEqual(cluster.call("CONFIG SET maxmemory-samples \(origin)", on: origin), "+OK")
-            }
-            let own: [Write] = writes.filter { $0.from == NodeID(10_001) || $0.to == NodeID(10_001) }
-            expectEqual(own.count { $0.types.contains(.shardStatus) }, 6)
-            #expect(!own.flatMap(\.types).contains(.settingsQuery))
-        }
     }
 
     @Test func eachSettingIsAnsweredWhenTheSlowestShardHasIt() throws {
@@ -184,14 +171,6 @@ import Testing
     @Test func aClusterWithoutHTTPSendsNoReports() throws {
         let cluster: MiniCluster = try cluster(shards: 2)
         #expect(!writes(in: cluster) { cluster.skip(milliseconds: 3_000) }.flatMap(\.types).contains(.healthReport))
-    }
-
-    @Test func aNodeOfAnEarlierReleaseAsksAndIsAsked() throws {
-        let cluster: MiniCluster = try cluster(shards: 2, earlier: [10_001], withHTTP: true)
-        let types: [PeerFrameType] = writes(in: cluster) { cluster.skip(milliseconds: 4_500) }.flatMap(\.types)
-        #expect(types.contains(.healthRequest))
-        expectEqual(types.count { $0 == .healthReport }, types.count { $0 == .healthRequest })
-        #expect(!dashboard(of: cluster).contains("not-visible"))
     }
 
     @Test func aProblemInAnotherShardIsSeenBeforeTheNextKeepalive() throws {

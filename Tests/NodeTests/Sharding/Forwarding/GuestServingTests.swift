@@ -69,21 +69,14 @@ import Testing
     }
 
     @Test func sizeSkipsTheReadIndexUnlessItMustWaitForReadsOrAResync() {
-        submit("GET b", options: [.stampOnly, .sizes])
+        submit("GET b", options: [.unconfirmed, .sizes])
         submit("GET b")
-        submit("GET b", options: [.stampOnly, .sizes])
+        submit("GET b", options: [.unconfirmed, .sizes])
         expectEqual(guest.answers.count, 1)
         bench.resume()
         bench.components.replication.replica.beginResync()
-        submit("GET b", options: [.stampOnly, .sizes])
+        submit("GET b", options: [.unconfirmed, .sizes])
         expectEqual(guest.answers.map(\.count), [17, 5, 17])
-    }
-
-    @Test func earlierReleaseIsToldToUseATransaction() {
-        submit("MGET b", options: .stampOnly)
-        submit("MGET b", options: .stamped)
-        bench.resume()
-        expectEqual(guest.answers.map(\.count), [0, 0])
     }
 
     @Test func markEndsWhenTheStateIsReplaced() throws {

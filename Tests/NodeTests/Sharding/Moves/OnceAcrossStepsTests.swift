@@ -12,10 +12,8 @@ import Testing
     /// It holds 22 of these replies.
     private static let shareBytes: Int = 4_000
 
-    private func start(version: UInt8) throws -> MiniCluster {
-        let cluster: MiniCluster = try MiniCluster.serving(shards: 3) {
-            $0.release.heldVersion = ClusterVersion(rawValue: version)
-        }
+    private func start() throws -> MiniCluster {
+        let cluster: MiniCluster = try MiniCluster.serving(shards: 3)
         for shard in 0..<3 { setShare(Self.shareBytes, of: shard, cluster) }
         cluster.skip(milliseconds: 1_500)
         return cluster
@@ -46,32 +44,25 @@ import Testing
         cluster.machines.map { $0.node?.machine.execution.storedBytes(of: .onceReplies) ?? 0 }
     }
 
-    @Test(arguments: [7, 8] as [UInt8], ["PLACE PIN job:* a", "PLACE SPREAD job:*", "MOVE 0-5000 2"])
-    func aStepKeepsAllRepliesOrIsRefused(version: UInt8, step: String) throws {
-        let cluster: MiniCluster = try start(version: version)
+    @Test(arguments: ["PLACE PIN job:* a", "PLACE SPREAD job:*", "MOVE 0-5000 2"])
+    func aStepKeepsAllReplies(step: String) throws {
+        let cluster: MiniCluster = try start()
         #expect(charge(1...15, cluster))
-        expectLines([take(step, cluster)], version == 8 ? ":…" : "-ERR shard …")
+        expectLines([take(step, cluster)], ":…")
         #expect(!cluster.call("KV.SHARD RULES", "KV.SHARD STATUS").contains("KV.ONCE"))
         // The target still has its whole share for its own ids.
         #expect(charge(16...20, cluster, tags: ["a"]))
         #expect(charge(1...15, cluster))
     }
 
-    @Test func atVersion7AStepProceedsIfEverythingFits() throws {
-        let cluster: MiniCluster = try start(version: 7)
-        #expect(charge(1...7, cluster))
-        expectLines([take("PLACE PIN job:* a", cluster)], ":…")
-        #expect(charge(1...7, cluster))
-    }
-
-    @Test(arguments: [7, 8] as [UInt8]) func theRefusalNamesTheNumbersAndItsRemedyWorks(version: UInt8) throws {
-        let cluster: MiniCluster = try start(version: version)
+    @Test func theRefusalNamesTheNumbersAndItsRemedyWorks() throws {
+        let cluster: MiniCluster = try start()
         setShare(500, of: 2, cluster)
         #expect(charge(10...19, cluster, tags: ["b"]))
         let numbers: String = "1710 bytes for the KV.ONCE ids and replies of the last 600 s, and its limit is "
         for step in ["MOVE 3300 2", "PLACE PIN b a"] {
             expectLines(
-                [take(step, cluster)], "-ERR shard 2 would need up to \(numbers)\(version == 8 ? 1500 : 62) bytes; lower…")
+                [take(step, cluster)], "-ERR shard 2 would need up to \(numbers)1500 bytes; lower…")
         }
         expectEqual(storedBytes(cluster), [1710, 0, 0])
         expectLines([take("MOVE 3301 2", cluster), cluster.call("CONFIG SET once-window-seconds 1")], ":…", "+OK")
@@ -80,7 +71,7 @@ import Testing
     }
 
     @Test func aRuleForOneNameOrTagCopiesOnlyTheIDsOfItsSlot() throws {
-        let cluster: MiniCluster = try start(version: 8)
+        let cluster: MiniCluster = try start()
         #expect(charge(10...19, cluster))
         expectLines([take("PLACE PIN c a", cluster)], ":…")
         expectEqual(storedBytes(cluster), [1710, 1710, 3420])

@@ -15,7 +15,7 @@ import Testing
     private func groups(after commands: String...) -> [String] {
         console.expect("KV.SHARD WORKLOAD RESET => +OK")
         for command in commands { console.ask(command) }
-        return console.node.machine.execution.workload.all.map { entry in
+        return console.node.machine.internals.local.workload.all.map { entry in
             let group: KeyGroup = entry.group
             let names: [String] = (group.keys + group.prefixes.map { $0 + [0x2A] }).map { String(decoding: $0, as: UTF8.self) }
             return ([group.kind.rawValue, group.command] + names + (group.publishes ? ["publishes"] : [])).joined(separator: " ")
@@ -57,7 +57,7 @@ import Testing
         _ = groups(
             after: queue + "shop:jobs:mail:id shop:jobs:mail:7", profile + "shop:user:ada:a shop:user:ada:b",
             profile + "shop:user:bob:a shop:user:bob:b")
-        let stems = console.node.machine.execution.workload.all.flatMap(\.group.stems.patterns)
+        let stems = console.node.machine.internals.local.workload.all.flatMap(\.group.stems.patterns)
         expectEqual(stems.map { String(decoding: $0, as: UTF8.self) }.sorted(), ["shop:jobs:mail:*", "shop:user:*"])
     }
 
@@ -68,7 +68,7 @@ import Testing
             console.ask("MGET \(name)\(name)\(name)\(name) z")
             if number % 16 == 0 { console.wait(1100) }
         }
-        let all: [Workload.Entry] = console.node.machine.execution.workload.all
+        let all: [Workload.Entry] = console.node.machine.internals.local.workload.all
         #expect(all.count > Workload.groupsMax / 2 && all.count <= Workload.groupsMax)
         expectEqual(all.first?.group.kind, .undeclared)
     }

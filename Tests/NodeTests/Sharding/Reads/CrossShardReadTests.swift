@@ -56,7 +56,7 @@ import Testing
 
     @Test func repeatedRoundCountsNoHitsOrMisses() {
         func counts() -> [UInt64] {
-            (0..<3).map { node($0).machine.execution.statistics }.flatMap { [$0.hits, $0.misses] }
+            (0..<3).map { node($0).machine.execution.local.statistics }.flatMap { [$0.hits, $0.misses] }
         }
         expectEqual(cluster.call("SET c 9"), "+OK")
         let before: [UInt64] = counts()

@@ -13,7 +13,7 @@ import Testing
         ("MULTI\r\nLPOP b\r\nKV.ONCE inner MSET b 1 f 2\r\nKV.ONCE @ EXEC", "+OK +QUEUED +QUEUED *2 job -ERR KV.ONCE can't…"),
     ]
 
-    @Test(arguments: [6, 7, 8] as [UInt8], ["b", "f"]) func afterAMoveHasSeparatedTheKeys(version: UInt8, moved: String) throws {
+    @Test(arguments: [8, 9] as [UInt8], ["b", "f"]) func afterAMoveHasSeparatedTheKeys(version: UInt8, moved: String) throws {
         let cluster: MiniCluster = try MiniCluster.serving(shards: 2) {
             $0.release.heldVersion = ClusterVersion(rawValue: version)
         }

@@ -103,11 +103,11 @@ extension ShardedClient {
         fill()
         let client: ShardedClient = ShardedClient(cluster)
         expectEqual(cluster.call("MGET b c a", "SET c 9"), "*3 1 2 3 +OK")
-        let (reads, hits): (UInt64, UInt64) = (client.statistics.reads, state(0).execution.statistics.hits)
+        let (reads, hits): (UInt64, UInt64) = (client.statistics.reads, state(0).execution.local.statistics.hits)
         expectEqual(client.pipeline(["GET b", "GET c", "GET a", "GET b"]), "1 9 3 1")
         // This shard has served the first read once, and the last one twice.
         expectEqual([client.statistics.reads - reads, client.statistics.pipelineRuns], [3, 1])
-        expectEqual(state(0).execution.statistics.hits - hits, 2)
+        expectEqual(state(0).execution.local.statistics.hits - hits, 2)
     }
 
     @Test(arguments: [1, 2]) func readRunEndsAtALock(origin: Int) {
@@ -327,7 +327,7 @@ extension ShardedClient {
         let reads: [String] = (0..<50).flatMap { _ in ["EXISTS b", "EXISTS a"] }
         let replies: String = client.pipeline(reads + ["MSET b 1 f 1", "SET a 1"] + reads)
         expectEqual(replies.split(separator: " +OK +OK ").map { Set($0.split(separator: " ")) }, [[":0"], [":1"]])
-        expectEqual([client.statistics.pipelineRuns, state(0).execution.statistics.transactionsCommitted], [2, 0])
+        expectEqual([client.statistics.pipelineRuns, state(0).execution.local.statistics.transactionsCommitted], [2, 0])
     }
 
     @Test func mixedRunThatMeetsALockKeepsItsOrderAndItsReadRuns() {
@@ -428,29 +428,5 @@ extension ShardedClient {
         expectEqual(leader.info()["lease_read_batches"], "0")
         expectEqual(relaxed("GET a"), "$-1")
         expectEqual(leader.info()["lease_read_batches"], "1")
-    }
-
-    @Test func shardOfVersion6GetsNoMixedRun() throws {
-        let old: Release = Release(name: "old", semantics: Array(Release.current.semantics.prefix(6)))
-        let cluster: MiniCluster = try .serving(shards: 2) { if $0.id.shard.rawValue == 1 { $0.release = old } }
-        cluster.skip(milliseconds: 1_500)
-        let client: ShardedClient = ShardedClient(cluster)
-        expectLines([client.pipeline((0..<20).flatMap { _ in ["INCR b", "LLEN a"] }) + client.wait()], ":1 :0 …:20 :0")
-        expectEqual(client.statistics.pipelineRuns, 0)
-    }
-
-    @Test func shardOfAnEarlierReleaseGetsNoRunsAndNoOrder() throws {
-        let old: Release = Release(name: "old", semantics: Array(Release.current.semantics.prefix(5)))
-        let cluster: MiniCluster = try .serving(shards: 2) { if $0.id.shard.rawValue == 1 { $0.release = old } }
-        cluster.skip(milliseconds: 1_500)
-        let client: ShardedClient = ShardedClient(cluster)
-        expectLines(
-            [client("CONFIG SET pipeline-order per-slot")],
-            "-ERR 'pipeline-order' needs cluster version 6, which shard 1 has not reported…")
-        expectEqual(client.pipeline(["GET b", "GET a", "GET b", "GET a"]), "$-1 $-1 $-1 $-1")
-        expectLines([client("MULTI", "GET b", "GET a", "EXEC")], "…*2 $-1 $-1")
-        expectEqual(client("MGET b a", "EXISTS b a"), "*2 $-1 $-1 :0")
-        expectEqual(client("MULTI", "GET a", "EXEC"), "+OK +QUEUED *1 $-1")
-        expectEqual([client.statistics.pipelineRuns, client.statistics.crossShardReads], [0, 0])
     }
 }

@@ -19,7 +19,7 @@ import Testing
     }
 
     private var commits: [UInt64] {
-        cluster.machines.map { UInt64($0.node!.machine.execution.statistics.transactionsCommitted) }
+        cluster.machines.map { UInt64($0.node!.machine.execution.local.statistics.transactionsCommitted) }
     }
 
     @Test(arguments: 0..<3) func scriptRunsWhereMostOfTheBytesAre(origin: Int) {

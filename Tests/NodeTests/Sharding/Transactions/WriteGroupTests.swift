@@ -44,7 +44,7 @@ import Testing
 
     @Test func originsShardCoordinatesAGroupWithoutItsKeys() {
         expectEqual(cluster.sendAtOnce(["MSET c 0 a 0", "MSET c 1 a 1", "DEL a g"]).map { $0() }, ["+OK", "+OK", ":1"])
-        #expect(state(0).execution.statistics.transactionsCommitted == 1)
+        #expect(state(0).execution.local.statistics.transactionsCommitted == 1)
     }
 
     @Test func databasesAndUsersGetGroupsOfTheirOwn() {
@@ -83,7 +83,7 @@ import Testing
         cluster.paused = []
         expectEqual([clients[1](), cluster.call("MGET a c d")], ["+OK", "*3 2 2 3"])
         expectEqual(cluster.groupCounts(on: 1), [1, 1])
-        #expect(state(1).execution.statistics.lockTimeouts == 0)
+        #expect(state(1).execution.local.statistics.lockTimeouts == 0)
     }
 
     @Test func writeThatWaitsForAShardSoonStopsHoldingOthers() {
@@ -132,14 +132,6 @@ import Testing
         cluster.skip(milliseconds: 1_500)
         #expect(cluster.sendAtOnce(writes(count)).allSatisfy { $0() == "+OK" })
         expectEqual(cluster.groupCounts(), [count == 8 ? 0 : 1, 0])
-    }
-
-    @Test func shardOfAnEarlierReleaseGetsNoGroups() throws {
-        let old: Release = Release(name: "old", semantics: Array(Release.current.semantics.prefix(5)))
-        let cluster: MiniCluster = try .serving(shards: 2) { if $0.id.shard.rawValue == 1 { $0.release = old } }
-        cluster.skip(milliseconds: 1_500)
-        #expect(cluster.sendAtOnce(writes(12)).allSatisfy { $0() == "+OK" })
-        expectEqual(cluster.groupCounts(), [0, 0])
     }
 
     @Test(.long) func writesOfAGroupExecuteOnceInAFailover() throws {

@@ -32,7 +32,7 @@ final class ValueTransfers {
             return nil
         } catch {
             guard case .outOfMemory(let needed) = error else { return ValueTransfers.unreadable(execution) }
-            execution.statistics.memoryRefusals += 1
+            execution.local.statistics.memoryRefusals += 1
             return ErrorText.nodeMemory(execution.budget, needed: needed)
         }
     }
@@ -40,7 +40,7 @@ final class ValueTransfers {
     /// The error if this shard's nodes have no memory for the staged values.
     func memoryRefusal(_ execution: Execution) -> String? {
         if execution.budget.nodeRemaining > 0 { return nil }
-        execution.statistics.memoryRefusals += 1
+        execution.local.statistics.memoryRefusals += 1
         return ErrorText.nodeMemory(execution.budget, needed: nil)
     }
 

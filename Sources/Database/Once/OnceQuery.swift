@@ -13,29 +13,29 @@ package struct OnceQuery {
         package private(set) var commands: Int = 0
         private var key: [UInt8]?
 
-        package init(_ item: CommandBatch.Item, _ execution: Execution) {
-            digest = execution.transactionDigest(database: item.database, user: item.user)
+        package init(_ item: CommandBatch.Item, _ machine: StateMachine) {
+            digest = machine.execution.transactionDigest(database: item.database, user: item.user)
         }
 
-        package mutating func add(_ arguments: Arguments, _ execution: Execution) {
-            for index in 0..<arguments.count { digest.append(Digest(arguments[index], seed: execution.seed)) }
+        package mutating func add(_ arguments: Arguments, _ machine: StateMachine) {
+            for index in 0..<arguments.count { digest.append(Digest(arguments[index], seed: machine.seed)) }
             counts += ByteBuffer.bytes { $0.append(variable: UInt64(arguments.count)) }
             commands += 1
-            key = key ?? OnceQuery.firstKey(of: arguments, execution.table)
+            key = key ?? OnceQuery.firstKey(of: arguments, machine.table)
         }
 
-        package mutating func add(_ ranges: [Range<Int>], of all: Arguments, _ execution: Execution) {
+        package mutating func add(_ ranges: [Range<Int>], of all: Arguments, _ machine: StateMachine) {
             let inner: Arguments = Arguments()
             for range in ranges {
                 inner.take(all.views, from: range.lowerBound, count: range.count)
-                add(inner, execution)
+                add(inner, machine)
             }
         }
 
-        package func query(id: ByteView, watches: Bool, _ execution: Execution) -> OnceQuery {
+        package func query(id: ByteView, watches: Bool, _ machine: StateMachine) -> OnceQuery {
             let table: [UInt8] = ByteBuffer.bytes { TransactionItem.beginTable(flags: 0, commands: commands, to: $0) }
             var digest: Digest = digest
-            (table + counts + id.array).withView { digest.append(Digest($0.dropFirst(1), seed: execution.seed)) }
+            (table + counts + id.array).withView { digest.append(Digest($0.dropFirst(1), seed: machine.seed)) }
             let flags: UInt8 = TransactionItem.once | (watches ? TransactionItem.watches : 0)
             return OnceQuery(id: id.array, digest: digest, flags: flags, key: key)
         }
@@ -75,23 +75,24 @@ package struct OnceQuery {
 
 extension OnceQuery {
     /// Nil unless the item has a valid id.
-    package init?(_ item: CommandBatch.Item, _ arguments: Arguments, _ execution: Execution) {
+    package init?(_ item: CommandBatch.Item, _ arguments: Arguments, _ machine: StateMachine) {
         if item.kind == .transaction {
             guard let reader = TransactionItem.Reader(arguments), let id = reader.id else { return nil }
-            var block: Block = Block(item, execution)
-            block.add(reader.ranges, of: arguments, execution)
-            self = block.query(id: id, watches: reader.flags & TransactionItem.watches != 0, execution)
+            var block: Block = Block(item, machine)
+            block.add(reader.ranges, of: arguments, machine)
+            self = block.query(id: id, watches: reader.flags & TransactionItem.watches != 0, machine)
             return
         }
-        guard item.kind == .command, execution.table.command(for: arguments.views)?.takeUnretainedValue().kind == .once,
+        guard item.kind == .command, machine.table.command(for: arguments.views)?.takeUnretainedValue().kind == .once,
             Execution.rejectionReason(toID: arguments[1]) == nil
         else { return nil }
         let inner: Arguments = Arguments()
         inner.take(arguments.views, from: 2, count: arguments.count - 2)
-        guard let command = execution.table.command(for: inner.views)?.takeUnretainedValue() else { return nil }
+        guard let command = machine.table.command(for: inner.views)?.takeUnretainedValue() else { return nil }
         self.init(
-            id: arguments[1].array, digest: execution.digest(of: command, inner, database: item.database, user: item.user),
-            flags: 0, key: OnceQuery.firstKey(of: inner, execution.table))
+            id: arguments[1].array,
+            digest: machine.execution.digest(of: command, inner, database: item.database, user: item.user),
+            flags: 0, key: OnceQuery.firstKey(of: inner, machine.table))
     }
 }
 

@@ -3,13 +3,6 @@ import Base
 /// What a shard holds for KV.ONCE. Its leader reports it to the other shards, so that they begin no move or change of the rules
 /// that would cost an id or a reply inside the window. Ids and replies inside the window are *recent*.
 package struct OnceLoad: Equatable {
-    /// Upper bounds for what a step copies from one or more shards.
-    private struct Arrival {
-        var bytes: Int = 0
-        var recentBytes: Int = 0
-        var userCount: Int = 0
-    }
-
     private static let numberMax: Int = 1 << 50
 
     private var shareBytes: Int
@@ -63,12 +56,10 @@ package struct OnceLoad: Equatable {
     /// A shard as the node that begins a step knows it.
     package struct Shard {
         let id: ShardID
-        let version: ClusterVersion
         let load: OnceLoad
 
-        package init(_ id: ShardID, version: ClusterVersion, load: OnceLoad) {
+        package init(_ id: ShardID, load: OnceLoad) {
             self.id = id
-            self.version = version
             self.load = load
         }
     }
@@ -78,15 +69,11 @@ package struct OnceLoad: Equatable {
         -> String?
     {
         let (own, execution): (OnceLoad, Execution) = (OnceLoad(machine, at: now), machine.execution)
-        let all: Arrival = Arrival(bytes: own.storedBytes, recentBytes: own.recentBytes, userCount: own.userCount)
         // This usually spares the sums over the slots.
-        if refusal(of: all, in: target, execution) == nil { return nil }
+        if refusal(ofRecent: own.recentBytes, in: target, execution) == nil { return nil }
         let start: Int64 = OnceRetention(execution).windowStart(at: max(now, machine.time))
-        let arrival: Arrival = Arrival(
-            bytes: min(own.storedBytes, bytes(travellingWith: slots, expiringAfter: 0, execution)),
-            recentBytes: min(own.recentBytes, bytes(travellingWith: slots, expiringAfter: start, execution)),
-            userCount: own.userCount)
-        return refusal(of: arrival, in: target, execution)
+        let arriving: Int = min(own.recentBytes, bytes(travellingWith: slots, expiringAfter: start, execution))
+        return refusal(ofRecent: arriving, in: target, execution)
     }
 
     /// The same for a change of the rules that moves keys.
@@ -96,35 +83,19 @@ package struct OnceLoad: Equatable {
         let (left, reached): (SlotSet, SlotSet) = (proposed.slots(leftFrom: rules), proposed.slots(reachedFrom: rules))
         let owners: [Shard] = shards.filter { !map.slots(of: $0.id).isEmpty }
         let sentBytes: [Int] = owners.map {
-            $0.version < .narrowOnceCopies || map.slots(of: $0.id).overlaps(left) ? $0.load.recentBytes : $0.load.unplacedBytes
+            map.slots(of: $0.id).overlaps(left) ? $0.load.recentBytes : $0.load.unplacedBytes
         }
         for target in owners where map.slots(of: target.id).overlaps(reached) {
-            var arrival: Arrival = Arrival()
-            for (source, sent) in zip(owners, sentBytes) where source.id != target.id {
-                arrival.bytes += source.load.storedBytes
-                arrival.recentBytes += sent
-                arrival.userCount += source.load.userCount
-            }
-            if let reason = refusal(of: arrival, in: target, machine.execution) { return reason }
+            let arriving: Int = zip(owners, sentBytes).reduce(0) { $0 + ($1.0.id == target.id ? 0 : $1.1) }
+            if let reason = refusal(ofRecent: arriving, in: target, machine.execution) { return reason }
         }
         return nil
     }
 
-    private static func refusal(of arrival: Arrival, in target: Shard, _ execution: Execution) -> String? {
+    private static func refusal(ofRecent bytes: Int, in target: Shard, _ execution: Execution) -> String? {
         let load: OnceLoad = target.load
-        // Earlier versions promise no time.
-        if target.version < .onceWindow || arrival.bytes == 0 { return nil }
-        if target.version >= .onceLoans {
-            let (needed, limit): (Int, Int) = (load.lentBytes + arrival.recentBytes, OnceLoan.sharesMax * load.shareBytes)
-            return arrival.recentBytes == 0 || needed <= limit ? nil : reason(target.id, needs: needed, limit: limit, execution)
-        }
-        if load.storedBytes + arrival.bytes <= load.shareBytes { return nil }
-        // A full shard at cluster version 7 takes from the largest user, and shrinks the replies to an eighth of the share.
-        let users: Int = max(1, min(load.userCount + arrival.userCount, execution.access.users.count))
-        let (needed, limit): (Int, Int) = (load.recentBytes + arrival.recentBytes, load.shareBytes / 8 / users)
-        if needed <= limit { return nil }
-        return reason(target.id, needs: needed, limit: limit, execution)
-            + ". The limit is higher at cluster version \(ClusterVersion.onceLoans) ('kvctl upgrade finalize')"
+        let (needed, limit): (Int, Int) = (load.lentBytes + bytes, OnceLoan.sharesMax * load.shareBytes)
+        return bytes == 0 || needed <= limit ? nil : reason(target.id, needs: needed, limit: limit, execution)
     }
 
     /// A move that fails stores this text.

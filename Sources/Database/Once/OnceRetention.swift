@@ -16,7 +16,9 @@ package struct OnceRetention {
     private let execution: Execution
     private let store: OnceReplyStore
 
-    package init(_ execution: Execution) {
+    package init(_ machine: StateMachine) { self.init(machine.execution) }
+
+    init(_ execution: Execution) {
         self.execution = execution
         store = execution.indexes.onceReplies
     }
@@ -162,12 +164,6 @@ package struct OnceRetention {
     package var compactIDCount: Int { store.compactIDs.counts.total }
     /// 0 before cluster version 7, which promises no time.
     package var promisedSeconds: Int { isActive ? parameters.windowSeconds : 0 }
-
-    /// Whether a shard before cluster version 7 would forget some of these ids.
-    package var exceedsEarlierLimits: Bool {
-        isActive
-            && (compactIDCount > 0 || replyCount > store.limits.replies || store.userWindows.bytes.total > store.limits.bytes)
-    }
 
     /// Every id that is younger than this is remembered.
     package func heldSeconds(at now: WallTime) -> Int { ageSeconds(latest(.id), at: now.milliseconds) }
