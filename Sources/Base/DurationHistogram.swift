@@ -1,9 +1,7 @@
-/// A histogram of durations with eight buckets per power of two, so a percentile is off by at most one eighth. It has a fixed
-/// size and allocates only once. Recording takes constant time.
+/// A log-linear histogram of durations. It has a fixed size and allocates only once. Recording takes constant time.
 package struct DurationHistogram: Sendable {
-    /// The number of buckets per power of two.
-    private static let steps: UInt64 = 8
-    private var buckets = [UInt64](repeating: 0, count: Int(62 * DurationHistogram.steps))
+    private let stepBits: Int
+    private var buckets: [UInt64]
     /// Number of durations recorded.
     package private(set) var count: UInt64 = 0
     /// The sum of all durations, in nanoseconds.
@@ -11,12 +9,16 @@ package struct DurationHistogram: Sendable {
     /// The longest duration, in nanoseconds.
     package private(set) var maxNanoseconds: UInt64 = 0
 
-    package init() {}
+    /// Each power of two has `1 << stepBits` buckets. With the default of eight, a percentile is off by at most one eighth.
+    package init(stepBits: Int = 3) {
+        self.stepBits = stepBits
+        buckets = Array(repeating: 0, count: (65 - stepBits) << stepBits)
+    }
 
     /// Counts a duration, once or several times.
     package mutating func record(_ duration: Nanoseconds, count times: UInt64 = 1) {
         let value = duration.rawValue
-        buckets[DurationHistogram.bucket(of: value)] += times
+        buckets[bucket(of: value)] += times
         count += times
         totalNanoseconds &+= value &* times
         maxNanoseconds = max(maxNanoseconds, value)
@@ -24,6 +26,7 @@ package struct DurationHistogram: Sendable {
 
     /// Adds the counts of `other` to this histogram.
     package mutating func merge(_ other: DurationHistogram) {
+        check(stepBits == other.stepBits, "merged histograms have the same buckets")
         for index in buckets.indices { buckets[index] += other.buckets[index] }
         count += other.count
         totalNanoseconds &+= other.totalNanoseconds
@@ -42,7 +45,7 @@ package struct DurationHistogram: Sendable {
         var seen: UInt64 = 0
         for (index, bucket) in buckets.enumerated() {
             seen += bucket
-            if seen >= wanted { return Nanoseconds(min(DurationHistogram.upperBound(index), maxNanoseconds)) }
+            if seen >= wanted { return Nanoseconds(min(upperBound(index), maxNanoseconds)) }
         }
         return Nanoseconds(maxNanoseconds)
     }
@@ -51,7 +54,7 @@ package struct DurationHistogram: Sendable {
     package func count(upTo duration: Nanoseconds) -> UInt64 {
         var sum: UInt64 = 0
         for (index, bucket) in buckets.enumerated() {
-            if DurationHistogram.upperBound(index) > duration.rawValue { break }
+            if upperBound(index) > duration.rawValue { break }
             sum += bucket
         }
         return sum
@@ -60,20 +63,15 @@ package struct DurationHistogram: Sendable {
     /// The mean, zero when nothing was recorded.
     package var mean: Nanoseconds { Nanoseconds(count == 0 ? 0 : totalNanoseconds / count) }
 
-    /// Each value below 16 has its own bucket. For larger values, the three bits after the leading one select the bucket within
-    /// the power of two.
-    private static func bucket(of value: UInt64) -> Int {
-        if value < 2 * steps { return Int(value) }
-        let exponent = UInt64(63 - value.leadingZeroBitCount)
-        return Int((exponent - 3) * steps + (value >> (exponent - 3)))
+    /// The `stepBits` bits after the leading one select the bucket within the power of two. Smaller values have a bucket each.
+    private func bucket(of value: UInt64) -> Int {
+        let shift: Int = max(0, 63 &- value.leadingZeroBitCount &- stepBits)
+        return (shift &<< stepBits) &+ Int(truncatingIfNeeded: value &>> shift)
     }
 
     /// The largest value that belongs to a bucket.
-    private static func upperBound(_ bucket: Int) -> UInt64 {
-        let index = UInt64(bucket)
-        if index < 2 * steps { return index }
-        let exponent = index / steps - 1 + 3
-        let step = index % steps
-        return (((steps + step + 1) << (exponent - 3)) &- 1)
+    private func upperBound(_ bucket: Int) -> UInt64 {
+        let shift: Int = max(0, (bucket &>> stepBits) - 1)
+        return (UInt64(bucket - (shift &<< stepBits) + 1) &<< shift) &- 1
     }
 }

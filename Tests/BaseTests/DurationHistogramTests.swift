@@ -4,9 +4,9 @@ import Testing
 @testable import TestSupport
 
 @Suite struct DurationHistogramTests {
-    @Test func percentilesAreWithinAnEighthOfTheSortedValues() {
+    @Test(arguments: [3, 7]) func percentilesAreWithinOneStepOfTheSortedValues(stepBits: Int) {
         var random = RandomGenerator(seed: 7)
-        var histogram = DurationHistogram()
+        var histogram = DurationHistogram(stepBits: stepBits)
         var values: [UInt64] = []
         for _ in 0..<10_000 {
             let value = random.next() >> (random.next(below: 40) + 10)
@@ -17,7 +17,7 @@ import Testing
         for fraction in [0.0, 0.01, 0.5, 0.9, 0.99, 0.999, 1.0] {
             let exact = values[max(0, Int((fraction * Double(values.count)).rounded(.up)) - 1)]
             let found = histogram.percentile(fraction).rawValue
-            #expect(found >= exact && found - exact <= exact / 8 + 1, "at \(fraction): \(found), exactly \(exact)")
+            #expect(found >= exact && found - exact <= exact >> stepBits, "at \(fraction): \(found), exactly \(exact)")
         }
         expectEqual(histogram.maxNanoseconds, values.last)
         expectEqual(histogram.count, 10_000)

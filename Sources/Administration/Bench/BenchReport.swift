@@ -21,11 +21,11 @@ package struct RoundStatistics: Equatable, Sendable {
     }
 
     init(_ result: RoundResult) {
-        func microseconds(_ fraction: Double) -> Double { Double(result.latencies.percentile(fraction)) / 1000 }
+        func microseconds(_ fraction: Double) -> Double { Double(result.latencies.percentile(fraction).rawValue) / 1000 }
         self.init(
             requestsPerSecond: result.requestsPerSecond, p50: microseconds(0.5), p99: microseconds(0.99),
             p999: microseconds(0.999),
-            max: Double(result.latencies.max) / 1000)
+            max: Double(result.latencies.maxNanoseconds) / 1000)
     }
 
     /// The median of each field over several rounds.

@@ -18,7 +18,7 @@ package struct RoundResult {
     package var requests: UInt64 = 0
     /// The time from the first request to the end of the round.
     var elapsed = Nanoseconds(0)
-    package var latencies = LatencyHistogram()
+    package var latencies = DurationHistogram(stepBits: 7)
     /// The number of error replies, and the text of the first one.
     package var errors: UInt64 = 0
     package var firstError = ""
@@ -239,7 +239,7 @@ package final class LoadGenerator {
                 position += consumed
                 if !isEnding && (replies == 1 || client.pointee.pending % replies == 0) {
                     result.requests += 1
-                    result.latencies.record(latency)
+                    result.latencies.record(Nanoseconds(latency))
                 }
             case .incomplete(let consumed):
                 position += consumed

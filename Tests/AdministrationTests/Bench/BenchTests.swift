@@ -7,35 +7,6 @@ import Client
 @testable import TestSupport
 
 @Suite struct BenchTests {
-    @Test func percentilesAreOffByLessThanOnePercent() {
-        var random = RandomGenerator(seed: 7)
-        var histogram = LatencyHistogram()
-        var values: [UInt64] = []
-        for _ in 0..<20_000 {
-            // From nanoseconds to minutes, evenly over the powers of two.
-            let value = random.next() >> (24 + random.next(below: 40))
-            values.append(value)
-            histogram.record(value)
-        }
-        values.sort()
-        for fraction in [0.0, 0.1, 0.5, 0.9, 0.99, 0.999, 1.0] {
-            let rank = max(1, Int((fraction * Double(values.count)).rounded(.up)))
-            let exact = Double(values[rank - 1])
-            let found = Double(histogram.percentile(fraction))
-            #expect(abs(found - exact) <= exact * 0.01, "at \(fraction)")
-        }
-        #expect(histogram.max == values.last && histogram.count == 20_000)
-    }
-
-    @Test func histogramHandlesNoValuesAndHugeValues() {
-        var histogram = LatencyHistogram()
-        #expect(histogram.percentile(0.5) == 0 && histogram.mean == 0)
-        histogram.record(.max)
-        #expect(histogram.max == .max && histogram.percentile(1) >= 1 << 42)
-        histogram.record(0)
-        expectEqual(histogram.percentile(0), 0)
-    }
-
     @Test func fixedRateRequestsAreDueInGroups() {
         for rate in [1.0, 3, 999, 1000, 1001, 12_345, 1e6] {
             let start = Instant(nanoseconds: 5)
