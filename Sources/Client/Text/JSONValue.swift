@@ -1,3 +1,5 @@
+import Base
+
 /// A JSON value (RFC 8259), for `--json` and `cluster.json`.
 package enum JSONValue: Equatable, Sendable {
     case null
@@ -35,10 +37,10 @@ package enum JSONValue: Equatable, Sendable {
         case .null: "null"
         case .bool(let value): value ? "true" : "false"
         case .number(let text): text
-        case .string(let value): JSONValue.quoted(value)
+        case .string(let value): value.quotedAsJSON()
         case .array(let values): "[" + values.map(\.text).joined(separator: ",") + "]"
         case .object(let members):
-            "{" + members.map { "\(JSONValue.quoted($0.name)):\($0.value.text)" }.joined(separator: ",") + "}"
+            "{" + members.map { "\($0.name.quotedAsJSON()):\($0.value.text)" }.joined(separator: ",") + "}"
         }
     }
 
@@ -51,26 +53,9 @@ package enum JSONValue: Equatable, Sendable {
         switch self {
         case .array(let values): return list("[", values.map { $0.prettyText(indent: indent + "  ") }, "]")
         case .object(let members):
-            return list("{", members.map { "\(JSONValue.quoted($0.name)): \($0.value.prettyText(indent: indent + "  "))" }, "}")
+            return list("{", members.map { "\($0.name.quotedAsJSON()): \($0.value.prettyText(indent: indent + "  "))" }, "}")
         default: return text
         }
     }
 
-    private static func quoted(_ text: String) -> String {
-        var out: String = "\""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": out += "\\\""
-            case "\\": out += "\\\\"
-            case "\n": out += "\\n"
-            case "\r": out += "\\r"
-            case "\t": out += "\\t"
-            case _ where scalar.value < 0x20:
-                let digits: String = String(scalar.value, radix: 16)
-                out += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-            default: out.unicodeScalars.append(scalar)
-            }
-        }
-        return out + "\""
-    }
 }

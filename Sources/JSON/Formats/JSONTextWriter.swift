@@ -193,18 +193,7 @@ package struct JSONTextWriter {
             let plain: Int = plainPrefixCount(of: rest)
             output.append(rest.slice(0, plain))
             if plain == rest.count { return }
-            switch rest[plain] {
-            case 0x22: output.append("\\\"")
-            case 0x5C: output.append("\\\\")
-            case 0x08: output.append("\\b")
-            case 0x09: output.append("\\t")
-            case 0x0A: output.append("\\n")
-            case 0x0C: output.append("\\f")
-            case 0x0D: output.append("\\r")
-            case let byte:
-                output.append(byte < 0x10 ? ByteView("\\u000") : ByteView("\\u001"))
-                output.append(byte: ByteView("0123456789abcdef")[Int(byte & 0x0F)])
-            }
+            output.append(jsonEscapeOf: UInt16(rest[plain]))
             rest = rest.dropFirst(plain + 1)
         }
     }

@@ -145,7 +145,7 @@ struct DashboardData {
         let members = fields.map { name, value in
             switch value {
             case .number(let number): "\"\(name)\":\(number)"
-            case .text(let text): "\"\(name)\":\(quoted(text))"
+            case .text(let text): "\"\(name)\":\(text.quotedAsJSON(inASCII: true))"
             case .encoded(let json): "\"\(name)\":\(json ?? "null")"
             case .list(let elements): "\"\(name)\":[\(elements.joined(separator: ","))]"
             }
@@ -153,19 +153,4 @@ struct DashboardData {
         return "{" + members.joined(separator: ",") + "}"
     }
 
-    /// Quotes a JSON string. Characters that are special in HTML are escaped too.
-    static func quoted(_ text: String) -> String {
-        var quoted = "\""
-        for scalar in text.unicodeScalars {
-            if scalar.value >= 0x20 && scalar.value < 0x7F && !"\"\\<>&".unicodeScalars.contains(scalar) {
-                quoted.unicodeScalars.append(scalar)
-            } else {
-                for unit in String(scalar).utf16 {
-                    let digits = String(unit, radix: 16)
-                    quoted += "\\u" + String(repeating: "0", count: 4 - digits.utf8.count) + digits
-                }
-            }
-        }
-        return quoted + "\""
-    }
 }
