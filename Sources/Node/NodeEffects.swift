@@ -107,7 +107,7 @@ package struct LogLine: Sendable {
     package func quotedMessage(bytesMax: Int) -> String {
         var scalars: Substring.UnicodeScalarView = message[...].unicodeScalars.prefix(bytesMax)
         while true {
-            let quoted: String = DashboardData.quoted(String(scalars))
+            let quoted: String = String(scalars).quotedAsJSON(inASCII: true)
             if quoted.utf8.count <= bytesMax || scalars.isEmpty { return quoted }
             scalars = scalars.prefix(scalars.count * 3 / 4)
         }

@@ -82,14 +82,6 @@ extension History {
 
     /// A JSON string with one character per byte.
     private func quoted(_ bytes: [UInt8]) -> String {
-        var text = "\""
-        for byte in bytes {
-            if (0x20..<0x7F).contains(byte), byte != 0x22, byte != 0x5C {
-                text.unicodeScalars.append(UnicodeScalar(byte))
-            } else {
-                text += (byte < 16 ? "\\u000" : "\\u00") + String(byte, radix: 16)
-            }
-        }
-        return text + "\""
+        String(bytes.map { Character(UnicodeScalar($0)) }).quotedAsJSON(inASCII: true)
     }
 }

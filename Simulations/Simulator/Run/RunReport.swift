@@ -181,21 +181,9 @@ package struct RunReport: Sendable {
         for (name, value) in numbers { text += ",\"\(name)\":\(value)" }
         text += ",\"rareBranches\":\(s.rareBranches.json),\"tolerated\":\(s.tolerated.json)"
         if let violation {
-            text += ",\"violation\":\"\(violation.kind.rawValue)\",\"message\":\"\(escaped(violation.message))\""
+            text += ",\"violation\":\"\(violation.kind.rawValue)\",\"message\":\(violation.message.quotedAsJSON())"
         }
         return text + "}"
     }
 
-    private func escaped(_ text: String) -> String {
-        var result = ""
-        for scalar in text.unicodeScalars {
-            switch scalar {
-            case "\"": result += "\\\""
-            case "\\": result += "\\\\"
-            case _ where scalar.value < 0x20: result += " "
-            default: result.unicodeScalars.append(scalar)
-            }
-        }
-        return result
-    }
 }

@@ -219,7 +219,7 @@ import Testing
         expectEqual(sizes, ["0B", "1023B", "1.00K", "1.49K", "1023.99K", "1.00M", "1.00T", "1024.00T"])
         expectEqual([Metric.Value.ratio(3, of: 2), .ratio(0, of: 1), .ratio(3, of: 0)].map(\.text), ["1.50", "0.00", "3.00"])
         expectEqual([-1, 0].map { PrometheusName("a", digits: 1).scaled(.integer($0)) }, ["-0.1", "0.0"])
-        expectEqual(DashboardData.quoted("\u{1F} ~\u{7F}\u{1F600}"), #""\u001f ~\u007f\ud83d\ude00""#)
+        expectEqual("\u{1F} ~\u{7F}\u{1F600}".quotedAsJSON(inASCII: true), #""\u001f ~\u007f\ud83d\ude00""#)
         expectEqual(PrometheusExporter.Writer.escaped("\"", quotes: false), "\"")
         let line = LogLine(.info, "abcdefgh")
         expectEqual([10, 9, 0].map(line.quotedMessage), ["\"abcdefgh\"", "\"abcdef\"", "\"\""])

@@ -153,7 +153,7 @@ import Testing
     }
 
     @Test func jsonStringsAndMetricLabelsAreEscaped() {
-        expectEqual(DashboardData.quoted("a</script>\"\\\n\u{e9}"), #""a\u003c/script\u003e\u0022\u005c\u000a\u00e9""#)
+        expectEqual("a</script>\"\\\n\u{e9}".quotedAsJSON(inASCII: true), #""a\u003c/script\u003e\"\\\n\u00e9""#)
         expectEqual(PrometheusExporter.Writer.escaped("a\"b\\c\nd", quotes: true), #"a\"b\\c\nd"#)
     }
 }
