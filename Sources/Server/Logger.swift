@@ -132,25 +132,7 @@ package final class Logger {
     }
 }
 
-/// UTC in the form 2026-11-21T05:48:57.123Z (RFC 3339). The date is computed from the day number (Howard Hinnant,
-/// "chrono-Compatible Low-Level Date Algorithms", civil_from_days).
+/// UTC in the form 2026-11-21T05:48:57.123Z (RFC 3339).
 package func timestamp(_ wall: WallTime) -> String {
-    func padded(_ value: Int64, _ width: Int) -> String {
-        let digits = String(value)
-        return String(repeating: "0", count: max(0, width - digits.utf8.count)) + digits
-    }
-    let milliseconds = wall.milliseconds
-    let days = milliseconds / 86_400_000
-    let ofDay = milliseconds % 86_400_000
-    let shifted = days + 719_468
-    let era = shifted / 146_097
-    let dayOfEra = shifted % 146_097
-    let yearOfEra = (dayOfEra - dayOfEra / 1460 + dayOfEra / 36_524 - dayOfEra / 146_096) / 365
-    let dayOfYear = dayOfEra - (365 * yearOfEra + yearOfEra / 4 - yearOfEra / 100)
-    let monthFromMarch = (5 * dayOfYear + 2) / 153
-    let day = dayOfYear - (153 * monthFromMarch + 2) / 5 + 1
-    let month = monthFromMarch < 10 ? monthFromMarch + 3 : monthFromMarch - 9
-    let year = yearOfEra + era * 400 + (month <= 2 ? 1 : 0)
-    return "\(padded(year, 4))-\(padded(month, 2))-\(padded(day, 2))T\(padded(ofDay / 3_600_000, 2)):"
-        + "\(padded(ofDay / 60_000 % 60, 2)):\(padded(ofDay / 1000 % 60, 2)).\(padded(ofDay % 1000, 3))Z"
+    formatUTC("%4Y-%m-%dT%T", milliseconds: wall.milliseconds, showsFraction: true) + "Z"
 }
