@@ -20,7 +20,7 @@ package final class ClientStream {
         /// The connection failed with this error number.
         case failed(Int32)
         /// TLS failed for this reason.
-        case refused(String)
+        case refused(SecurityError)
     }
 
     private init(_ descriptor: Int32) { self.descriptor = descriptor }
@@ -80,13 +80,13 @@ package final class ClientStream {
         let session = try context.session(role, output: output)
         tls = (TLSStream(session, output: output), ByteBuffer())
         while !session.isEstablished || !output.isEmpty {
-            if SystemClock.instant() >= deadline { throw SecurityError("the handshake timed out") }
+            if SystemClock.instant() >= deadline { throw SecurityError("the handshake timed out", cause: .timeout) }
             switch output.isEmpty ? receive(tlsRecordBytesMax, into: input) : sendRaw(output) {
             case .done: break
             case .wouldBlock: _ = wait(forWriting: !output.isEmpty, until: deadline)
             case .closed: throw SecurityError("it closed the connection during the handshake")
             case .failed(let code): throw SecurityError(errorText(code).lowercased())
-            case .refused(let reason): throw SecurityError(reason)
+            case .refused(let reason): throw reason
             }
         }
     }
@@ -96,7 +96,7 @@ package final class ClientStream {
         guard let stream = tls?.stream else { return sendRaw(output) }
         while !output.isEmpty {
             do throws(SecurityError) { try stream.seal(output.count) { output.view.dropFirst($0) } } catch {
-                return .refused(error.description)
+                return .refused(error)
             }
             let progress = sendRaw(stream.output)
             output.consume(stream.takeSentBytes())
@@ -128,7 +128,7 @@ package final class ClientStream {
         do throws(SecurityError) { try stream.session.receive(raw.view, into: input) } catch {
             // Sends the TLS alert, so that the server can log the reason.
             _ = sendRaw(stream.output)
-            return .refused(error.description)
+            return .refused(error)
         }
         return progress
     }

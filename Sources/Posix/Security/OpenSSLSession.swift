@@ -109,11 +109,12 @@
             let verdict = SSL_get_verify_result(ssl)
             if case .client(let name) = role, verdict == X509_V_ERR_HOSTNAME_MISMATCH || verdict == X509_V_ERR_IP_ADDRESS_MISMATCH
             {
-                return SecurityError("its certificate is not valid for \(name)")
+                return SecurityError("its certificate is not valid for \(name)", cause: .wrongName)
             }
             if verifies && verdict != X509_V_OK {
                 return SecurityError(
-                    "its certificate is not accepted: \(String(cString: X509_verify_cert_error_string(verdict)))")
+                    "its certificate is not accepted: \(String(cString: X509_verify_cert_error_string(verdict)))",
+                    cause: .untrustedCertificate)
             }
             let code = ERR_peek_error()
             switch ERR_GET_LIB(code) == ERR_LIB_SSL ? ERR_GET_REASON(code) : 0 {

@@ -2,8 +2,20 @@ import Base
 
 /// Why a certificate, a secret or a connection is rejected, as a message for the operator.
 package struct SecurityError: Error, Equatable, CustomStringConvertible {
+    /// The failures for which a client has advice.
+    package enum Cause: Sendable {
+        case wrongName
+        case untrustedCertificate
+        case timeout
+    }
+
     package let description: String
-    package init(_ description: String) { self.description = description }
+    package let cause: Cause?
+
+    package init(_ description: String, cause: Cause? = nil) {
+        self.description = description
+        self.cause = cause
+    }
 }
 
 /// The PEM files of one side of TLS.
