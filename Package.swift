@@ -220,12 +220,12 @@ let package = Package(
         .systemLibrary(name: "CZstd", path: "Sources/CZstd"),
         compression(),
 
-        library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Posix"]),
+        library("Client", ["ArgumentParsing", "Base", "CLinux", "RESP", "Storage", "Database", "Posix"]),
         library("Transfer", ["Base", "RESP", "JSON", "Search", "Structures", "Database", "Client"]),
         library(
             "Administration",
             [
-                "ArgumentParsing", "Base", "CLinux", "RESP", "Consensus", "DistributedSnapshot", "Storage", "Structures",
+                "ArgumentParsing", "Base", "CLinux", "RESP", "JSON", "Consensus", "DistributedSnapshot", "Storage", "Structures",
                 "Database",
                 "Commands", "Health", "Node", "Restoring", "Compression", "Posix", "Client", "Transfer",
             ], unoptimized),
@@ -319,7 +319,7 @@ let package = Package(
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Forms", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
-        tests("ClientTests", ["Base", "RESP", "Client"]),
+        tests("ClientTests", ["Base", "RESP", "Database", "Client"]),
         tests(
             "TransferTests",
             ["Base", "RESP", "JSON", "Structures", "Database", "Commands", "Client", "Transfer", "DatabaseTestSupport"]),

@@ -38,7 +38,7 @@ import Testing
             "ArgumentParsing", "Base", "CLinux", "Database", "Commands", "Consensus", "Glibc", "Node", "Posix", "Server",
             "Storage",
         ],
-        "Client": ["ArgumentParsing", "Base", "CLinux", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
+        "Client": ["ArgumentParsing", "Base", "CLinux", "Database", "Glibc", "Posix", "RESP", "Storage", "Synchronization"],
         "Transfer": ["Base", "Client", "Database", "Structures", "Glibc", "JSON", "RESP", "Search"],
         "Simulator": [
             "Base", "RESP", "Commands", "Consensus", "Database", "Forms", "Structures", "DistributedSnapshot", "Storage", "Node",
