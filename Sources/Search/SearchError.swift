@@ -4,8 +4,12 @@ import Base
 package struct SearchError: Error, Equatable {
     /// A sentence for an error reply, without an error code.
     package let message: String
+    package let isDuplicateField: Bool
 
-    package init(_ message: String) { self.message = message }
+    package init(_ message: String, isDuplicateField: Bool = false) {
+        self.message = message
+        self.isDuplicateField = isDuplicateField
+    }
 
     static func unsupported(_ feature: String) -> SearchError { SearchError("search does not support \(feature)") }
 }

@@ -89,7 +89,9 @@ package struct IndexDefinition {
         if reader.isAtEnd { throw SearchError("Fields arguments are missing") }
         while !reader.isAtEnd {
             let field: Field = try Field(&reader, isJSON: isJSON)
-            if position(of: field.name) != nil { throw SearchError("Duplicate field in schema - \(field.name.shown)") }
+            if position(of: field.name) != nil {
+                throw SearchError("Duplicate field in schema - \(field.name.shown)", isDuplicateField: true)
+            }
             if fields.count == SearchLimits.fieldsMax {
                 throw SearchError("an index has at most \(SearchLimits.fieldsMax) fields")
             }
