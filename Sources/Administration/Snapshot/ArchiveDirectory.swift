@@ -62,11 +62,8 @@ final class ArchiveDirectory {
     // MARK: finding archives
 
     /// The name under which an archive exists, or is to be created.
-    ///
-    /// - Parameter isHidden: a new one gets the hidden name in any case.
-    static func folder(of name: Name, in backups: String, isHidden: Bool = false) -> String {
+    static func folder(of name: Name, in backups: String) -> String {
         if let existing = [name.text, name.hiddenText].first(where: { !isAbsent("\(backups)/\($0)") }) { return existing }
-        if isHidden { return name.hiddenText }
         let names: [String] = (try? directoryEntries(backups)) ?? []
         let setAside: [String] =
             names.last { $0.hasPrefix(".replaced-") }.flatMap { try? directoryEntries("\(backups)/\($0)") } ?? []

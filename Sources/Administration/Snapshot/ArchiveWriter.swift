@@ -10,8 +10,7 @@ import Storage
 
 /// Appends entries to a log archive, durably. Every file appears whole and never changes, so the archive can be copied at any time.
 ///
-/// New entries go into a small tail file at once, and later into a sealed file together with others (`ArchiveFile`). In the format of
-/// release 0.5.0, they are appended to a plain file instead.
+/// New entries go into a small tail file at once, and later into a sealed file together with others (`ArchiveFile`).
 final class ArchiveWriter {
     /// The entry that the archive needs next; nil while the archive is empty.
     private(set) var next: LogIndex?
@@ -19,8 +18,6 @@ final class ArchiveWriter {
     private(set) var last: Entry?
     let name: ArchiveDirectory.Name
     let path: String
-    let files: BackupFormat
-    private var growing: GrowingFile?
     private let backups: String
     private let format: ArchiveFormat
     /// The next sealed file.
@@ -35,7 +32,6 @@ final class ArchiveWriter {
     private var newestOrphan: LogIndex = .zero
 
     private static let sealBytes: Int = 8 << 20
-    private static let plainFileBytes: Int = 64 << 20
     /// Only sealed files go to the remote, so this is most of its lag.
     private static let sealInterval: Nanoseconds = .milliseconds(20_000)
     /// A tail file outlives its sealing by at least this time, for a copying tool that has listed it but not the sealed file.
@@ -47,11 +43,10 @@ final class ArchiveWriter {
     private static let tailFileBytesMin: Int = 64 << 10
 
     /// Creates the archive's directory, or finds the last intact entry in it.
-    init(_ name: ArchiveDirectory.Name, in backups: String, files: BackupFormat) throws(Failure) {
+    init(_ name: ArchiveDirectory.Name, in backups: String) throws(Failure) {
         self.name = name
-        self.files = files
         self.backups = backups
-        path = "\(backups)/\(ArchiveDirectory.folder(of: name, in: backups, isHidden: files == .release05))"
+        path = "\(backups)/\(ArchiveDirectory.folder(of: name, in: backups))"
         format = ArchiveFormat(clusterID: name.clusterID)
         try continueUnshardedArchive()
         try createDirectory()
@@ -153,7 +148,6 @@ final class ArchiveWriter {
 
     func append(_ entries: [Entry]) throws(Failure) {
         check(entries.first?.index == next && !entries.isEmpty, "entries are archived in order")
-        if files == .release05 { return try appendToPlainFile(entries) }
         let buffer: ByteBuffer = ByteBuffer()
         format.appendFileHeader(first: entries[0].index, to: buffer)
         format.appendBlock(entries, to: buffer)
@@ -162,21 +156,6 @@ final class ArchiveWriter {
         try write(file) { output throws(Failure) in try output.write(buffer.view) }
         tailBytes += max(buffer.count, Self.tailFileBytesMin)
         addToUnsealed(entries)
-    }
-
-    private func appendToPlainFile(_ entries: [Entry]) throws(Failure) {
-        var file: GrowingFile? = growing.take()
-        if file?.appendedBytes ?? .max >= Self.plainFileBytes {
-            try mark(entries[0].index)
-            file = try GrowingFile("\(path)/\(ArchiveFile(first: entries[0].index).name)")
-        }
-        let buffer: ByteBuffer = ByteBuffer()
-        format.appendBlock(entries, to: buffer)
-        defer { withExtendedLifetime(buffer) {} }
-        try file?.append(buffer.view)
-        growing = file
-        last = entries.last
-        next = last?.index.next
     }
 
     private func addToUnsealed(_ entries: [Entry]) {
@@ -212,9 +191,8 @@ final class ArchiveWriter {
         return stat(path, &status) == 0 && Int64(status.st_atim.tv_sec) > (wallMilliseconds() - Self.copyMilliseconds) / 1000
     }
 
-    /// Writes the entries of the tail files as one compressed file, or ends the plain file.
+    /// Writes the entries of the tail files as one compressed file.
     func seal() throws(Failure) {
-        growing = nil
         guard let (first, _, content) = unsealed, let last else { return }
         let bytes: [UInt8] = withExtendedLifetime(content) { Compressor.compress(content.view) }
         try write(ArchiveFile(first...last.index, isSealed: true)) { output throws(Failure) in try output.write(bytes) }

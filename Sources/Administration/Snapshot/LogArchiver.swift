@@ -47,14 +47,12 @@ final class LogArchiver {
     private let thread: WorkerThread<Void>
 
     /// Starts archiving.
-    ///
-    /// - Parameter hasRemote: the files are copied by name, so they must never change.
-    init(_ cluster: ClusterFile, shard: ShardID, _ clusterID: ClusterID, in backups: String, hasRemote: Bool, isJSON: Bool)
+    init(_ cluster: ClusterFile, shard: ShardID, _ clusterID: ClusterID, in backups: String, isJSON: Bool)
         throws(Failure)
     {
         do throws(PosixError) {
             thread = try WorkerThread(name: "kvctl archive", capacity: 1) { [shared] in
-                ArchiveLoop(cluster, shard, clusterID, backups, shared, hasRemote: hasRemote, isJSON: isJSON).run()
+                ArchiveLoop(cluster, shard, clusterID, backups, shared, isJSON: isJSON).run()
             }
         } catch { throw Failure("can't start archiving: \(error)") }
         _ = thread.post(())
@@ -108,7 +106,6 @@ private final class ArchiveLoop {
     private let clusterID: ClusterID
     private let backups: String
     private let shared: LogArchiver.Shared
-    private let hasRemote: Bool
     private let isJSON: Bool
     private var writer: ArchiveWriter?
     /// Whether the archive's last entry was compared with the cluster's since the last failure.
@@ -122,14 +119,13 @@ private final class ArchiveLoop {
 
     init(
         _ cluster: ClusterFile, _ shard: ShardID, _ clusterID: ClusterID, _ backups: String, _ shared: LogArchiver.Shared,
-        hasRemote: Bool, isJSON: Bool
+        isJSON: Bool
     ) {
         source = LogSource(cluster, shard: shard)
         shardCount = cluster.settledShards.count
         self.clusterID = clusterID
         self.backups = backups
         self.shared = shared
-        self.hasRemote = hasRemote
         self.isJSON = isJSON
     }
 
@@ -168,7 +164,7 @@ private final class ArchiveLoop {
             // The cluster may be lost, so the remote needs the last entries now. `sealIfDue` reports it if this fails.
             try? writer?.seal()
             shared.status.withLock { $0.problem = error.message }
-            if !hasReported && (error == LogSource.unsupported || monotonicNow() - since >= Self.reportDelay) {
+            if !hasReported && monotonicNow() - since >= Self.reportDelay {
                 warn("can't archive the log, snapshots continue: \(error.message)")
                 hasReported = true
             }
@@ -182,15 +178,11 @@ private final class ArchiveLoop {
             // A cluster that can't serve its log gets no archive directory.
             let position: LogSource.Page = try source.position()
             let identity: UInt64 = position.identity
-            if identity == 0 && source.shard != .first { throw LogSource.unsupported }
-            if identity == 0 { try BackupDirectory.requireOneShard(in: backups, of: clusterID, node: position.node) }
-            guard let files = source.backupFormat() else { throw Failure("node \(position.node) did not answer INFO") }
-            writer = try ArchiveWriter(
-                .init(clusterID: clusterID, shard: source.shard, identity: identity), in: backups,
-                files: hasRemote ? .current : files)
-            if hasRemote && files == .release05 {
-                warn("with --remote, the kvctl of release 0.5.0 ignores the new log files; keep this kvctl for restores")
+            if identity == 0 && source.shard != .first {
+                throw Failure("node \(position.node) has not joined the sharded cluster yet")
             }
+            if identity == 0 { try BackupDirectory.requireOneShard(in: backups, of: clusterID, node: position.node) }
+            writer = try ArchiveWriter(.init(clusterID: clusterID, shard: source.shard, identity: identity), in: backups)
             shared.status.withLock { $0.identity = identity }
             if let next = writer?.next { inform("archiving the log in '\(writer?.path ?? "")', resuming at entry \(next)") }
             return try step()
@@ -201,14 +193,7 @@ private final class ArchiveLoop {
             isCompared = false
             return true
         }
-        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) {
-            try writer.seal()
-            // The upgrade has become final.
-            if writer.files == .release05 && source.backupFormat() == .current {
-                self.writer = nil
-                return true
-            }
-        }
+        if shared.status.withLock({ exchange(&$0.wantsNewFile, with: false) }) { try writer.seal() }
         try writer.sealIfDue(reserveBytes: status.reserveBytes)
         if exchange(&writer.hasLostSealedFile, with: false) { shared.status.withLock { $0.needsSnapshot = true } }
         if writer.isSealed { shared.status.withLock { $0.sealedAt = $0.caughtUpAt } }

@@ -18,14 +18,10 @@ final class LogSource {
         /// 0 if the node knows no leader.
         let leader: Int
         let entries: [Entry]
-        /// `ShardRecord.identity`; 0 in an unsharded cluster, and from an older release.
+        /// `ShardRecord.identity`; 0 in an unsharded cluster.
         let identity: UInt64
         let shardCount: Int
     }
-
-    /// The nodes lack the command.
-    static let unsupported: Failure = Failure(
-        "the cluster runs an older release that can't serve its log. Archiving starts once all nodes are upgraded")
 
     private static let connectTimeout: Nanoseconds = .milliseconds(1_000)
     private static let replyTimeout: Nanoseconds = .milliseconds(3_000)
@@ -66,7 +62,6 @@ final class LogSource {
         rediscover()
         if let compacted { return compacted }
         current = nil
-        if failures.contains(where: { $0.failure == Self.unsupported }) { throw Self.unsupported }
         if failures.isEmpty { throw Failure("no node of shard \(shard) is known") }
         if failures.count > 1 && failures.allSatisfy({ $0.failure.message == failures[0].failure.message }) {
             throw Failure("every node: \(failures[0].failure.message)")
@@ -79,15 +74,6 @@ final class LogSource {
         let page: Page = try page(from: LogIndex(UInt64(Int64.max)))
         // A follower may lag far behind.
         return preferred == page.node ? page : try self.page(from: LogIndex(UInt64(Int64.max)))
-    }
-
-    /// Asks the node that gave the last page. Nil if that fails.
-    func backupFormat() -> BackupFormat? {
-        guard let (node, connection) = current.take(),
-            let reply = try? connection.ask(["INFO", "coracle"], deadline: monotonicNow() + Self.replyTimeout)
-        else { return nil }
-        current = (node, connection)
-        return BackupFormat(for: ServerInfo(reply.isError ? "" : reply.text ?? ""))
     }
 
     private func rank(_ node: ClusterFile.Node) -> (Int, Int) {
@@ -120,9 +106,7 @@ final class LogSource {
             try Servers.requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + Self.connectTimeout)
         }
         let reply: Reply = try connection.ask(["KV.SNAPSHOT", "LOG", "\(index)"], deadline: monotonicNow() + Self.replyTimeout)
-        if reply.isError, let text = reply.text {
-            throw text.hasPrefix("ERR unknown subcommand") ? Self.unsupported : Failure(printable(text))
-        }
+        if reply.isError { throw Failure(printable(reply.text ?? "error")) }
         let fields: [Reply] = reply.elements ?? []
         let numbers: [UInt64] = fields.compactMap { if case .integer(let number) = $0 { UInt64(exactly: number) } else { nil } }
         guard numbers.count >= 4, case .bulk(let records)? = fields.dropFirst(4).first,

@@ -18,7 +18,6 @@ final class PartDownload {
     let header: StateFileHeader
     /// The part's size on the node.
     let byteCount: Int
-    let format: BackupFormat
     private let digest: UInt64
     /// False if the node has noticed that its data differs from another replica's, or does not say.
     private let agreesWithReplicas: Bool
@@ -47,7 +46,6 @@ final class PartDownload {
         digest = part.summary.stateDigest
         let figures: ServerInfo = server.info()
         agreesWithReplicas = figures.number("diverged") == 0 && figures.number("digest_conflict") == 0
-        format = BackupFormat(for: figures)
         self.id = id
         // The download may begin much later, when an idle connection has been closed.
         server.disconnect()
@@ -56,7 +54,6 @@ final class PartDownload {
 
     /// Nil if this node's database can't be derived from the base's.
     func derivation(from base: PartDownload) -> Derivation? {
-        if format == .release05 || base.format == .release05 { return nil }
         if header.index == base.header.index { return digest == base.digest ? Derivation(base: base.header.nodeID) : nil }
         guard agreesWithReplicas, base.agreesWithReplicas else { return nil }
         defer { server.disconnect() }
@@ -68,7 +65,7 @@ final class PartDownload {
         }
     }
 
-    /// Nil if the node has restarted since the snapshot, or runs an earlier release.
+    /// Nil if the node has restarted since the snapshot.
     private func outline() throws(Failure) -> PartOutline? {
         let bytes: ByteBuffer = ByteBuffer()
         do throws(Failure) { try server.fetch(id, "OUTLINE") { bytes.append($0) } } catch {
@@ -88,10 +85,7 @@ final class PartDownload {
         var reducer: PartReducer = PartReducer(
             file: "the part of node \(node)", header, derivation ?? Derivation(base: header.nodeID), outline: outline?.state,
             commands: .standard)
-        let name: String = StoredPart.fileName(of: header.nodeID).text
-        let whole: NewFile? = format == .release05 ? try target.file(name) : nil
-        let state: NewFile? =
-            derivation == nil && whole == nil ? try target.file(StoredPart.stateFileName(of: header.nodeID).text) : nil
+        let state: NewFile? = derivation == nil ? try target.file(StoredPart.stateFileName(of: header.nodeID).text) : nil
         let compressor: Compressor = Compressor(byteCount: byteCount, threads: PartDownload.compressionThreads)
         let compressed: ByteBuffer = ByteBuffer()
         let wrongSize: Failure = Failure("the node's file does not have the \(byteCount) bytes that the node reported")
@@ -100,7 +94,6 @@ final class PartDownload {
             remaining -= chunk.count
             if remaining < 0 { throw wrongSize }
             do throws(StorageError) { try reducer.append(chunk) } catch { throw Failure("\(error)") }
-            try whole?.write(chunk)
             if let state {
                 compressor.append(chunk, to: compressed)
                 try state.write(compressed.view)
@@ -119,8 +112,8 @@ final class PartDownload {
         let blocks: [DiskBlock]
         do throws(StorageError) { blocks = try reducer.finish() } catch { throw Failure("\(error)") }
         try state?.finish()
-        let file: NewFile = if let whole { whole } else { try target.file(name) }
-        for block in blocks where whole == nil { try file.write(block.buffer.view) }
+        let file: NewFile = try target.file(StoredPart.fileName(of: header.nodeID).text)
+        for block in blocks { try file.write(block.buffer.view) }
         try file.finish()
         return file.bytesWritten + (state?.bytesWritten ?? 0)
     }

@@ -10,17 +10,15 @@ final class ShardArchivers {
 
     private let clusterID: ClusterID
     private let backups: String
-    private let hasRemote: Bool
     private let isJSON: Bool
     /// By shard.
     private var archivers: [LogArchiver] = []
     /// The last snapshot had a shard that was not discovered in time, and so has no archiver.
     private(set) var lacksShard: Bool = false
 
-    init(_ clusterID: ClusterID, in backups: String, hasRemote: Bool, isJSON: Bool) {
+    init(_ clusterID: ClusterID, in backups: String, isJSON: Bool) {
         self.clusterID = clusterID
         self.backups = backups
-        self.hasRemote = hasRemote
         self.isJSON = isJSON
     }
 
@@ -38,7 +36,7 @@ final class ShardArchivers {
     /// Starts the missing archivers, and waits briefly for their first attempts, so that the next snapshot lies within the archives.
     func start(for cluster: ClusterFile) throws(Failure) {
         for shard in cluster.settledShards.dropFirst(archivers.count) {
-            archivers.append(try LogArchiver(cluster, shard: shard, clusterID, in: backups, hasRemote: hasRemote, isJSON: isJSON))
+            archivers.append(try LogArchiver(cluster, shard: shard, clusterID, in: backups, isJSON: isJSON))
         }
         wait { $0.hasStarted }
     }

@@ -75,11 +75,11 @@ struct SnapshotSchedule {
                 "taking a snapshot every \(interval.argumentText) into '\(backups.path)' and keeping \(retention.text); press Ctrl-C to stop"
             )
         }
-        if archives { archivers = ShardArchivers(backups.clusterID, in: backups.path, hasRemote: copier != nil, isJSON: isJSON) }
+        if archives { archivers = ShardArchivers(backups.clusterID, in: backups.path, isJSON: isJSON) }
         try archivers?.start(for: cluster)
         if try ArchiveDirectory.all(in: backups.path, of: backups.clusterID).contains(where: { $0.folder.hasPrefix(".") }) {
             log(
-                "a copy of '\(backups.path)/*' lacks the hidden log archive. Once you no longer need release 0.5.0, stop the schedule and rename .log-* to 0-log-*"
+                "a copy of '\(backups.path)/*' lacks the hidden log archive. To include it, stop the schedule and rename .log-* to 0-log-*"
             )
         }
         try planUploads()
