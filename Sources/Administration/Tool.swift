@@ -96,6 +96,7 @@ package enum Tool {
         }
     }
 
+    private static let unusedForce = Flag("force", help: "Has no effect. It is accepted so that existing scripts keep working.")
     static let version: String = Version.line(program: "kvctl")
     static let dataDefault = "./data"
 
@@ -299,7 +300,7 @@ package enum Tool {
                             """,
                         declares: [
                             nodes, shards, clientPort, peerPort, clusterPort, sentinelPort, httpPort, detach, logLevel, wait,
-                            UpgradeCommand.holdVersion, RuleOptions.pins, RuleOptions.spreads, SnapshotSize.force, serverOptions,
+                            UpgradeCommand.holdVersion, RuleOptions.pins, RuleOptions.spreads, unusedForce, serverOptions,
                         ], action: .up),
                     ToolCommand(
                         "status", on: .server, abstract: "Shows the status of every node.",
@@ -346,7 +347,7 @@ package enum Tool {
 
                                 kvctl --server 10.0.0.1:7001 member add 10.0.0.4:7101
                             """,
-                        declares: [shard, voterWait, SnapshotSize.force, memberAddress], action: .addMember),
+                        declares: [shard, voterWait, unusedForce, memberAddress], action: .addMember),
                     ToolCommand(
                         "remove", on: .server, abstract: "Permanently removes a node.",
                         discussion:

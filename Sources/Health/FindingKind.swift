@@ -203,7 +203,7 @@ package struct FindingKind: Equatable, Sendable {
         advice: "Restart these nodes with the same --hold-version as the others, or run 'kvctl upgrade finalize'.")
     package static let notVisible: FindingKind = FindingKind(
         "not-visible", .unknown, impact: "Problems there would go unnoticed.",
-        advice: "Check the address, the password and the user's permissions, or finish the upgrade.")
+        advice: "Check the address, the password and the user's permissions.")
     package static let upgradeHeld: FindingKind = FindingKind(
         "upgrade-held", .notice, impact: "The features of the new release are off, so that the previous release can still run.",
         advice: "Once all nodes are upgraded and you won't go back, run 'kvctl upgrade finalize'.")

@@ -43,9 +43,7 @@ package struct HealthAssessment: Sendable {
             }
         }
         // Shard 0's leader is the first to learn that a shard was added or removed.
-        let informed: [NodeObservation] = observations.filter {
-            $0.shard == 0 && $0.report?.isLeader == true && $0.report?.isPartial == false
-        }
+        let informed: [NodeObservation] = observations.filter { $0.shard == 0 && $0.report?.isLeader == true }
         let reported: Int = (informed.isEmpty ? observations : informed).reduce(1) { max($0, $1.report?.shardCount ?? 0) }
         let count: Int = observations.reduce(reported) { max($0, $1.shard + 1) }
         // A lost shard can use no other shard, which says nothing about those.
@@ -72,7 +70,7 @@ package struct HealthAssessment: Sendable {
         assessChangeStreams()
         assessImport()
         assessHold()
-        if let report = shards[0].current, !report.isPartial { assessBackups(report.backup, now: report.time) }
+        if let report = shards[0].current { assessBackups(report.backup, now: report.time) }
         assessSymptoms()
         if let failedRead, !findings.contains(where: { Self.readObstacles.contains($0.kind) }) {
             add(
@@ -222,8 +220,7 @@ package struct HealthAssessment: Sendable {
             if shard.state != .unavailable || hasOwnReason { note(.nodeNotServing, " is not serving\(reason)") }
         }
         guard let report = node.report else { return }
-        if report.isPartial { note(.notVisible, " runs an older release, which reports only a part of its state") }
-        for other in shard.nodes where other.id != node.id && other.report != nil && !report.isPartial {
+        for other in shard.nodes where other.id != node.id && other.report != nil {
             guard let seconds = report.secondsUnlinked(from: other.id), seconds >= Self.linkGraceSeconds else { continue }
             // Both ends must agree, because a node that has just restarted has not been dialled yet.
             let reverse: Int = other.report?.secondsUnlinked(from: node.id) ?? 0

@@ -2,8 +2,6 @@ import Base
 
 /// What a node knows about itself, its shard and its links. KV.STATUS and the frame `healthReport` carry it as `text`.
 package struct NodeReport: Equatable, Sendable {
-    /// It was derived from the KV.STATUS of an older release, so most fields are missing.
-    package var isPartial: Bool = false
     /// The node's Unix time, in milliseconds. Ages are measured against it, so the observer's clock doesn't matter.
     package var time: Int = 0
     package var uptimeSeconds: Int = 0
@@ -83,7 +81,7 @@ package struct NodeReport: Equatable, Sendable {
     package var memoryBytes: Int = 0
     package var memoryLimitBytes: Int = 0
     package var diskFreeBytes: Int = 0
-    /// For how long KV.ONCE should remember an id (0 before cluster version 7), and for how long it does.
+    /// For how long KV.ONCE should remember an id, and for how long it does.
     package var oncePromisedSeconds: Int = 0
     package var onceHeldSeconds: Int = 0
     /// Unix time in milliseconds; 0 without a certificate.
@@ -124,7 +122,7 @@ package struct NodeReport: Equatable, Sendable {
     /// The search indexes that don't fit into its memory.
     package var oversizedIndexes: Int = 0
 
-    // Upgrades. Release 0.5.0 reports none of these.
+    // Upgrades.
     package var clusterVersion: Int = 0
     /// The hold that it knows to be in force, and its own `--hold-version`; 0 for none.
     package var heldVersion: Int = 0

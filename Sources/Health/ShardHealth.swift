@@ -141,7 +141,7 @@ package struct ShardHealth: Sendable {
         node.state = .down
         // A peer that started later only knows a lower bound.
         let outages: [(seconds: Int, uptime: Int)] = peers.compactMap { peer in
-            peer.isPartial ? nil : peer.secondsUnlinked(from: observed.id).map { ($0, peer.uptimeSeconds) }
+            peer.secondsUnlinked(from: observed.id).map { ($0, peer.uptimeSeconds) }
         }
         node.downSeconds = outages.filter { $0.seconds + 1 < $0.uptime }.map(\.seconds).min() ?? outages.map(\.seconds).max()
         return node

@@ -27,12 +27,6 @@ package enum ImportCommand {
         let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
         do throws(Failure) { report = try scan(file, request.database, numbers) } catch { throw error.beforeImport }
         let connection: Connection = try request.connect()
-        if report.neededVersion > .first, case let version = clusterVersion(status: try connection.ask(["KV.STATUS"])),
-            version < report.neededVersion
-        {
-            let numbers: ChangedNumbers = ChangedNumbers(allowsShortened: allowsShortenedNumbers)
-            report = try scan(file, request.database, numbers, for: version)
-        }
         do throws(Failure) { try report.numbers.requireConsent() } catch { throw error.beforeImport }
         if !report.indexes.wanted.isEmpty {
             let present: IndexList = try IndexList { (command: [[UInt8]]) throws(Failure) in try connection.ask(words: command) }
@@ -54,16 +48,11 @@ package enum ImportCommand {
         return report.exitCode(skipsUnsupported: skipsUnsupported)
     }
 
-    /// A user who may not read the status learns the answer from the first RESTORE.
-    static func clusterVersion(status: Reply) -> ClusterVersion {
-        status.number(named: "cluster-version").map { ClusterVersion(rawValue: UInt8(clamping: $0)) } ?? .newest
-    }
-
     /// The first pass: validates the file and counts its keys and unsupported items.
     ///
     /// - Parameter keepAlive: is called every few MiB.
     static func scan(
-        _ file: MappedFile, _ chosen: Int?, _ numbers: ChangedNumbers, for version: ClusterVersion = .newest,
+        _ file: MappedFile, _ chosen: Int?, _ numbers: ChangedNumbers,
         keepAlive: () throws(Failure) -> Void = {}
     )
         throws(Failure)
@@ -78,7 +67,6 @@ package enum ImportCommand {
         var report: ImportReport = ImportReport(path: file.path, numbers: numbers)
         var reader: RDBFileReader = try reading { () throws(RDBFileError) in try RDBFileReader(file.view) }
         report.version = reader.version
-        report.clusterVersion = version
         while try reading({ () throws(RDBFileError) in try scanStep(&reader, file.view, chosen, &report) }) { try keepAlive() }
         return report
     }
@@ -131,9 +119,7 @@ package enum ImportCommand {
                 }
                 report.keys += 1
                 if !report.databases.contains(key.database) { report.databases.append(key.database) }
-                if key.jsonVersion != nil { report.neededVersion = max(report.neededVersion, .json) }
-                if key.isFilter { report.neededVersion = max(report.neededVersion, .filters) }
-                if let name = unsupported(key, in: report.clusterVersion) {
+                if let name = unsupported(key) {
                     report.skip(name)
                     if key.database >= databases || UnsupportedTypes.name(of: key.type, value: key.value) == nil {
                         report.unskippableKeys = name
@@ -192,10 +178,10 @@ package enum ImportCommand {
     }
 
     /// The report's name for an unsupported key; nil if the key can be imported.
-    static func unsupported(_ key: RDBFileReader.Key, in clusterVersion: ClusterVersion) -> String? {
+    static func unsupported(_ key: RDBFileReader.Key) -> String? {
         if key.database >= databases { return "keys of database \(key.database) (a cluster has 0 to \(databases - 1))" }
-        if clusterVersion >= .filters && key.isFilter { return unreadableFilter(key.value) }
-        if clusterVersion >= .json, let version = key.jsonVersion {
+        if key.isFilter { return unreadableFilter(key.value) }
+        if let version = key.jsonVersion {
             return JSONModule.versionsRead.contains(version) ? nil : "JSON documents of encoding version \(version)"
         }
         if key.type.valueType != nil && !key.type.isModule { return nil }

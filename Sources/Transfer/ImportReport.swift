@@ -81,10 +81,6 @@ struct ImportReport {
     var unsupported: [(name: String, label: String, count: Int)] = []
     /// The label of keys among those items that a live import can't skip, because it would not recognize their commands.
     var unskippableKeys: String?
-    /// Whether the file has JSON documents, and whether the cluster's version allows them.
-    /// The first cluster version that has all types of the file, and the version that the report is for.
-    var neededVersion: ClusterVersion = .first
-    var clusterVersion: ClusterVersion = .newest
     var libraries = ImportedLibraries()
     var indexes: ImportedIndexes = ImportedIndexes()
     var seconds = 0.0

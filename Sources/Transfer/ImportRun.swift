@@ -175,7 +175,7 @@ struct ImportRun {
     }
 
     private mutating func send(_ key: RDBFileReader.Key) throws(Failure) {
-        if ImportCommand.unsupported(key, in: outcome.report.clusterVersion) != nil { return }
+        if ImportCommand.unsupported(key) != nil { return }
         let attributes = key.attributes
         if let deadline = attributes.expiryTime, deadline <= nowMilliseconds {
             outcome.report.expired += 1

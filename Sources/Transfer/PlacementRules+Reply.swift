@@ -6,7 +6,6 @@ extension PlacementRules {
     /// The rules in a reply to KV.SHARD RULES; nil if it is malformed or an error.
     package init?(reply: Reply) {
         guard let list = reply.value(named: "rules")?.elements else { return nil }
-        // An earlier release has only rules for whole keys.
         let onHashTags: [Reply] = reply.value(named: "hash-tag-patterns")?.elements ?? []
         var rules: [PlacementRule] = []
         for element in list {

@@ -167,7 +167,6 @@ import Testing
     @Test func whatCannotBeSeenIsNeverHealthy() {
         check("unknown not-visible/0") { $0.nodes = [] }
         check("unknown not-visible@3") { $0.hide([3]) }
-        check("unknown not-visible@3") { $0.set([3], \.isPartial, true) }
         check("unknown not-visible/1") { $0.nodes.removeLast(3) }
         check("unknown not-visible@10001 not-visible@10002 not-visible@10003") { $0.hide([10001, 10002, 10003]) }
         // The observer may not list the members, and so doesn't know of the dead one.

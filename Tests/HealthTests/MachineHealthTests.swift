@@ -123,14 +123,12 @@ import Testing
             node.report?.storageWarning = "the disk has 5 MiB free"
         }
         cluster.change(Cluster.ids(on: 1)) { $0.report?.certificateExpiry = 1_800_000_060_000 }
-        cluster.change(Cluster.ids(on: 3)) { $0.report?.isPartial = true }
         expectEqual(
             cluster.lines,
             [
                 "disk-low: all 4 nodes of machine m2, for example node 2: the disk has 5 MiB free",
                 "disk-low: node 3: the disk has 5 MiB free",
                 "certificate-expiring: all 4 nodes of machine m1, for example node 1 has a certificate that expires in 60 s",
-                "not-visible: all 4 nodes of machine m3, for example node 3 runs an older release, which reports only a part of its state",
             ])
         expectEqual(cluster.count(.diskLow), 5)
     }

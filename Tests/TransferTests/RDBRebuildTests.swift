@@ -54,7 +54,7 @@ import Testing
             ["$", #"$["é"]"#, #"$["é"]"#, #"$["é"][1]"#, #"$["é"][1]"#, #"$["é"]"#, #"$["whole"]"#, #"$["z"]"#])
     }
 
-    @Test(arguments: [true, false]) func onlyReadableDocumentsAreImported(takesJSON: Bool) throws {
+    @Test func onlyReadableDocumentsAreImported() throws {
         var (writer, file): (RDBFileWriter, [UInt8]) = (RDBFileWriter(auxiliaryFields: []), [])
         for version: UInt64 in [2, 3, 4, 0x403] {
             Array(Documents.payload([0x31], id: 0x45E2_5238_DF91_2C00 + version).dropLast(DumpPayload.footerBytes)).withView {
@@ -65,13 +65,11 @@ import Testing
         let reasons: [String?] = try file.withView { view in
             var (reader, reasons): (RDBFileReader, [String?]) = (try RDBFileReader(view), [])
             while case .key(let key) = try reader.next() {
-                reasons.append(ImportCommand.unsupported(key, in: takesJSON ? .json : .sixth))
+                reasons.append(ImportCommand.unsupported(key))
             }
             return reasons
         }
-        let old: [String?] = Array(repeating: "values of module ReJSON-RL", count: 3)
-        expectEqual(
-            reasons, (takesJSON ? ["JSON documents of encoding version 2", nil, nil] : old) + ["values of module ReJSON-RM"])
+        expectEqual(reasons, ["JSON documents of encoding version 2", nil, nil, "values of module ReJSON-RM"])
     }
 
     @Test func aFilterIsReadInChunksAndRebuilt() throws {

@@ -22,7 +22,6 @@ enum ClusterShardResize {
             .withHoldOfEnvironment()
         let resize: ShardResize = ShardResize(service: service, values: values)
         let (isNew, nodes): (Bool, [ClusterFile.Node]) = (try resize.check(shard), grown.nodes(in: shard))
-        if isNew { try resize.checkSize(adding: nodes.count) }
         let fields: Fields = ["shard": shard, "nodes": nodes.map { ["id": $0.id, "client": $0.client] as Fields }]
         let place: String = "shard \(shard) on \(nodes.map { "\($0.client)" }.joined(separator: ", "))"
         if values[ShardOptions.dryAdd] {
@@ -38,7 +37,7 @@ enum ClusterShardResize {
             }
         }
         var log: String { nodes.prefix(1).map { "\nnode \($0.id): \(directory.logTail(of: $0))" }.joined() }
-        do throws(Failure) { if isNew { _ = try resize.reach(shard, asking: nodes.first?.client) } } catch {
+        do throws(Failure) { if isNew { try resize.reach(shard, asking: nodes.first?.client) } } catch {
             let failure: Failure = Failure(error.message + log)
             // An earlier run may have proposed the shard already.
             if before.isLastShardPending { throw failure }

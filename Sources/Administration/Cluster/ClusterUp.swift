@@ -51,8 +51,6 @@ struct ClusterUp {
             stored = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
             stored.holdVersion = try UpgradeCommand.requestedHold(values)
             cluster = stored
-            let version: ClusterVersion = stored.holdVersion.map { ClusterVersion(rawValue: .init(clamping: $0)) } ?? .newest
-            try SnapshotSize.require(nodes: cluster.nodes.count, version: version, isForced: values[SnapshotSize.force])
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
                 throw Failure(
                     "'\(directory.directory(of: node))' exists but there is no cluster.json: a restore was interrupted or the file was lost. "
@@ -117,7 +115,7 @@ struct ClusterUp {
                 try directory.write(stored)
             }
             if let stop, case let edits = RuleOptions.edits(ofClusterUp: values), !edits.isEmpty {
-                try RuleUpdate(service: try ShardService(values), stop: stop, isShown: !isQuiet).applyAfterStart(edits)
+                _ = try RuleUpdate(service: try ShardService(values), stop: stop, isShown: !isQuiet).apply(edits)
             }
             // Only the nodes' own warnings are final: links are still opening, and a new cluster has no backup.
             let kinds: [FindingKind] = [

@@ -82,7 +82,7 @@ extension ClusterFile {
             let address = Address(host: String(host), port: port)
             nodes.append(Node(id: id, client: address, peer: address, directory: ""))
         }
-        // Try INFO first, because old releases lack KV.MEMBER. A backup user may be allowed only KV.MEMBER LIST.
+        // A user may be allowed only one of INFO and KV.MEMBER LIST.
         if reply.isError {
             guard let members = ClusterMember.known(to: node.client) else {
                 throw Failure("\(node.client) did not list the other nodes: \(reply.text ?? "error")")

@@ -14,12 +14,8 @@ enum MachineDrain {
         try watch.requireQuorumWithout(countsDrained: false, advice: "See 'kvctl machine list'")
         let led: Int = watch.nodes.count(where: \.isLeader)
         let advice: String = "Its nodes stay drained until they restart, or you run 'kvctl machine undrain \(watch.name)'"
-        func canDrain(_ node: Node) -> Bool { node.isDrained != nil }
         try watch.wait(seconds: values[Tool.wait], advice: advice) { (watch) throws(Failure) in
-            let requests: [Request] = watch.nodes.compactMap { node in
-                if !canDrain(node) { return transferRequest(for: node, watch) }
-                return node.isDrained == true ? nil : (node, ["KV.TRANSFER-LEADER", "DRAIN"])
-            }
+            let requests: [Request] = watch.nodes.filter { $0.isDrained == false }.map { ($0, ["KV.TRANSFER-LEADER", "DRAIN"]) }
             let failure: String? = try send(requests)?.message
             let shards: [ShardID] = watch.survey.shardsNotLed(outside: watch.nodes)
             // Another machine may have failed, or been drained, since the first check.
@@ -29,20 +25,15 @@ enum MachineDrain {
             if !shards.isEmpty { return "\(shardList(shards)) still to hand over" + (failure.map { "; \($0)" } ?? "") }
             return watch.unready { node in
                 // A node that runs without answering kvctl might become the leader.
-                let isSettled: Bool = node.client == nil ? !node.isRunning : node.isDrained == true || !canDrain(node)
+                let isSettled: Bool = node.client == nil ? !node.isRunning : node.isDrained == true
                 return isSettled ? nil : "is not drained yet" + ((failure ?? node.problem).map { " (\($0))" } ?? "")
             }
         }
-        let old: [Int] = watch.nodes.filter { $0.client != nil && !canDrain($0) }.map(\.id)
         let down: [Int] = watch.nodes.filter { !$0.isRunning }.map(\.id)
         var text: String = "machine \(watch.name) leads no shard now (it led \(led)), and every shard has a quorum without it\n"
-        if !old.isEmpty {
-            text += "These nodes can't be drained, because their release is too old: \(abridged(old)). "
-            text += "kvctl only transferred their leadership, so they can lead again.\n"
-        }
         if !down.isEmpty { text += "These nodes are down, and are not drained when they start: \(abridged(down))\n" }
         let drained: [Int] = watch.nodes.filter { $0.isDrained == true }.map(\.id)
-        Report(["machine": watch.name, "led": led, "drained": drained, "tooOld": old, "down": down], text: text).print(
+        Report(["machine": watch.name, "led": led, "drained": drained, "tooOld": [Int](), "down": down], text: text).print(
             values)
         return 0
     }
@@ -60,17 +51,6 @@ enum MachineDrain {
         let text: String = "machine \(watch.name) is in service: \(counted(watch.nodes.count, "node")) connected and caught up\n"
         Report(["machine": watch.name, "nodes": watch.nodes.map(\.id)], text: text).print(values)
         return 0
-    }
-
-    private static func transferRequest(for node: Node, _ watch: MachineWatch) -> Request? {
-        if !node.isLeader { return nil }
-        let own: [Int] = watch.nodes.map(\.id)
-        let successors: [Node] = watch.survey.nodes.filter {
-            $0.shard == node.shard && !own.contains($0.id) && $0.isVoter && $0.problem == nil && $0.isDrained != true
-        }
-        if successors.isEmpty { return nil }
-        // Alternating the successors spreads the shards.
-        return (node, ["KV.TRANSFER-LEADER", "\(successors[node.shard.rawValue % successors.count].id)"])
     }
 
     /// Returns the first failure. The next survey shows which requests to repeat.

@@ -32,7 +32,7 @@ extension MachineSurvey {
         self.init(naming: nodes)
     }
 
-    /// Completes the nodes whose machine is unknown, because they run an older release, or have been down since their peers started.
+    /// Completes the nodes whose machine is unknown, because they have been down since their peers started.
     init(naming found: [Node]) {
         nodes = found.map { node in
             if !node.machine.isEmpty { return node }

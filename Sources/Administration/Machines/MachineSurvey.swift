@@ -16,7 +16,7 @@ struct MachineSurvey {
         var isRunning: Bool = true
         var isVoter: Bool = true
         var isLeader: Bool = false
-        /// Nil if it has not answered, or its release can't be drained.
+        /// Nil if it has not answered.
         var isDrained: Bool?
         /// Why a quorum can't rely on it now; nil if it is connected and has caught up.
         var problem: String?

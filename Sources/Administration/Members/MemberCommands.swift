@@ -30,9 +30,6 @@ enum MemberCommands {
     static func add(_ values: Values) throws(Failure) -> Int32 {
         var service = try MemberService(values, ShardChoice(number: values[ifGiven: Tool.shard], node: nil))
         let address = "\(values[Tool.memberAddress])"
-        try SnapshotSize.require(
-            nodes: service.nodeCount(adding: address), version: SnapshotSize.version(of: service.listings),
-            isForced: values[SnapshotSize.force])
         let id = try service.add(address)
         let start = try startLine(id, address, &service)
         let votes = try wait(for: id, start, values, &service)
@@ -56,11 +53,6 @@ enum MemberCommands {
         let (old, address) = (values[Tool.node], "\(values[Tool.memberAddress])")
         guard try service.members().contains(where: { $0.id == old }) else {
             throw .usage("node \(old) is not a member; see 'kvctl member list'")
-        }
-        if let problem = SnapshotSize.problem(
-            nodes: service.nodeCount(adding: address), version: SnapshotSize.version(of: service.listings))
-        {
-            Console.error("warning: node \(old) is removed last, and \(problem)\n")
         }
         let id = try service.add(address)
         let start = try startLine(id, address, &service)

@@ -67,9 +67,6 @@ struct MemberService {
     /// The members of the other shards.
     var otherMembers: [ShardListing.Member] { listings.filter { $0.shard != shard }.flatMap(\.members) }
 
-    /// The nodes of a sharded cluster, once it has one with this peer address.
-    func nodeCount(adding address: String) -> Int { listings.flatMap(\.members).count { $0.peer != address } + 1 }
-
     init(of cluster: ClusterFile) { self.init(addresses: cluster.nodes.map(\.client), localID: cluster.clusterID) }
 
     private init(addresses: [Address], localID: String?) {

@@ -22,20 +22,4 @@ package enum MoveCapacity {
         return nil
     }
 
-    /// The largest key that can move; nil for any. Before cluster version 6 a key moves in one piece of at most 64 MiB, and each
-    /// node needs up to five times its size for that.
-    ///
-    /// - Parameter infos: the INFO of each shard's leader.
-    package static func keyBytesMax(infos: [String]) -> Int? {
-        func number(_ name: String, in info: String) -> Int {
-            info.split(whereSeparator: \.isNewline).first { $0.hasPrefix("\(name):") }.flatMap {
-                Int($0.dropFirst(name.count + 1))
-            } ?? 0
-        }
-        if infos.allSatisfy({ number("cluster_version", in: $0) >= ClusterVersion.largeKeyMoves.rawValue }) { return nil }
-        return infos.reduce(64 << 20) { limit, info in
-            let memory: Int = number("node_memory_limit_bytes", in: info)
-            return memory == 0 ? limit : min(limit, max(0, memory - number("node_memory_used_bytes", in: info)) / 5)
-        }
-    }
 }

@@ -57,9 +57,6 @@ struct MoveRunner {
             ]
         }
         if isShown && !moves.isEmpty { Console.output(TextTable(rows).text) }
-        if let slots = moves.map({ $0.slots.intersection(sizes.pinned) }).first(where: { !$0.isEmpty }) {
-            throw Failure("nothing was moved, because the slots \(slots.summary) have a large key: \(sizes.pinReason)")
-        }
         if checksMemory && !moves.isEmpty { try requireMemory(for: moves, sizes: sizes) }
         if isShown && !isDryRun && !moves.isEmpty {
             Console.output("a move that has begun continues if you interrupt kvctl; 'kvctl shard abort' stops it\n")

@@ -16,7 +16,6 @@ package struct RebalancePlanner {
 
     /// By slot.
     private let weights: [Int]
-    private let pinned: SlotSet
     /// By shard.
     private var slots: [SlotSet]
     private var loads: [Int]
@@ -25,10 +24,10 @@ package struct RebalancePlanner {
     /// - Parameters:
     ///   - slots: those of each shard.
     ///   - bytes: the size of each slot's data.
-    ///   - pinned: the slots that `rebalance` leaves where they are.
-    package init(slots: [SlotSet], bytes: [Int], pinned: SlotSet = SlotSet()) {
+    package init(slots: [SlotSet], bytes: [Int]) {
         let weights: [Int] = bytes.map { $0 + RebalancePlanner.slotBytes }
-        (self.weights, self.slots, self.pinned) = (weights, slots, pinned)
+        self.weights = weights
+        self.slots = slots
         loads = slots.map { $0.ranges.joined().reduce(0) { $0 + weights[$1] } }
     }
 
@@ -81,7 +80,7 @@ package struct RebalancePlanner {
     /// - Parameter slack: it leaves a gap around a slot that doesn't fit only if more than this is still to be moved.
     private mutating func move(_ amount: Int, from source: Int, to target: Int, slack: Int) {
         var (chosen, left): ([Range<Int>], Int) = ([], amount)
-        for slot in candidates(of: source, for: target) where !pinned.contains(slot) {
+        for slot in candidates(of: source, for: target) {
             // Such a slot brings both shards closer to their share, even if it is more than what is left.
             if weights[slot] < 2 * left {
                 chosen.append(slot..<slot + 1)

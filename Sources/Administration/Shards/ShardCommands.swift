@@ -26,7 +26,7 @@ enum ShardCommands {
         let (service, shard): (ShardService, ShardID) = (try ShardService(values), ShardID(values[ShardOptions.number]))
         let resize: ShardResize = ShardResize(service: service, values: values)
         let isNew: Bool = try resize.check(shard)
-        if isNew { try resize.checkSize(adding: try resize.reach(shard, asking: values[ifGiven: ShardOptions.newNode])) }
+        if isNew { try resize.reach(shard, asking: values[ifGiven: ShardOptions.newNode]) }
         if values[ShardOptions.dryAdd] {
             let text: String = "shard \(shard) \(isNew ? "can be added" : "is in the cluster"); nothing was changed\n"
             Report(["shard": shard, "dryRun": true], text: text).print(values)
@@ -77,10 +77,7 @@ enum ShardCommands {
             throw Failure("shard \(leaving.shard) is being removed; finish that with 'kvctl shard remove \(leaving.shard)'")
         }
         let sizes: SlotSizes = try SlotSizes(of: all.count > 1 ? all : [], runner.service, isShown: runner.isShown)
-        let moves: [PlannedMove] = RebalancePlanner(slots: all.map(\.slots), bytes: sizes.bytes, pinned: sizes.pinned).rebalance()
-        if !sizes.pinned.isEmpty {
-            Console.error("warning: the slots \(sizes.pinned.summary) stay, because of a large key: \(sizes.pinReason)\n")
-        }
+        let moves: [PlannedMove] = RebalancePlanner(slots: all.map(\.slots), bytes: sizes.bytes).rebalance()
         let warnings: Fields = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
         let fields: Fields = try runner.run(moves, sizes: sizes) + warnings
         let leaders: [Int] = try spreadLeaders(runner.service, values)
@@ -105,7 +102,7 @@ enum ShardCommands {
             if !values[Tool.json] { Console.output("aborted the move of \(progress.move.title)\n") }
         }
         var abortsRules: Bool = false
-        if chosen ?? 0 == 0, try service.rules()?.isIdle == false {
+        if chosen ?? 0 == 0, try !service.rules().isIdle {
             abortsRules = try service.send(.first, ["KV.SHARD", "ABORT"])?.isError == false
         }
         let list: [Fields] = aborted.map { ["source": $0.source, "target": $0.target] }

@@ -22,9 +22,8 @@ struct ShardLinkReport {
         problems = (reply.value(named: "problems")?.elements ?? []).compactMap(\.text).map { printable($0) }
     }
 
-    /// Nil before cluster version 6.
-    static func ask(_ asked: ShardID, about shard: ShardID, _ service: ShardService) throws(Failure) -> ShardLinkReport? {
-        try service.askIfSupported(asked, ["KV.SHARD", "LINKS", "\(shard)"]).map(ShardLinkReport.init)
+    static func ask(_ asked: ShardID, about shard: ShardID, _ service: ShardService) throws(Failure) -> ShardLinkReport {
+        ShardLinkReport(try service.ask(asked, ["KV.SHARD", "LINKS", "\(shard)"]))
     }
 
     var isComplete: Bool { hasLeader && nodes.count >= memberCount }

@@ -40,8 +40,7 @@ enum ShardOptions {
         problem: Tool.between(0, 3600))
     static let force: Flag = Flag(
         "force",
-        help: "Add the shard even if the check finds something that would fail, a minority of its nodes is missing, or the "
-            + "cluster becomes too large for the snapshots of its cluster version.")
+        help: "Add the shard even if the check finds something that would fail, or a minority of its nodes is missing.")
     static let dryAdd: Flag = Flag("dry-run", help: "Check whether the shard can be added, and change nothing.")
     static let newNode: Option<Address> = Option(
         "new-node", placeholder: "address", help: "Client address of a new node, which is asked why if it doesn't reach shard 0.")

@@ -20,29 +20,15 @@ struct ShardResize {
         return true
     }
 
-    /// Refuses to grow beyond what a snapshot covers.
-    ///
-    /// - Parameter added: nil for as many nodes as shard 0 has.
-    func checkSize(adding added: Int?) throws(Failure) {
-        let listings: [ShardListing] = try service.listings()
-        let counts: [Int] = listings.map(\.members.count)
-        try SnapshotSize.require(
-            nodes: counts.reduce(added ?? counts[0], +), version: SnapshotSize.version(of: listings),
-            isForced: values[ShardOptions.force])
-    }
-
-    /// Waits until the new shard's nodes reach shard 0, without changing anything. Returns their number, if that is known.
+    /// Waits until the new shard's nodes reach shard 0, without changing anything.
     ///
     /// - Parameter newNode: one of them, to ask for its side if they don't.
-    func reach(_ shard: ShardID, asking newNode: Address?) throws(Failure) -> Int? {
+    func reach(_ shard: ShardID, asking newNode: Address?) throws(Failure) {
         let (began, isForced): (Instant, Bool) = (monotonicNow(), values[ShardOptions.force])
         var isExplained: Bool = false
         while true {
-            guard let report = try ShardLinkReport.ask(.first, about: shard, service) else {
-                Console.error("warning: the new nodes were not checked, because the cluster has an earlier release\n")
-                return nil
-            }
-            if report.isComplete || report.hasLeader && isForced { return report.memberCount > 0 ? report.memberCount : nil }
+            let report: ShardLinkReport = try ShardLinkReport.ask(.first, about: shard, service)
+            if report.isComplete || report.hasLeader && isForced { return }
             let (text, elapsed): (String, Nanoseconds) = (report.text(of: shard, seenFrom: .first), monotonicNow() - began)
             if elapsed >= service.patience {
                 let view: String? = newNode.map {

@@ -19,8 +19,6 @@ final class ShardService {
     private var leaders: [ShardID: (id: Int, connection: Connection)] = [:]
 
     private static let replyTimeout: Nanoseconds = .milliseconds(5000)
-    private static let unsupported: Failure = Failure(
-        "the cluster's release can't move slots; upgrade all nodes first", cause: .unsupported)
 
     init(_ values: Values, patience: Nanoseconds? = nil) throws(Failure) {
         cluster = try ClusterFile.chosen(values)
@@ -114,18 +112,8 @@ final class ShardService {
         return all
     }
 
-    /// Nil before cluster version 6, which has no rules.
-    func rules(of shard: ShardID? = nil) throws(Failure) -> RuleState? {
-        guard let reply = try askIfSupported(shard ?? firstShard, ["KV.SHARD", "RULES"]) else { return nil }
-        return try RuleState(reply)
-    }
-
-    /// Nil if the shard's release or cluster version lacks the command.
-    func askIfSupported(_ shard: ShardID, _ words: [String]) throws(Failure) -> Reply? {
-        do throws(Failure) { return try ask(shard, words) } catch {
-            if error.cause == .unsupported { return nil }
-            throw error
-        }
+    func rules(of shard: ShardID? = nil) throws(Failure) -> RuleState {
+        try RuleState(try ask(shard ?? firstShard, ["KV.SHARD", "RULES"]))
     }
 
     /// Whether several shards own slots. Only then can a script be refused for its keys.

@@ -12,7 +12,8 @@ extension ClusterStatus {
         let isSharded: Bool = shardCount != nil || reports.contains { $0?.shardCount ?? 0 > 1 }
         return HealthAssessment(
             zip(nodes, reports).map { node, report in
-                let silence: String = node.reason.isEmpty ? node.state.rawValue : node.reason
+                let silence: String =
+                    node.reason.nilIfEmpty ?? (node.state == .running ? "it sends no report" : node.state.rawValue)
                 var observation: NodeObservation = NodeObservation(
                     id: node.id, shard: isSharded ? ShardID(ofNode: node.id).rawValue : 0, report: report,
                     problem: report == nil ? silence : failedProbes[node.id] ?? "",
@@ -25,27 +26,6 @@ extension ClusterStatus {
 }
 
 extension NodeStatus {
-    /// Nil if the node did not respond. For an older release, it has only what the other fields of KV.STATUS tell.
-    var report: NodeReport? {
-        if state != .running { return nil }
-        if let report = text("report").flatMap(NodeReport.init(text:)) { return report }
-        var report: NodeReport = NodeReport()
-        report.isPartial = true
-        report.role = text("role") ?? ""
-        report.term = Int(number("term") ?? 0)
-        report.leader = Int(number("leader") ?? 0)
-        report.outOfService = text("standing-reason") ?? ""
-        report.storageWarning = text("warning") ?? ""
-        report.refusesForDisk = report.storageWarning.contains("writes are refused")
-        report.memoryWarning = text("memory-warning") ?? ""
-        report.refusesForMemory = report.memoryWarning.hasPrefix("writes are refused")
-        report.accessWarning = text("access-warning") ?? ""
-        // A leader lists its peers, but not which of them vote.
-        for field in fields where field.name.hasPrefix("peer-") && field.name.hasSuffix("-active") {
-            guard let peer = Int(field.name.dropFirst(5).dropLast(7)) else { continue }
-            report.learners.append(peer)
-            if number(field.name) == 0 { report.unlinked.append(peer) }
-        }
-        return report
-    }
+    /// Nil if the node did not respond.
+    var report: NodeReport? { state == .running ? text("report").flatMap(NodeReport.init(text:)) : nil }
 }

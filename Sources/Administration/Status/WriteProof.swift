@@ -22,7 +22,7 @@ struct WriteProof {
     init(_ first: ClusterStatus) {
         status = first
         let serving: Set<Int> = Set(first.assessment.nodes.filter { $0.state == .serving }.map(\.id))
-        // An older release, and a node that is low on disk space, report no position.
+        // A node that is low on disk space reports no position.
         let pending: [(index: Int, begun: Int)] = first.nodes.enumerated().compactMap { index, node in
             node.report.flatMap { $0.writesBegun > 0 && serving.contains(node.id) ? (index, $0.writesBegun) : nil }
         }

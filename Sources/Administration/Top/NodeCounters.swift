@@ -22,7 +22,7 @@ package struct NodeCounters {
         var commands: [String: Calls] = [:]
         /// CPU usage; 1 is one full core.
         var processor: Double
-        /// The main thread's part of that, and its time in the kernel. Nil if the node's release doesn't report them.
+        /// The main thread's part of that, and its time in the kernel.
         var mainThread: (total: Double, system: Double)?
         var hasIOThreads: Bool = false
 

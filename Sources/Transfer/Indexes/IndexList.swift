@@ -48,7 +48,7 @@ package struct IndexList {
 
     /// Why the server takes no index; nil if it does.
     var obstacle: String? {
-        if lacksSearch { return "the target has no search commands; Coracle has them from cluster version 8" }
+        if lacksSearch { return "the target has no search commands" }
         return refusal.map { "the target does not list its indexes: \(printable($0.text ?? "error"))" }
     }
 

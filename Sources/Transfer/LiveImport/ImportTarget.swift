@@ -131,9 +131,7 @@ final class ImportTarget {
     private func status(of lane: ImportLane) throws(Failure) -> Status {
         let reply: Reply = try lane.status()
         guard let fields = reply.elements, fields.count >= 6, case .integer(let generation) = fields[3] else {
-            throw Failure(
-                "can't start a live import, which needs cluster version \(isSharded ? 6 : 5) and an administrator: "
-                    + (reply.text ?? "unexpected reply"))
+            throw Failure("can't start a live import, which needs an administrator: \(reply.text ?? "unexpected reply")")
         }
         return Status(phase: fields[1].text ?? "", generation: generation, note: fields[5].text ?? "", reply: reply)
     }

@@ -19,13 +19,9 @@ struct RDBLoad {
         self.link = link
         self.sync = sync
         file = try sync.file.mapped(as: "the RDB file of \(link.address)")
-        let version: ClusterVersion = ImportCommand.clusterVersion(status: try live.target.ask(["KV.STATUS"]))
-        report = try ImportCommand.scan(file, nil, live.numbers, for: version) { () throws(Failure) in
-            try live.keepAlive()
-        }
+        report = try ImportCommand.scan(file, nil, live.numbers) { () throws(Failure) in try live.keepAlive() }
         if let label = report.unskippableKeys {
-            let advice: String = report.neededVersion > version ? ", or finalize the cluster's upgrade" : ""
-            throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them" + advice)
+            throw Failure("\(link.address) has \(label), which a live import can neither import nor skip; remove them")
         }
         if link.shard.providesFunctions { try admitIndexes() }
         let texts: [String] = report.unsupported.map {

@@ -86,15 +86,15 @@ final class CoracleEnd {
         let (link, info): (MirrorLink, ServerInfo) = try link(to: node, timeout: MirrorLink.controlTimeout)
         // A user who may not ask gets no protection.
         let status: Reply = try link.attempt("KV.IMPORT", "STATUS")
-        // ERR means that the cluster has no KV.IMPORT yet. After any other error, such as CLUSTERDOWN, the state is unknown.
-        if status.isError, let text = status.text, !text.hasPrefix("NOPERM"), !text.hasPrefix("ERR") {
+        // After any other error, such as CLUSTERDOWN, the state is unknown.
+        if status.isError, let text = status.text, !text.hasPrefix("NOPERM") {
             throw link.refusal(of: "KV.IMPORT STATUS", status)
         }
         if let state = status.elements?.dropFirst().first?.text, state != "inactive" {
             throw .fatal("the cluster has an unfinished import; \(advice)")
         }
         let isSharded: Bool = info["shard_id"] != nil
-        // Only the order of one key's commands matters. An older release refuses this, and is slower.
+        // Only the order of one key's commands matters.
         if isSharded { try link.attempt("KV.PIPELINE", "PER-SLOT") }
         link.timeout = MirrorLink.dataTimeout
         let side: MirrorSide = MirrorSide(.coracle(isSharded: isSharded), [link])
@@ -142,11 +142,7 @@ final class CoracleEnd {
         try link(toShard: shard, on: candidates) { (link: MirrorLink) throws(MirrorError) in
             feed.listen(to: link)
             try link.ask("HELLO", "3")
-            let reply: Reply = try link.attempt("CLIENT", "TRACKING", "ON", "BCAST", "GROUPS")
-            if let text = reply.text, text == "ERR syntax error" || text.hasPrefix("ERR a sharded cluster does not support") {
-                throw .interrupted("\(link.name) runs a release that is too old for export --follow; upgrade it")
-            }
-            if reply.isError { throw link.refusal(of: "CLIENT TRACKING", reply) }
+            try link.ask("CLIENT", "TRACKING", "ON", "BCAST", "GROUPS")
         }
     }
 

@@ -31,30 +31,12 @@ import Transfer
         slots.map { $0.ranges.joined().reduce(0) { $0 + bytes[$1] } }
     }
 
-    @Test func pinnedSlotStaysAndOthersMoveInstead() {
-        var bytes = Array(repeating: 10_000, count: KeySlot.count)
-        bytes[16_000] = 70_000_000
-        let moves = RebalancePlanner(slots: [.all, SlotSet()], bytes: bytes, pinned: SlotSet([16_000..<16_001])).rebalance()
-        let slots = applying(moves, to: [.all, SlotSet()])
-        #expect(slots[0].contains(16_000))
-        #expect(loads(slots, bytes).allSatisfy { (114_000_000...120_000_000).contains($0) })
-    }
-
     @Test func planIsComparedWithMaxmemory() {
         let bytes = Array(repeating: 1024, count: KeySlot.count)
         let moves = RebalancePlanner(slots: even(2), bytes: bytes).emptyLastShard()
         let excess = { MoveCapacity.excess(of: moves, slotBytes: bytes, shardBytes: [8 << 20, 8 << 20], limit: $0) }
         #expect(excess(0) == nil && excess(16 << 20) == nil)
         expectEqual(excess(12 << 20), "shard 0 would have 16.0 MiB of data, and maxmemory is 12.0 MiB")
-    }
-
-    @Test func keysAreLimitedOnlyBeforeClusterVersion6() {
-        func info(_ version: Int, limit: Int) -> String {
-            "# A\r\ncluster_version:\(version)\r\nnode_memory_limit_bytes:\(limit)\r\nnode_memory_used_bytes:500\r\n"
-        }
-        #expect(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(6, limit: 600)]) == nil)
-        expectEqual(MoveCapacity.keyBytesMax(infos: [info(6, limit: 600), info(5, limit: 900)]), 20)
-        expectEqual(MoveCapacity.keyBytesMax(infos: [info(5, limit: 0), info(5, limit: 1 << 40)]), 64 << 20)
     }
 
     @Test func emptyClusterIsDividedBySlots() {

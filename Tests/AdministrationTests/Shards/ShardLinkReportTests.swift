@@ -21,10 +21,4 @@ import Testing
             "only 2 of the 3 nodes of shard 1 reach the leader of shard 0 (10001, 10002)\n  a certificate has expired")
     }
 
-    @Test func moreThan256NodesNeedForceOnlyBeforeClusterVersion8() throws {
-        try SnapshotSize.require(nodes: 3750, version: .eighth, isForced: false)
-        try SnapshotSize.require(nodes: 256, version: .seventh, isForced: false)
-        #expect(throws: Failure.self) { try SnapshotSize.require(nodes: 257, version: .seventh, isForced: false) }
-        #expect(throws: Failure.self) { try SnapshotSize.require(nodes: 65, version: .fifth, isForced: false) }
-    }
 }

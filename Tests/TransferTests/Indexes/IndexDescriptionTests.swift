@@ -88,7 +88,7 @@ private func list(of driver: LogDriver) -> IndexList {
         let driver = LogDriver()
         for command in text(file.prefix(2).flatMap { $0.commands + $0.aliasCommands }) { expectEqual(driver.run(command), "+OK") }
         expectEqual(list(of: driver).indexes, Array(file.prefix(2)))
-        let refusal = LogDriver(version: .seventh).run("ft._list").dropFirst()
+        let refusal = "ERR unknown command 'FT._LIST'"
         #expect(IndexList { _ in .error(Array(refusal.utf8)) }.lacksSearch)
     }
 

@@ -35,11 +35,7 @@ struct ShardCheck {
         let deadline: Instant = monotonicNow() + .milliseconds(UInt64(seconds) * 1000)
         let shards: [ShardProgress] = try service.progress()
         try measureSlots(of: shards, service, isShown: isShown)
-        guard try measurePrefixes(of: shards, service, isShown: isShown) else {
-            let text: String = "commands and scripts were not checked, which needs cluster version 6; upgrade all nodes first"
-            addUnchecked(text, isFinding: seconds > 0)
-            return
-        }
+        try measurePrefixes(of: shards, service, isShown: isShown)
         if isShown && monotonicNow() < deadline { Console.output("watching the clients for \(seconds) s…\n") }
         while monotonicNow() < deadline { poll(nil, 0, 50) }
         askNodes(service, needsAll: seconds > 0)
@@ -50,7 +46,7 @@ struct ShardCheck {
     /// Only the commands and scripts, without waiting.
     private init(workloadOf service: ShardService, isShown: Bool) throws(Failure) {
         let shards: [ShardProgress] = try service.progress().filter { !service.skipped.contains($0.shard) }
-        guard try measurePrefixes(of: shards, service, isShown: isShown) else { return }
+        try measurePrefixes(of: shards, service, isShown: isShown)
         askNodes(service, needsAll: false)
         assess(under: rules)
     }
@@ -71,10 +67,6 @@ struct ShardCheck {
     private mutating func measureSlots(of shards: [ShardProgress], _ service: ShardService, isShown: Bool) throws(Failure) {
         let sizes: SlotSizes = try SlotSizes(of: shards, service, isShown: isShown)
         slots = sizes
-        for key in sizes.largeKeys where key.bytes > sizes.movableBytesMax ?? .max {
-            let text: String = "the key \(key.name) in database \(key.database) has \(byteSize(Int64(key.bytes)))"
-            fixedFindings.append(Finding(kind: "key", text: text + " and can't move: \(sizes.pinReason)", fails: true))
-        }
         let bytesMin: Int = max(PlacementAdvice.muchBytes, sizes.bytes(in: .all) / 10)
         for (slot, bytes) in sizes.bytes.enumerated() where bytes >= bytesMin && sizes.keys[slot] > 1 {
             examples[slot] = []
@@ -83,28 +75,24 @@ struct ShardCheck {
         }
     }
 
-    /// False if the cluster's version is too old.
-    private mutating func measurePrefixes(of shards: [ShardProgress], _ service: ShardService, isShown: Bool) throws(Failure)
-        -> Bool
-    {
-        // Shards are upgraded one by one.
-        for shard in shards.reversed() {
-            guard let state = try service.rules(of: shard.shard) else { return false }
-            rules = state.rules
-        }
+    private mutating func measurePrefixes(of shards: [ShardProgress], _ service: ShardService, isShown: Bool) throws(Failure) {
+        rules = try service.rules().rules
         prefixes = try PrefixSize.all(in: shards, service, rules: rules, isShown: isShown)
         let name: String = "cross-shard-max-bytes"
         copiedBytesMax =
             try service.send(service.firstShard, ["CONFIG", "GET", name])?.value(named: name)?.text.flatMap { Int($0) }
             ?? copiedBytesMax
-        return true
     }
 
     private mutating func askNodes(_ service: ShardService, needsAll: Bool) {
         for (node, reply) in service.askAllNodes(["KV.SHARD", "WORKLOAD"]) {
             do throws(Failure) { try report.add(try reply.get(), rules: rules) } catch {
-                addUnchecked(
-                    "the commands and scripts on node \(node) were not checked: \(error.message)", isFinding: needsAll)
+                let text: String = "the commands and scripts on node \(node) were not checked: \(error.message)"
+                if needsAll {
+                    fixedFindings.append(Finding(kind: "node", text: text, fails: true))
+                } else {
+                    fixedNotes.append(text)
+                }
             }
         }
         if !report.sightings.isEmpty { hosts += ClientHosts.names(service) }
@@ -132,10 +120,6 @@ struct ShardCheck {
             "clients mix reads and writes in their pipelines, as those do that share one connection among requests. That is slower "
                 + "on several shards. If they don't rely on the order of pipelined commands on different keys, run "
                 + "'CONFIG SET \(name) per-slot'")
-    }
-
-    private mutating func addUnchecked(_ text: String, isFinding: Bool) {
-        if isFinding { fixedFindings.append(Finding(kind: "node", text: text, fails: true)) } else { fixedNotes.append(text) }
     }
 
     // MARK: results

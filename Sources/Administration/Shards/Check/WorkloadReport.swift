@@ -45,10 +45,9 @@ package struct WorkloadReport {
         transactions += try number("transactions")
         scripts += try number("scripts")
         dropped += try number("dropped")
-        // An earlier release doesn't count them.
-        mixedReads += reply.number(named: "mixed-reads") ?? 0
+        mixedReads += try number("mixed-reads")
         for element in groups {
-            guard let parts = element.elements, parts.count >= 8, let kind = parts[0].text.flatMap(KeyGroup.Kind.init),
+            guard let parts = element.elements, parts.count >= 9, let kind = parts[0].text.flatMap(KeyGroup.Kind.init),
                 case .integer(let calls) = parts[2], case .integer(let idle) = parts[3]
             else { throw unexpected }
             var group: KeyGroup = KeyGroup(kind, command: printable(parts[1].text ?? ""))
@@ -57,7 +56,7 @@ package struct WorkloadReport {
             group.scripts = words(parts[5])
             group.keys = words(parts[6])
             group.prefixes = words(parts[7])
-            if parts.count > 8 { group.stems = KeyStems(patterns: words(parts[8])) }
+            group.stems = KeyStems(patterns: words(parts[8]))
             add(Sighting(group, idleSeconds: Int(idle)), rules)
         }
     }

@@ -50,12 +50,7 @@ struct LostShard {
     }
 
     @discardableResult func ask(_ other: ShardID, _ subcommand: String, _ argument: [UInt8]) throws(Failure) -> Reply {
-        do throws(Failure) {
-            return try service.ask(other, bytes: [Array("KV.SHARD".utf8), Array(subcommand.utf8), argument])
-        } catch {
-            if error.cause != .unsupported { throw error }
-            throw Failure("shard \(other) does not have cluster version 6, which this needs; upgrade all of its nodes first")
-        }
+        try service.ask(other, bytes: [Array("KV.SHARD".utf8), Array(subcommand.utf8), argument])
     }
 
     /// Removes the shard, which must be the last one. Returns the JSON fields of the result.

@@ -20,7 +20,7 @@ enum RuleCommands {
 
     static func unpin(_ values: Values) throws(Failure) -> Int32 {
         let service: ShardService = try ShardService(values)
-        guard let known: [[UInt8]] = try service.rules()?.rules.all.map(\.pattern) else { throw RuleUpdate.unsupported }
+        let known: [[UInt8]] = try service.rules().rules.all.map(\.pattern)
         // It is no failure, so that the command can be repeated.
         for pattern in patterns(values) where !known.contains(pattern) {
             Console.error(
@@ -50,12 +50,13 @@ enum RuleCommands {
         throws(Failure) -> Int32
     {
         for case .set(let rule) in edits { warnOfLikelyMistake(in: rule.pattern) }
-        guard let current: PlacementRules = try service.rules()?.rules else { throw RuleUpdate.unsupported }
+        let current: PlacementRules = try service.rules().rules
         let impact: RuleImpact = RuleImpact(on: current, sightings: current.isEmpty ? [] : sightings(service, current))
         var followers: [PlacementRule] = []
         if let tag {
             followers = impact.followers(of: patterns(values).map { PlacementRule(pattern: $0, tag: tag).onHashTag }, to: tag)
-            if !followers.isEmpty, try !movesKeys(service) { followers = [] }
+            // No script fails while one shard owns all slots.
+            if !followers.isEmpty, try !service.hasDividedSlots() { followers = [] }
             if !followers.isEmpty {
                 let words: String = followers.map { PlacementRule.shellWord($0.pattern) }.joined(separator: " ")
                 Console.error(
@@ -67,14 +68,6 @@ enum RuleCommands {
         ShardCommands.warn(impact.warnings(for: try update.apply(edits + followers.map(RuleEdit.set))))
         try list(service, values)
         return 0
-    }
-
-    /// Otherwise a pin changes only its own patterns, as in release 0.5.0: no script fails while one shard owns all slots, and
-    /// cluster version 6 would refuse to move the keys of the other patterns.
-    private static func movesKeys(_ service: ShardService) throws(Failure) -> Bool {
-        guard try service.hasDividedSlots() else { return false }
-        let version: Int = try service.ask(.first, ["KV.STATUS"]).number(named: "cluster-version") ?? 0
-        return version >= ClusterVersion.movingRuleChanges.rawValue
     }
 
     /// A node that doesn't answer must not prevent a change.
@@ -96,8 +89,8 @@ enum RuleCommands {
     }
 
     private static func list(_ service: ShardService, _ values: Values) throws(Failure) {
-        let (state, shards): (RuleState?, [ShardListing]) = (try service.rules(), try service.listings())
-        let rows: [Fields] = (state?.rules.all ?? []).map { rule in
+        let (state, shards): (RuleState, [ShardListing]) = (try service.rules(), try service.listings())
+        let rows: [Fields] = state.rules.all.map { rule in
             let slot: Int? = rule.tag?.withView { KeySlot.of(tag: $0) }
             let owner: ShardListing? = slot.flatMap { slot in shards.first { $0.slots.contains(slot) } }
             return rule.fields + ["slot": Column("SLOT", slot), "shard": Column("SHARD", owner?.shard)]
@@ -105,11 +98,11 @@ enum RuleCommands {
         var text: String =
             rows.isEmpty
             ? "there are no placement rules, so all keys are spread by their names and hash tags\n" : TextTable(rows).text
-        if let old = state?.rules.all.filter(\.matchesWholeKey).map({ PlacementRule.shellWord($0.pattern) }), !old.isEmpty {
+        if case let old = state.rules.all.filter(\.matchesWholeKey).map({ PlacementRule.shellWord($0.pattern) }), !old.isEmpty {
             text += "from cluster version 6, and matching whole keys until they are set again: \(old.joined(separator: " "))\n"
         }
         var change: Fields?
-        if let state, state.changeID != 0 {
+        if state.changeID != 0 {
             if state.phase == "cleaning" { text += "the shards are removing the keys that the last change has left behind\n" }
             if !state.isDecided { text += "a change is under way (\(state.phase)); 'kvctl shard abort' stops it\n" }
             if !state.failure.isEmpty { text += "the last change failed: \(state.failure)\n" }

@@ -10,7 +10,7 @@ struct RuleState {
     let changeID: Int
     let phase: String
     let failure: String
-    /// How far the shard has walked its keys; nil from an earlier release.
+    /// How far the shard has walked its keys.
     let cursor: String?
 
     var isIdle: Bool { changeID == 0 || phase == "finished" }

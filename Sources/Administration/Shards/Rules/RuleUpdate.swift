@@ -25,32 +25,19 @@ enum RuleEdit {
 
 /// Changes the placement rules with KV.SHARD PLACE, and waits until all shards have them. It can be repeated after a failure.
 struct RuleUpdate {
-    static let unsupported: Failure = Failure("placement rules need cluster version 6; upgrade all nodes first")
-    private static let remedyForExistingKeys: String = """
-        Upgrade all nodes, finalize a held upgrade, and try again: from cluster version 7 on, the keys move to their new shard.
-        """
 
     let service: ShardService
     let stop: StopSignals
     let isShown: Bool
 
     /// Returns the rules afterwards.
-    func apply(_ edits: [RuleEdit]) throws(Failure) -> PlacementRules { try apply(edits, awaitsVersion: false) }
-
-    /// A cluster that has just started takes a moment to agree on its version.
-    func applyAfterStart(_ edits: [RuleEdit]) throws(Failure) { _ = try apply(edits, awaitsVersion: true) }
-
-    private func apply(_ edits: [RuleEdit], awaitsVersion: Bool) throws(Failure) -> PlacementRules {
+    func apply(_ edits: [RuleEdit]) throws(Failure) -> PlacementRules {
         var problem: String = ""
         waitForCleaning()
         let rules: PlacementRules = try service.wait(orFail: "the rules were not changed: \(problem)") {
             () throws(Failure) -> PlacementRules? in
             try stop.check()
-            guard let state = try service.rules() else {
-                if !awaitsVersion { throw RuleUpdate.unsupported }
-                problem = RuleUpdate.unsupported.message
-                return nil
-            }
+            let state: RuleState = try service.rules()
             problem = "another change is under way; 'kvctl shard abort' stops it"
             if !state.isIdle { return nil }
             // This also finds that an attempt with an unknown outcome has succeeded.
@@ -59,7 +46,7 @@ struct RuleUpdate {
                 .first, bytes: [Array("KV.SHARD".utf8), Array("PLACE".utf8)] + edits.flatMap(\.words))
             if case .integer(let id)? = reply { return try finish(Int(id)) }
             problem = printable(reply?.text ?? "shard 0 did not respond")
-            if ShardService.isPermanent(problem) && !(awaitsVersion && problem.contains("version")) {
+            if ShardService.isPermanent(problem) {
                 throw ShardService.refusal(problem, by: .first)
             }
             return nil
@@ -77,12 +64,11 @@ struct RuleUpdate {
         var deadline: Instant = .never
         var abortReason: String?
         while true {
-            guard let state = try service.rules() else { throw RuleUpdate.unsupported }
+            let state: RuleState = try service.rules()
             if state.changeID > id { return nil }
             if state.changeID == id && state.isDecided {
                 if state.failure.isEmpty { return state.rules }
-                let remedy: String = state.failure.contains("another hash tag") ? ".\n" + RuleUpdate.remedyForExistingKeys : ""
-                throw Failure("the rules were not changed: \(abortReason ?? state.failure + remedy)")
+                throw Failure("the rules were not changed: \(abortReason ?? state.failure)")
             }
             if abortReason == nil && (stop.isPending || patience.isExhausted(progress: cursors)) {
                 abortReason =
@@ -131,7 +117,7 @@ struct RuleUpdate {
             {
                 () throws(Failure) -> Bool? in
                 if stop.isPending { throw Failure("the rules were changed; the other shards follow by themselves") }
-                return try service.rules(of: shard)?.rules == service.rules()?.rules ? true : nil
+                return try service.rules(of: shard).rules == service.rules().rules ? true : nil
             }
         }
     }
