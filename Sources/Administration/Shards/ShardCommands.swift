@@ -80,8 +80,8 @@ enum ShardCommands {
         let moves: [PlannedMove] = RebalancePlanner(slots: all.map(\.slots), bytes: sizes.bytes).rebalance()
         let warnings: Fields = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
         let fields: Fields = try runner.run(moves, sizes: sizes) + warnings
-        let leaders: [Int] = try spreadLeaders(runner.service, values)
-        Report(fields + ["newLeaders": leaders], text: moves.isEmpty ? "no slots need to move\n" : "").print(values)
+        // The nodes spread the leaders themselves. The field stays for the scripts that read it.
+        Report(fields + ["newLeaders": [Int]()], text: moves.isEmpty ? "no slots need to move\n" : "").print(values)
         return 0
     }
 
@@ -123,22 +123,4 @@ enum ShardCommands {
         warn(service.isLocal ? [] : ShardPlacement(try service.listings()).warnings, shownAs: printable)
     }
 
-    /// Returns the new leaders. A refusal is no failure, because the slots are in place.
-    private static func spreadLeaders(_ service: ShardService, _ values: Values) throws(Failure) -> [Int] {
-        var leaders: [Int] = []
-        for id in ShardPlacement(try service.listings()).betterLeaders {
-            let (shard, isDryRun): (ShardID, Bool) = (ShardID(ofNode: id), values[ShardOptions.dryRun])
-            // Such a leader also knows the leader zone and the drains, and would treat a transfer as the operator's choice.
-            if (try? service.leaderStatus(of: shard))?.number("moves-leaders") == 1 { continue }
-            if !isDryRun, case let reply = try service.send(shard, ["KV.TRANSFER-LEADER", "\(id)"]), reply?.isError != false {
-                Console.error("warning: shard \(shard) keeps its leader: \(printable(reply?.text ?? "it did not respond"))\n")
-                continue
-            }
-            leaders.append(id)
-            let text: String =
-                "node \(id) \(isDryRun ? "would take" : "takes") over shard \(shard), to spread the leaders over the hosts\n"
-            if !values[Tool.json] { Console.output(text) }
-        }
-        return leaders
-    }
 }

@@ -94,9 +94,8 @@ enum ShardOptions {
             ToolCommand(
                 "rebalance", on: .server, abstract: "Moves slots until all shards have about the same amount of data.",
                 discussion: """
-                    Nothing moves if every shard is within \(RebalancePlanner.tolerancePercent) % of an equal share. Afterwards it \
-                    spreads leaders that don't spread by themselves. A move that a failover or a flush aborts is tried up to \
-                    \(MoveRunner.attemptsMax) times.
+                    Nothing moves if every shard is within \(RebalancePlanner.tolerancePercent) % of an equal share. A move that \
+                    a failover or a flush aborts is tried up to \(MoveRunner.attemptsMax) times.
 
                     If you interrupt the command, the current move still finishes, unless you run 'shard abort'. Run the \
                     command again to continue.

@@ -23,24 +23,4 @@ package struct ShardPlacement {
         }
     }
 
-    /// The nodes that should become leaders, so that the hosts have about as many leaders each. A shard changes its leader at most once.
-    package var betterLeaders: [Int] {
-        let hosts: [String?] = listings.map { listing in
-            listing.members.first { $0.id == listing.leader }.flatMap(ShardPlacement.host)
-        }
-        var counts: [String: Int] = Dictionary(hosts.compactMap { $0.map { ($0, 1) } }, uniquingKeysWith: +)
-        var chosen: [Int] = []
-        for (listing, host) in zip(listings, hosts) {
-            let others: [(id: Int, host: String)] = listing.members.filter(\.isLinked).compactMap { member in
-                ShardPlacement.host(of: member).map { (member.id, $0) }
-            }
-            guard let host, let best = others.min(by: { counts[$0.host, default: 0] < counts[$1.host, default: 0] }),
-                counts[best.host, default: 0] + 1 < counts[host, default: 0]
-            else { continue }
-            counts[host, default: 0] -= 1
-            counts[best.host, default: 0] += 1
-            chosen.append(best.id)
-        }
-        return chosen
-    }
 }

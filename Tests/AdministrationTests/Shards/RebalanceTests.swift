@@ -94,12 +94,6 @@ import Transfer
         return ShardPlacement(try ShardListing.all(in: .array(shards)))
     }
 
-    @Test func leadersAreSpreadOverHosts() throws {
-        try expectEqual(placement([["a", "b", "c"], ["a", "b", "c"], ["a", "b", "c"]]).betterLeaders, [2, 10003])
-        #expect(try placement([["a", "b", "c"], ["b", "a", "c"]]).betterLeaders.isEmpty)
-        #expect(try placement([["a", "a", "a"], ["a", "a", "a"]]).betterLeaders.isEmpty)
-    }
-
     @Test func onlyReplicasOfOneShardMustNotShareAHost() throws {
         let warnings: [String] = try placement([["a", "b", "c"], ["a", "b", "a"]]).warnings
         #expect(warnings.count == 1 && warnings[0].hasPrefix("nodes 10001, 10003 of shard 1 share the host a "))
