@@ -32,7 +32,7 @@ package func administer(_ arguments: [String]) -> Int32 {
         return 0
     case .failure(let error):
         Console.error(error.text)
-        if error.text.contains("Unknown subcommand"), let name = redisClusterSubcommand(in: arguments) {
+        if let name = redisClusterSubcommand(in: arguments) {
             Console.error("To send the Redis command, run 'kvctl -- cluster \(name)'.\n")
         }
         return usageExitCode

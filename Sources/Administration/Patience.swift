@@ -32,8 +32,7 @@ extension NodeStatus {
     /// How far the node has got with loading its own files or another node's state file; nil if it does neither.
     var loadingProgress: String? {
         if let fetched = text("state-file-fetch") { return "is fetching a state file, \(fetched)" }
-        guard let start = reason.firstRange(of: "LOADING this node is loading") else { return nil }
-        return "is loading" + reason[start.upperBound...].prefix { $0 != ";" }
+        return loadedText.map { "is loading its data, \($0)" }
     }
 
     /// Whether the node has started, and is still loading its own files.

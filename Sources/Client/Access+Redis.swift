@@ -1,5 +1,6 @@
 import ArgumentParsing
 import Posix
+import RESP
 
 /// The TLS and login settings for a Redis server, which are separate from those for the Coracle cluster.
 extension Access {
@@ -24,8 +25,8 @@ extension Access {
     ]
 
     /// A hint to append to an error reply from Redis; empty unless Redis asks for a password.
-    package static func redisAdvice(for error: String?) -> String {
-        error?.hasPrefix("NOAUTH") == true ? " (the password for Redis goes into --redis-password-file)" : ""
+    package static func redisAdvice(for reply: Reply?) -> String {
+        reply?.errorCode == .noAuthentication ? " (the password for Redis goes into --redis-password-file)" : ""
     }
 
     package static func redis(_ values: Values) throws(Failure) -> Access {

@@ -44,10 +44,11 @@ package struct Access: Sendable {
     func advice(for error: SecurityError) -> String {
         let prefix: String = isForRedis ? "--redis-tls" : "--tls"
         let other: String = isForRedis ? ", or skip the verification with --redis-tls-insecure" : ""
-        if error.description.hasPrefix("its certificate is not valid for") {
-            return ". Give a name that it has with \(prefix)-server-name\(other)"
+        return switch error.cause {
+        case .wrongName: ". Give a name that it has with \(prefix)-server-name\(other)"
+        case .untrustedCertificate: ". Check \(prefix)-ca-file\(other)"
+        default: ""
         }
-        return error.description.hasPrefix("its certificate is not accepted") ? ". Check \(prefix)-ca-file\(other)" : ""
     }
 
     /// An option with an environment variable as its fallback.

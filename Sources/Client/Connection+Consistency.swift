@@ -8,8 +8,8 @@ extension Connection {
         let reply: Reply = try ask(["KV.CONSISTENCY", "LINEARIZABLE"], deadline: deadline)
         guard reply.isError, let error = reply.text else { return self }
         // After ERR the server has no other mode. After NOAUTH or DENIED, the tool's first command fails with its own advice.
-        if ["ERR", "NOAUTH", "DENIED"].contains(where: error.hasPrefix) { return self }
-        if !error.hasPrefix("NOPERM") { throw Failure("\(address): \(error)") }
+        if reply.hasCode(.generic, .noAuthentication, .denied) { return self }
+        if reply.errorCode != .noPermission { throw Failure("\(address)", reply: reply) }
         let info: String = try ask(["INFO", "coracle"], deadline: deadline).text ?? ""
         if !info.split(whereSeparator: \.isNewline).contains("read_consistency:local") { return self }
         throw Failure(

@@ -1,4 +1,5 @@
 import Base
+import Glibc
 import Posix
 import RESP
 
@@ -15,11 +16,11 @@ private func connect(to address: Address, deadline: Instant) throws(Failure) -> 
         let reasons = refusals.map { refusal in
             (refusals.count == 1 ? "" : refusal.address + " ") + errorText(refusal.code).lowercased()
         }
-        throw Failure("can't connect to \(address): \(reasons.joined(separator: ", "))", cause: cause(by: deadline))
+        let cause: Failure.Cause? =
+            monotonicNow() >= deadline ? .connectTimeout : refusals.last?.code == ECONNREFUSED ? .connectionRefused : nil
+        throw Failure("can't connect to \(address): \(reasons.joined(separator: ", "))", cause: cause)
     }
 }
-
-private func cause(by deadline: Instant) -> Failure.Cause? { monotonicNow() >= deadline ? .connectTimeout : nil }
 
 /// A blocking connection to a Redis server.
 package final class Connection {
@@ -48,7 +49,9 @@ package final class Connection {
             do throws(SecurityError) {
                 try stream.beginTLS(context, as: access.tlsRole(for: address), input: input, deadline: deadline)
             } catch {
-                throw Failure("TLS with \(address) failed: \(error)\(access.advice(for: error))", cause: cause(by: deadline))
+                throw Failure(
+                    "TLS with \(address) failed: \(error)\(access.advice(for: error))",
+                    cause: error.cause == .timeout ? .connectTimeout : .tls)
             }
         }
         guard let (user, passwords) = access.login else { return }
@@ -60,9 +63,9 @@ package final class Connection {
                 return
             }
             // A node without a quorum refuses a password that it doesn't know with CLUSTERDOWN.
-            if number < passwords.count, ["WRONGPASS", "CLUSTERDOWN"].contains(where: (reply.text ?? "").hasPrefix) { continue }
+            if number < passwords.count, reply.hasCode(.wrongPassword, .clusterDown) { continue }
             let option: String = other == nil ? "" : " with --redis-password-file"
-            throw Failure("can't log in to \(address) as '\(user)'\(option): \(reply.text ?? "error")")
+            throw Failure("can't log in to \(address) as '\(user)'\(option)", greeting: reply)
         }
     }
 
@@ -86,7 +89,7 @@ package final class Connection {
             case .wouldBlock: try wait(forWriting: true, deadline)
             case .closed(_): throw Failure("\(address) closed the connection\(portAdvice)", isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
-            case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
+            case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)", cause: .tls)
             }
         }
     }
@@ -131,7 +134,7 @@ package final class Connection {
                     "\(address) closed the connection\(hadUnread ? " before reading the whole request" : "")\(portAdvice)",
                     isClosed: true)
             case .failed(let code): throw .system("lost the connection to \(address)", code)
-            case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)")
+            case .refused(let reason): throw Failure("TLS with \(address) failed: \(reason)", cause: .tls)
             }
         }
     }

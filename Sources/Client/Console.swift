@@ -1,14 +1,15 @@
 import ArgumentParsing
+import Database
 import Glibc
 
 /// An error for the operator: what happened, and what to do next.
 package struct Failure: Error, Equatable, Sendable {
     /// The failures of a request that callers treat differently.
     package enum Cause: Sendable {
-        /// The shard's release or cluster version lacks the command.
-        case unsupported
-        /// Any other reply with the code `ERR`.
-        case refused
+        /// The TLS settings of kvctl and the server don't fit.
+        case tls
+        /// No process listens at the address.
+        case connectionRefused
         case noLeader
         /// Connecting timed out, so no request was sent.
         case connectTimeout
@@ -23,6 +24,8 @@ package struct Failure: Error, Equatable, Sendable {
     /// The server did not reply in time, but may still reply.
     package var isTimeout: Bool
     package var cause: Cause?
+    /// The code of the error reply that caused it.
+    package var code: ErrorCode?
 
     package init(_ message: String, exitCode: Int32 = 1, isClosed: Bool = false, isTimeout: Bool = false, cause: Cause? = nil) {
         self.message = message

@@ -99,7 +99,7 @@ struct ExportRun {
     mutating func exportLibraries() throws(Failure) {
         let reply = try connection.ask(["FUNCTION", "DUMP"])
         // The server predates functions.
-        if reply.isError && reply.text?.hasPrefix("ERR unknown command") == true { return }
+        if reply.isRedisError(.unknownCommand) { return }
         guard case .bulk(let payload) = reply else { throw Failure("FUNCTION DUMP: \(reply.text ?? "not a payload")") }
         guard let sources = DumpedKey.libraries(in: payload) else {
             throw Failure("FUNCTION DUMP: its payload is damaged, or has an unknown version")
@@ -199,7 +199,7 @@ struct ExportRun {
     /// Whether no keys lie in a database that SELECT has refused, or in a later one. A cluster port refuses databases that exist.
     private func endsDatabases(_ refusal: Reply, at database: Int) throws(Failure) -> Bool {
         if database == 0 { return false }
-        if refusal.text == "ERR DB index is out of range" { return true }
+        if refusal.isRedisError(.noSuchDatabase) { return true }
         return try !DatabaseSizes(ServerInfo(ask(["INFO", "keyspace"]).text ?? "")).keys.contains { $0 >= database }
     }
 

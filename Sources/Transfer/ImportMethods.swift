@@ -67,7 +67,7 @@ package struct ImportMethods {
 
     /// Without arguments, a command that exists gets another error.
     private static func lacks(_ command: String, _ link: MirrorLink) throws(MirrorError) -> Bool {
-        try link.attempt(command).text?.hasPrefix("ERR unknown command") == true
+        try link.attempt(command).isRedisError(.unknownCommand)
     }
 
     /// Nil if the server got as far as executing the command, or its error may pass, like MOVED.
@@ -75,7 +75,7 @@ package struct ImportMethods {
         link.writer.command(command)
         let reply: Reply = try link.reply()
         guard reply.isError, let text = reply.text, case .fatal = link.refusal(of: command[0], reply) else { return nil }
-        if text.split(separator: " ").contains("integer") { return nil }
+        if reply.isRedisError(.notInteger) { return nil }
         return "\(command[0]) is refused (\(printable(String(text.prefix(100)))))"
     }
 }

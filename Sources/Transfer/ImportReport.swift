@@ -1,6 +1,7 @@
 import Base
 import Client
 import Database
+import RESP
 
 /// The import results for a file's function libraries.
 struct ImportedLibraries {
@@ -16,18 +17,14 @@ struct ImportedLibraries {
 
     var refused: Int { count - imported - identical - kept }
 
-    static func isConflict(_ error: String?) -> Bool {
-        error?.hasPrefix("ERR Library ") == true && error?.hasSuffix(" already exists") == true
-    }
-
-    /// Counts the reply for one library; nil means success.
-    mutating func note(_ error: String?) {
-        if error == nil {
+    /// Counts the reply for one library.
+    mutating func note(_ reply: Reply) {
+        if !reply.isError {
             imported += 1
-        } else if ImportedLibraries.isConflict(error) {
+        } else if reply.isRedisError(.libraryExists) {
             kept += 1
         } else if firstRefusal == nil {
-            firstRefusal = error
+            firstRefusal = reply.text
         }
     }
 
@@ -105,15 +102,17 @@ struct ImportReport {
     }
 
     /// Counts an error reply for a key. `problem` is the value's decoding error, if known.
-    mutating func note(refusal error: String, _ problem: RDBError? = nil, key: ByteView) {
-        if error.hasPrefix("BUSYKEY ") {
+    mutating func note(refusal: Reply, _ problem: RDBError? = nil, key: ByteView) {
+        if refusal.errorCode == .busyKey {
             kept += 1
         } else if problem == .empty {
             empty += 1
         } else {
             refused += 1
             if firstRefusal != nil { return }
-            firstRefusal = (key.slice(0, min(key.count, 100)).array, error + (problem.map { ": \($0.text)" } ?? ""))
+            firstRefusal = (
+                key.slice(0, min(key.count, 100)).array, (refusal.text ?? "error") + (problem.map { ": \($0.text)" } ?? "")
+            )
         }
     }
 

@@ -35,10 +35,10 @@ struct ImportRun {
             case .lease: stagingError = stagingError ?? error ?? (reply == .integer(1) ? nil : StagedValue.lostError)
             case .question: answer = reply
             case .key(let key, let type, let value):
-                if let error {
+                if reply.isError {
                     // The server's error has no details, so decode the value here to find the cause.
-                    let problem = error.hasPrefix("ERR Bad data format") ? value.flatMap { Outcome.problem(type, $0) } : nil
-                    key.withView { report.note(refusal: error, problem, key: $0) }
+                    let problem = reply.errorCode == .generic ? value.flatMap { Outcome.problem(type, $0) } : nil
+                    key.withView { report.note(refusal: reply, problem, key: $0) }
                 } else {
                     report.imported += 1
                 }
@@ -163,15 +163,14 @@ struct ImportRun {
     private func send(library source: ByteView) throws(Failure) {
         let load: [String] = ["FUNCTION", "LOAD"] + (replaces ? ["REPLACE"] : [])
         let reply: Reply = try ask(load.map { Array($0.utf8) } + [source.array])
-        let error: String? = reply.isError ? reply.text ?? "error" : nil
-        if ImportedLibraries.isConflict(error) {
+        if reply.isRedisError(.libraryExists) {
             let existing: [Reply] = try ask(["FUNCTION", "LIST", "WITHCODE"].map { Array($0.utf8) }).elements ?? []
             if existing.contains(where: { $0.value(named: "library_code") == .bulk(source.array) }) {
                 outcome.report.libraries.identical += 1
                 return
             }
         }
-        outcome.report.libraries.note(error)
+        outcome.report.libraries.note(reply)
     }
 
     private mutating func send(_ key: RDBFileReader.Key) throws(Failure) {
@@ -258,7 +257,7 @@ struct ImportRun {
         guard let value = staged else { return }
         let reply: Reply = try ask(value.command("DEL"))
         // A user who may not write the key has not created it either.
-        if reply.isError, let error = reply.text, !(error.hasPrefix("NOPERM") && error == outcome.stagingError) {
+        if reply.isError, let error = reply.text, !(reply.errorCode == .noPermission && error == outcome.stagingError) {
             throw Failure("can't delete a temporary key: \(error)")
         }
         staged = nil

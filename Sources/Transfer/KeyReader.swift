@@ -65,7 +65,7 @@ final class KeyReader {
             didLose(batch)
             throw error
         }
-        if side.isCoracle && PagedValue.isTooLarge(value) {
+        if side.isCoracle && PagedValue.isTooLargeToDump(value) {
             _ = try link.reply()
             return .tooLarge
         }

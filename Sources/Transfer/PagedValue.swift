@@ -21,11 +21,11 @@ struct PagedValue {
     private var count: Int = 0
     private var lacksIdempotentIDs: Bool = false
 
-    /// Whether Coracle has refused a read because of its size.
-    static func isTooLarge(_ reply: Reply) -> Bool {
-        guard reply.isError, let text = reply.text else { return false }
-        return ["OOM the reply is larger", "OOM the command needs", "ERR the value is larger"].contains(where: text.hasPrefix)
-    }
+    /// Whether Coracle may have refused a read because of its size.
+    static func isTooLarge(_ reply: Reply) -> Bool { reply.errorCode == .outOfMemory }
+
+    /// The same for DUMP, which answers `ERR` only for a value that no reply can hold.
+    static func isTooLargeToDump(_ reply: Reply) -> Bool { reply.hasCode(.outOfMemory, .generic) }
 
     /// The equivalent of the key's DUMP payload; nil if there is no such key.
     ///
@@ -80,8 +80,8 @@ struct PagedValue {
 
     /// Null if the key was deleted or replaced meanwhile.
     private func accept(_ reply: Reply, to command: [[UInt8]]) throws(MirrorError) -> Reply {
-        guard reply.isError, let text = reply.text else { return reply }
-        if text.hasPrefix("WRONGTYPE") || text == "ERR no such key" { return .null }
+        guard reply.isError else { return reply }
+        if reply.errorCode == .wrongType || reply.isRedisError(.noSuchKey) { return .null }
         let what: String = "\(String(decoding: command[0], as: UTF8.self)) of \(describe(key: key))"
         throw MirrorError(refusal: reply, of: what, by: server)
     }
@@ -192,7 +192,7 @@ struct PagedValue {
         func chunk(at iterator: Int) throws(MirrorError) -> [UInt8]? {
             let words: [[UInt8]] = command("BF.SCANDUMP", "\(iterator)")
             let reply: Reply = try send(words)
-            return reply.text == "ERR not found" ? nil : try accept(reply, to: words).elements?.last?.content
+            return reply.isRedisError(.noSuchFilter) ? nil : try accept(reply, to: words).elements?.last?.content
         }
         guard let encoded = try chunk(at: 0) else { return nil }
         guard let header = encoded.withView({ try? FilterHeader(encoded: $0) }) else { throw malformed("BF.SCANDUMP") }

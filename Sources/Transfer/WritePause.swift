@@ -18,7 +18,7 @@ enum WritePause {
             let key: String = "kvctl-check-" + String(UInt64.random(in: 0...UInt64.max), radix: 16)
             do throws(Failure) {
                 let reply: Reply = try connection.ask(["PFCOUNT", key], deadline: monotonicNow() + wait)
-                if reply.text?.hasPrefix("MOVED ") != true { break }
+                if reply.errorCode != .moved { break }
             } catch {
                 if error.isTimeout { return true }
                 throw error

@@ -56,8 +56,7 @@ struct BenchCommand {
         let status = try ClusterStatus.chosen(values)
         let running = status.nodes.filter { $0.state == .running }.map { $0.client }
         if running.isEmpty {
-            let reasons: String = status.nodes.map { $0.reason }.joined(separator: "\n")
-            if let advice = NodeStatus.accessAdvice(reasons) {
+            if let advice = status.accessAdvice {
                 throw Failure("can't access the cluster in '\(ClusterFile.place(values))'. \(advice)")
             }
             throw Failure("no node of the cluster in '\(ClusterFile.place(values))' responds; see 'kvctl cluster status'")

@@ -238,7 +238,7 @@ struct ClusterUp {
             }
             let status = ClusterStatus.query(directory, cluster, timeout: .milliseconds(300))
             // Without access to the status, kvctl can't see whether there is a leader, but that is no reason to stop the nodes.
-            let advice = status.nodes.compactMap { NodeStatus.accessAdvice($0.reason) }
+            let advice = status.nodes.compactMap { $0.failure?.accessAdvice }
             if let first = advice.first, advice.count >= processes.count {
                 Console.error("the nodes are running but denied access to their status. \(first)\n")
                 if cluster.options.contains(where: { $0.hasPrefix("--reset-user") }) {
@@ -284,7 +284,9 @@ struct ClusterUp {
             // A shard serves only once it has stored the members of all others, and DBSIZE asks every shard.
             guard let reply = try? Connection(to: node.client).ask(["DBSIZE"], deadline: monotonicNow() + .milliseconds(1000))
             else { return "node \(node.id) did not answer DBSIZE" }
-            if reply.isError, let text = reply.text, NodeStatus.accessAdvice(text) == nil { return "node \(node.id): \(text)" }
+            if reply.isError, let text = reply.text, !reply.hasCode(.noAuthentication, .noPermission) {
+                return "node \(node.id): \(text)"
+            }
         }
         return nil
     }

@@ -85,7 +85,7 @@ extension ClusterFile {
         // A user may be allowed only one of INFO and KV.MEMBER LIST.
         if reply.isError {
             guard let members = ClusterMember.known(to: node.client) else {
-                throw Failure("\(node.client) did not list the other nodes: \(reply.text ?? "error")")
+                throw Failure("\(node.client) did not list the other nodes", reply: reply)
             }
             for member in members where member.id != node.id && member.isLinked {
                 if let client = member.client { nodes.append(Node(id: member.id, client: client, peer: client, directory: "")) }

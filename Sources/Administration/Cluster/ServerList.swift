@@ -19,19 +19,19 @@ package struct ServerList: ArgumentValue, CustomStringConvertible {
     /// The only address, or the first of several that responds.
     func chosen() throws(Failure) -> Address {
         if addresses.count == 1 { return addresses[0] }
-        var reasons: [String] = []
+        var failures: [Failure] = []
         for (address, result) in Fanout.inTurn(addresses, { (address) throws(Failure) in try NodeStatus(of: address) }) {
             guard case .failure(let failure) = result else { return address }
-            reasons.append(failure.message)
+            failures.append(failure)
         }
-        throw Failure("none of the servers responded: \(reasons.joined(separator: "; "))")
+        throw Failure("none of the servers responded: \(failures.map(\.message).joined(separator: "; "))", summarizing: failures)
     }
 
     /// The status of the chosen server.
     func status() throws(Failure) -> NodeStatus {
         let address = try chosen()
         do throws(Failure) { return try NodeStatus(of: address) } catch {
-            if let advice = NodeStatus.accessAdvice(error.message) { throw Failure("\(error.message)\n\(advice)") }
+            if let advice = error.accessAdvice { throw Failure("\(error.message)\n\(advice)", summarizing: [error]) }
             if addresses.count > 1 { throw error }
             throw Failure("\(error.message). Try another node, or list several: --server HOST:PORT,HOST:PORT")
         }

@@ -45,7 +45,7 @@ enum RedisCommand {
             return 0
         }
         show(first, style)
-        if first.isError, first.text?.contains("unknown command") == true {
+        if first.isRedisError(.unknownCommand) {
             let hint = RedisCommand.lookUpCommand(named: arguments[0]).hint
             if !hint.isEmpty { Console.error("kvctl has no such command either\(hint)\n") }
         }
@@ -125,14 +125,10 @@ enum Servers {
         let address = connection.address
         var status = NodeStatus(id: 0, client: address, peer: nil, process: nil, state: .running)
         let reply = try connection.ask(["KV.STATUS"], deadline: deadline)
-        if reply.isError, let text = reply.text {
-            if text.hasPrefix("NOPERM") {
-                throw Failure("this user may not run KV.STATUS to check the cluster ID; pass --server \(address)")
-            }
-            if text.hasPrefix("NOAUTH") || text.hasPrefix("LOADING") || text.hasSuffix("requires TLS") {
-                throw Failure("\(address): \(text)")
-            }
+        if reply.errorCode == .noPermission {
+            throw Failure("this user may not run KV.STATUS to check the cluster ID; pass --server \(address)")
         }
+        if reply.isError && !reply.isRedisError(.unknownCommand) { throw Failure("\(address)", greeting: reply) }
         do throws(Failure) { try status.take(reply) } catch {
             throw Failure("the server at \(address) is not a kvd; to use it anyway, pass --server \(address)")
         }
@@ -153,6 +149,7 @@ enum Servers {
         _ cluster: ClusterFile, _ path: String
     ) throws(Failure) -> (node: ClusterFile.Node, connection: Connection) {
         var reasons: [String] = []
+        var advice: String?
         let attempts = Fanout.untilSuccess(cluster.candidates(), timeout: .milliseconds(500)) {
             (node, timeout) throws(Failure) -> Connection in
             let connection = try Connection(to: node.client, timeout: timeout)
@@ -161,12 +158,13 @@ enum Servers {
             return connection
         }
         for (node, result) in attempts {
-            do throws(Failure) { return (node, try result.get()) } catch { reasons.append("node \(node.id): \(error.message)") }
+            do throws(Failure) { return (node, try result.get()) } catch {
+                reasons.append("node \(node.id): \(error.message)")
+                advice = advice ?? error.accessAdvice
+            }
         }
         let list: String = reasons.joined(separator: "\n  ")
-        if let advice = NodeStatus.accessAdvice(list) {
-            throw Failure("can't access the cluster in \(path). \(advice)\n  \(list)")
-        }
+        if let advice { throw Failure("can't access the cluster in \(path). \(advice)\n  \(list)") }
         throw Failure("no node of the cluster in \(path) responds\n  \(list)")
     }
 }

@@ -46,7 +46,7 @@ enum UpgradeCommand {
         _ = try service.wait(orFail: problem) { () throws(Failure) -> Bool? in
             // A leader that fails may take the request with it, so it is repeated.
             do throws(Failure) { try service.ask(.first, ["CONFIG", "SET", "cluster-version", "\(version)"]) } catch {
-                if error.cause != .refused { throw error }
+                if error.code != .generic { throw error }
                 // If all members are still ready, shard 0 does not know yet that another shard has removed an old one.
                 _ = try commonVersion(service)
                 problem = error.message

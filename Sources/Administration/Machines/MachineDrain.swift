@@ -61,11 +61,10 @@ enum MachineDrain {
             guard let address = request.node.client else { return nil }
             do throws(Failure) {
                 let reply: Reply = try Connection(to: address).ask(request.words, deadline: monotonicNow() + .milliseconds(2000))
-                guard reply.isError, let text = reply.text else { return nil }
-                return Failure("\(address): \(text)")
+                return reply.isError ? Failure("\(address)", reply: reply) : nil
             } catch { return error }
         }
-        if let denial = results.compactMap({ $0 }).first(where: { $0.message.contains("NOPERM") }) { throw denial }
+        if let denial = results.compactMap({ $0 }).first(where: { $0.code == .noPermission }) { throw denial }
         return results.compactMap { $0 }.first
     }
 }

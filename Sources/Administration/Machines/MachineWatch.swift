@@ -31,7 +31,7 @@ struct MachineWatch {
         defer { bar.clear() }
         while true {
             do throws(Failure) { return try MachineWatch(name, values) } catch {
-                let isMistake: Bool = error.exitCode == usageExitCode || NodeStatus.accessAdvice(error.message) != nil
+                let isMistake: Bool = error.exitCode == usageExitCode || error.accessAdvice != nil
                 if isMistake || patience.isExhausted(progress: { [] }) { throw error }
                 bar.show(status: printable(error.message))
                 poll(nil, 0, pauseMilliseconds)

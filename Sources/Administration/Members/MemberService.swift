@@ -222,11 +222,8 @@ struct MemberService {
                 throw error
             }
             guard reply.isError else { return reply }
-            let text = reply.text ?? "error"
             // Retry while another change is in progress or the leader is changing.
-            guard text.hasPrefix("TRYAGAIN") || text.hasPrefix("NOTLEADER"), monotonicNow() < deadline else {
-                throw Failure(text.hasPrefix("ERR ") ? String(text.dropFirst(4)) : text)
-            }
+            guard reply.hasCode(.tryAgain, .notLeader), monotonicNow() < deadline else { throw Failure(reply.errorMessage) }
             poll(nil, 0, 50)
         }
     }

@@ -30,7 +30,7 @@ package struct ShardListing: Equatable, Sendable {
     static func all(at address: Address) throws(Failure) -> [ShardListing] {
         let timeout: Nanoseconds = .milliseconds(1000)
         let reply: Reply = try Connection(to: address, timeout: timeout).ask(["KV.SHARDS"], deadline: monotonicNow() + timeout)
-        if reply.isError { throw Failure("\(address): \(reply.text ?? "error")") }
+        if reply.isError { throw Failure("\(address)", reply: reply) }
         return try all(in: reply)
     }
 

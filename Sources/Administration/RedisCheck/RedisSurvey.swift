@@ -32,7 +32,7 @@ package struct RedisSurvey {
     init(_ connection: Connection) throws(Failure) {
         let reply: Reply = try connection.ask(["INFO", "all"], deadline: monotonicNow() + RedisSurvey.timeout)
         if reply.isError {
-            let advice: String = reply.text?.hasPrefix("NOAUTH") == true ? " Use --redis-password-file." : ""
+            let advice: String = reply.errorCode == .noAuthentication ? " Use --redis-password-file." : ""
             throw Failure("\(connection.address) refused INFO: \(printable(reply.text ?? "error"))\(advice)")
         }
         self.init(info: reply.text ?? "")

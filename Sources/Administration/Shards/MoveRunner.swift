@@ -8,7 +8,8 @@ import RESP
 /// Starts moves and watches them. The shards execute a move by themselves, so kvctl keeps no state and may be killed at any time.
 struct MoveRunner {
     static let attemptsMax: Int = 5
-    /// The reasons that another attempt may not meet. An operator's abort is not among them.
+    /// The reasons for an abort that another attempt may not meet. Only the text tells them from an operator's abort. It is replicated
+    /// state, so only a new cluster version can change it.
     private static let passingFailures: [String] = [
         "flushed or swapped", "SWAPDB is running", "were paused", "in another move", "is new",
     ]
@@ -80,29 +81,24 @@ struct MoveRunner {
         if let excess { throw Failure("\(excess); nothing was moved. Raise maxmemory, delete keys, or pass --ignore-maxmemory") }
     }
 
-    private static func advice(after failure: String) -> String {
-        if failure.contains("longer pause") { return "run the command again, with a larger --max-pause if the cause remains" }
-        if failure.contains("limit for a move") { return "split or delete that key, and run the command again" }
-        return failure.contains("out of memory") ? "free memory, and run the command again" : "run the command again to continue"
-    }
-
     private func execute(_ move: PlannedMove) throws(Failure) {
         var attempts: Int = 0
         var failure: String = ""
+        var isPassing: Bool = true
         while try !hasArrived(move) {
-            let isPassing: Bool = failure.isEmpty || MoveRunner.passingFailures.contains(where: failure.contains)
             let reason: String = failure.isEmpty ? "shard \(move.source) did not confirm it" : failure
             if attempts == MoveRunner.attemptsMax || !isPassing {
                 throw Failure(
                     "the move from shard \(move.source) to \(move.target) failed after \(counted(attempts, "attempt")): \(reason)\n"
-                        + "Its slots stay in shard \(move.source); \(MoveRunner.advice(after: failure))")
+                        + "Its slots stay in shard \(move.source); remove the cause, and run the command again. --max-pause allows a longer pause"
+                )
             }
             if attempts > 0 {
                 Console.error("the move from shard \(move.source) to \(move.target) is started again, because \(reason)\n")
                 poll(nil, 0, Int32(100 << attempts))
             }
             attempts += 1
-            failure = try attempt(move)
+            (failure, isPassing) = try attempt(move)
         }
     }
 
@@ -119,22 +115,22 @@ struct MoveRunner {
     }
 
     /// Returns why the move failed. That is empty if it succeeded, or if its outcome is unknown.
-    private func attempt(_ move: PlannedMove) throws(Failure) -> String {
+    private func attempt(_ move: PlannedMove) throws(Failure) -> (failure: String, isPassing: Bool) {
         let words: [String] = ["KV.SHARD", "MOVE", "\(move.slots)", "\(move.target)"] + options
         let reply: Reply? = try service.send(move.source, words)
         guard case .integer(let id)? = reply else {
-            let error: String = printable(reply?.text ?? "")
-            // An earlier attempt with an unknown outcome may have moved the slots.
-            if error.hasPrefix("ERR "), !error.contains("does not own") { return String(error.dropFirst(4)) }
-            if error.hasPrefix("NOPERM") { throw ShardService.refusal(error, by: move.source) }
-            return ""
+            if let reply, reply.errorCode == .noPermission { throw ShardService.refusal(reply, by: move.source) }
+            // The shard may be busy, or an earlier attempt with an unknown outcome may have moved the slots.
+            return (reply?.errorCode == .generic ? reply?.errorMessage ?? "" : "", true)
         }
         // A new leader may not have applied the start yet.
         let deadline: Instant = monotonicNow() + MoveRunner.appearanceTimeout
         while true {
             let last: ShardProgress.Move = try waitUntilIdle(move.source).move
-            if last.id == id && last.source == move.source.rawValue { return last.failure }
-            if monotonicNow() >= deadline { return "" }
+            if last.id == id && last.source == move.source.rawValue {
+                return (last.failure, last.failure.isEmpty || MoveRunner.passingFailures.contains(where: last.failure.contains))
+            }
+            if monotonicNow() >= deadline { return ("", true) }
             poll(nil, 0, 20)
         }
     }

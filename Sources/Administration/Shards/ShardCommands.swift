@@ -95,7 +95,8 @@ enum ShardCommands {
             let progress: ShardProgress = try service.progress(of: shard)
             if progress.isIdle || chosen == nil && progress.move.source != shard.rawValue { continue }
             do throws(Failure) { try service.ask(shard, ["KV.SHARD", "ABORT"]) } catch {
-                if error.message.contains("no move that it can abort") { continue }
+                // The move has passed the point at which it can be aborted.
+                if error.code == .generic { continue }
                 throw error
             }
             aborted.append(progress.move)

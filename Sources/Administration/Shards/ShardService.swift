@@ -63,7 +63,7 @@ final class ShardService {
             }
             guard reply.isError else { return reply }
             problem = printable(reply.text ?? "error")
-            if ShardService.isPermanent(problem) { throw ShardService.refusal(problem, by: shard) }
+            try ShardService.requireTemporary(reply, from: shard)
             return nil
         }
     }
@@ -84,13 +84,15 @@ final class ShardService {
         return reply
     }
 
-    static func isPermanent(_ error: String) -> Bool { ["ERR ", "NOPERM ", "NOAUTH "].contains(where: error.hasPrefix) }
+    /// Throws for an error that waiting doesn't fix.
+    static func requireTemporary(_ reply: Reply, from shard: ShardID) throws(Failure) {
+        if reply.hasCode(.generic, .noPermission, .noAuthentication) { throw refusal(reply, by: shard) }
+    }
 
-    static func refusal(_ error: String, by shard: ShardID) -> Failure {
-        if error.hasPrefix("ERR unknown command") { return unsupported }
-        guard error.hasPrefix("ERR ") else { return Failure("shard \(shard): \(error)") }
-        let cause: Failure.Cause = error.hasPrefix("ERR unknown subcommand") ? .unsupported : .refused
-        return Failure("shard \(shard): \(error.dropFirst(4))", cause: cause)
+    static func refusal(_ reply: Reply, by shard: ShardID) -> Failure {
+        var failure = Failure("shard \(shard): \(reply.errorMessage)")
+        failure.code = reply.errorCode
+        return failure
     }
 
     func progress(of shard: ShardID) throws(Failure) -> ShardProgress {
@@ -186,9 +188,7 @@ final class ShardService {
                     return connection
                 } catch {
                     // A new shard has no users until shard 0 has sent them.
-                    if shard == .first, let advice = NodeStatus.accessAdvice(error.message) {
-                        throw Failure("\(error.message)\n\(advice)")
-                    }
+                    if shard == .first, let advice = error.accessAdvice { throw Failure("\(error.message)\n\(advice)") }
                     problem = error.message
                     // Its machine probably has a node of every shard, so find them all at once.
                     if error.isSilence && cluster.shardCount != nil && !cluster.suspects.contains(node.id) {
@@ -229,7 +229,7 @@ final class ShardService {
             throw Failure("\(node.client) leads to another node")
         }
         let reply: Reply = try connection.ask(words, deadline: monotonicNow() + ShardService.replyTimeout)
-        if reply.isError { throw ShardService.refusal(printable(reply.text ?? "error"), by: cluster.shard(ofNode: id)) }
+        if reply.isError { throw ShardService.refusal(reply, by: cluster.shard(ofNode: id)) }
         return reply
     }
 }

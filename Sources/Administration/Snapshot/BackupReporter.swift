@@ -160,7 +160,7 @@ final class BackupReporter {
                 try Servers.requireNode(of: cluster.clusterID, connection, deadline: deadline)
                 let reply: Reply = try connection.ask(["KV.SNAPSHOT"] + words, deadline: deadline)
                 guard reply.isError, let text = reply.text else { return nil }
-                if text.hasPrefix("ERR") || text.hasPrefix("NOPERM") { return (text, true) }
+                if reply.hasCode(.generic, .noPermission) { return (text, true) }
                 problem = text
             } catch { problem = error.message }
         }

@@ -3,6 +3,7 @@ import Client
 import Database
 import Glibc
 import RESP
+import Transfer
 
 /// The status of one node: its local process, if any, and its reply to KV.STATUS.
 package struct NodeStatus: Equatable, Sendable {
@@ -32,6 +33,10 @@ package struct NodeStatus: Equatable, Sendable {
     package var fields: [(name: String, value: Reply)] = []
     /// Why the node is unreachable or out of service.
     package var reason = ""
+    /// Why the last `ask` failed.
+    private(set) var failure: Failure?
+    /// How much of its files a starting node has loaded; nil for any other node.
+    private(set) var loadedText: String?
     /// Its machine and the host of its peer address, as another node lists them; empty if unknown.
     private(set) var listedMachine: String = ""
     private(set) var listedHost: String = ""
@@ -81,7 +86,7 @@ package struct NodeStatus: Equatable, Sendable {
     ///
     /// - Throws: on any other reply, which usually means that the server is not a kvd.
     package mutating func take(_ reply: Reply) throws(Failure) {
-        if reply.isError { throw Failure("\(client): \(reply.text ?? "error")") }
+        if reply.isError { throw Failure("\(client)", greeting: reply) }
         guard let elements = reply.elements, elements.count % 2 == 0 else {
             throw Failure("unexpected reply to KV.STATUS from \(client); is it a kvd?")
         }
@@ -91,23 +96,12 @@ package struct NodeStatus: Equatable, Sendable {
 
     /// What to show in place of `unreachable` for a node that runs, but refuses this user.
     var accessProblem: String? {
-        guard state == .unreachable else { return nil }
-        let problems: KeyValuePairs<String, String> = [
-            "NOAUTH": "needs password", "WRONGPASS": "wrong password", "NOPERM": "no permission",
-        ]
-        return problems.first { reason.contains($0.key) }?.value
-    }
-
-    /// Advice for an authentication or TLS failure; nil for any other `reason`.
-    static func accessAdvice(_ reason: String) -> String? {
-        if ["NOAUTH", "WRONGPASS", "NOPERM"].contains(where: { reason.contains($0) }) {
-            return "Log in with --user and --password-file, or KVCTL_USER and KVCTL_PASSWORD"
+        switch failure?.code {
+        case .noAuthentication: "needs password"
+        case .wrongPassword: "wrong password"
+        case .noPermission: "no permission"
+        default: nil
         }
-        // No option helps with a handshake that took too long.
-        let isRefused: Bool = reason.split(separator: "\n").contains {
-            ($0.contains("TLS") || $0.contains("certificate")) && !$0.hasSuffix("timed out")
-        }
-        return isRefused ? "See --tls-ca-file or KVCTL_TLS_CA_FILE" : nil
     }
 
     /// Queries a server.
@@ -116,15 +110,23 @@ package struct NodeStatus: Equatable, Sendable {
     init(of server: Address, timeout: Nanoseconds = .milliseconds(1000)) throws(Failure) {
         self.init(id: 0, client: server, peer: nil, process: nil, state: .running)
         ask(timeout: timeout)
-        if state == .unreachable { throw Failure(reason) }
+        if let failure { throw failure }
     }
 
     /// Sends KV.STATUS, and marks the node unreachable if that fails.
     mutating func ask(timeout: Nanoseconds = .milliseconds(1000)) {
         let deadline = monotonicNow() + timeout
+        failure = nil
+        loadedText = nil
         do throws(Failure) {
             let connection = try Connection(to: client, timeout: timeout)
-            try take(try connection.ask(["KV.STATUS"], deadline: deadline))
+            let reply: Reply = try connection.ask(["KV.STATUS"], deadline: deadline)
+            if reply.errorCode == .loading {
+                let info = ServerInfo((try? connection.ask(["INFO", "persistence"], deadline: deadline))?.text ?? "")
+                let sizes: [Int] = ["loading_loaded_bytes", "loading_total_bytes"].map { info.number($0) >> 20 }
+                if info["loading"] == "1" { loadedText = "\(sizes[0]) of \(sizes[1]) MiB" }
+            }
+            try take(reply)
             guard let reported = number("id").map(Int.init) else { return }
             // Behind published ports, several nodes may announce the same address.
             if id != 0 && reported != id {
@@ -135,6 +137,7 @@ package struct NodeStatus: Equatable, Sendable {
         } catch {
             state = .unreachable
             reason = error.message
+            failure = error
         }
     }
 }
@@ -148,6 +151,9 @@ package struct ClusterStatus: Sendable {
     package var slots: [ShardID: SlotSet] = [:]
 
     package init(_ nodes: [NodeStatus], shardCount: Int? = nil) { (self.nodes, self.shardCount) = (nodes, shardCount) }
+
+    /// Nil unless a node has refused the login, the user or the TLS settings.
+    var accessAdvice: String? { nodes.lazy.compactMap { $0.failure?.accessAdvice }.first }
 
     package var shards: [ShardID] { (0..<(shardCount ?? 1)).map { ShardID($0) } }
 

@@ -65,7 +65,7 @@ struct ReadProof {
             return .blocked("no quorum confirmed a read within \(timeout.rawValue / 1_000_000) ms")
         }
         guard reply.isError, let text = reply.text else { return .answered }
-        if text.hasPrefix("NOPERM") {
+        if reply.errorCode == .noPermission {
             return .forbidden(Failure("\(node.client): \(text). 'kvctl health' needs the permission +dbsize"))
         }
         return report.busyScriptSeconds > 0 ? .failed(text) : .blocked(text)

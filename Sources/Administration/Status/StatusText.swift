@@ -23,7 +23,7 @@ package enum StatusText {
                 default: cell
                 }
             }
-            let advice: String = node.accessProblem == nil ? "" : NodeStatus.accessAdvice(node.reason).map { " \($0)" } ?? ""
+            let advice: String = node.accessProblem == nil ? "" : node.failure?.accessAdvice.map { " \($0)" } ?? ""
             let note: String = node.isLoading ? "it \(node.loadingProgress ?? "")" : node.reason + advice
             for line in FindingText.wrapped(note, first: "      ", rest: "      ") {
                 text += Colour.faint.paint(line) + "\n"

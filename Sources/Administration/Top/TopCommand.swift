@@ -28,8 +28,7 @@ struct TopCommand {
     static func run(_ values: Values) throws(Failure) -> Int32 {
         var top = TopCommand(values: values, status: try ClusterStatus.chosen(values))
         if !top.status.nodes.contains(where: { $0.state == .running }) {
-            let advice: String? = top.status.nodes.lazy.compactMap { NodeStatus.accessAdvice($0.reason) }.first
-            let summary: String = advice.map { "the nodes denied access. \($0)" } ?? "no node responds"
+            let summary: String = top.status.accessAdvice.map { "the nodes denied access. \($0)" } ?? "no node responds"
             throw Failure(summary + "\n" + StatusText.table(top.status))
         }
         top.show()

@@ -8,9 +8,6 @@ final class IndexCopier {
     private typealias Words = [[UInt8]]
 
     /// Redis's search module has no error codes, so only these errors are known to pass.
-    private static let temporaryErrors: [String] = [
-        "LOADING ", "BUSY ", "OOM ", "CLUSTERDOWN ", "TRYAGAIN ", "NOREPLICAS ", "DISKFULL ", "MASTERDOWN ",
-    ]
 
     /// Whether the target may have been sent a command that it has not answered.
     private(set) var isWriting: Bool = false
@@ -68,9 +65,7 @@ final class IndexCopier {
     private func ask(_ link: MirrorLink, _ command: Words) throws(MirrorError) -> Reply {
         link.writer.command(command)
         let reply: Reply = try link.reply()
-        if reply.isError, let text = reply.text, IndexCopier.temporaryErrors.contains(where: text.hasPrefix) {
-            throw link.refusal(of: String(decoding: command[0], as: UTF8.self), reply)
-        }
+        if reply.isTemporaryError { throw link.refusal(of: String(decoding: command[0], as: UTF8.self), reply) }
         return reply
     }
 

@@ -29,7 +29,7 @@ package struct IndexList {
             let info: Reply = try ask([Array("FT.INFO".utf8), name])
             if !info.isError {
                 indexes.append(IndexDescription(name: name, info: info))
-            } else if IndexList.isUnknownIndex(info) {
+            } else if info.isRedisError(.noSuchIndex) {
                 isComplete = false
             } else {
                 indexes = []
@@ -42,9 +42,7 @@ package struct IndexList {
     subscript(name: [UInt8]) -> IndexDescription? { indexes.first { $0.name == name } }
 
     /// Whether the server has no search commands, and so no index.
-    package var lacksSearch: Bool {
-        ["ERR unknown command", "ERR this command can be used when"].contains(where: (refusal?.text ?? "").hasPrefix)
-    }
+    package var lacksSearch: Bool { refusal?.isRedisError(.unknownCommand) ?? false }
 
     /// Why the server takes no index; nil if it does.
     var obstacle: String? {
@@ -52,13 +50,6 @@ package struct IndexList {
         return refusal.map { "the target does not list its indexes: \(printable($0.text ?? "error"))" }
     }
 
-    /// The text depends on the server's version.
-    static func isUnknownIndex(_ error: Reply) -> Bool {
-        let text: [UInt8] = Array((error.text ?? "").lowercased().utf8)
-        return ["unknown index", "no such index", "not found"].contains { (phrase: String) -> Bool in
-            text.indices.contains { text[$0...].starts(with: phrase.utf8) }
-        }
-    }
 }
 
 extension IndexDescription {

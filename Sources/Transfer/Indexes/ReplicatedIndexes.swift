@@ -112,7 +112,7 @@ final class ReplicatedIndexes {
         }
         do throws(SearchError) { try definition.addFields(Array(arguments[2...])) } catch {
             // Redis replicates FT._ALTERIFNX even if the field exists.
-            if error.message.hasPrefix("Duplicate field") { return [] }
+            if error.isDuplicateField { return [] }
             throw error
         }
         try IndexDescription.requireFit(name, definition)

@@ -9,7 +9,6 @@ import RESP
 final class ImportLane {
     private static let batchesInFlightMax: Int = 16
     /// Errors for a batch that was not executed. Waiting for memory or disk space saves repeating the initial load.
-    private static let temporaryErrors: [String] = ["CLUSTERDOWN ", "LOADING ", "BUSY ", "DISKFULL ", "OOM ", "TRYAGAIN "]
 
     /// The time at which to stop retrying.
     var deadline: Instant = .never
@@ -26,6 +25,8 @@ final class ImportLane {
     /// Those of the current request. Each makes the next attempt wait longer, because the request may simply be slow.
     private var timeouts: UInt64 = 0
     private let output: ByteBuffer = ByteBuffer()
+    /// The generation that this importer's BEGIN gives to the import.
+    private var ownGeneration: Int64 = 0
 
     init(shard: Int?, connection: Connection?, servers: [Address], progress: LiveImportProgress, stop: StopSignals) {
         self.shard = shard
@@ -44,7 +45,8 @@ final class ImportLane {
     func status() throws(Failure) -> Reply { try ask(words("STATUS", [])) }
 
     func begin(importer: Int64, generation: Int64) throws(Failure) -> Reply {
-        try ask(words("BEGIN", ["\(importer)", "\(generation)"]))
+        ownGeneration = generation &+ 1
+        return try ask(words("BEGIN", ["\(importer)", "\(generation)"]))
     }
 
     func send(_ commands: ByteView, importer: Int64, batch: Int64, position: String) throws(Failure) {
@@ -69,41 +71,47 @@ final class ImportLane {
 
     /// Gives up the batches in flight. The connection may be in the middle of a command, and a pending signal would cancel every wait.
     func abandon() {
-        connection = nil
         stop = nil
+        dropBatches()
+    }
+
+    private func dropBatches() {
+        connection = nil
         unanswered = RingBuffer()
         unansweredBytes = 0
     }
 
     private func receive() throws(Failure) {
-        let reply: Reply = try retrying { (connection: Connection) throws(Failure) in try self.reply(from: connection) }
+        let reply: Reply = try retrying { (connection: Connection) throws(Failure) in
+            try self.reply(from: connection, isRead: false)
+        }
         unansweredBytes -= unanswered.popFirst()?.count ?? 0
-        try ImportLane.require(reply)
+        try require(reply)
     }
 
-    static func require(_ reply: Reply) throws(Failure) {
+    /// Throws for an error reply to APPLY or END. The state of the import tells why the shard has refused it.
+    func require(_ reply: Reply) throws(Failure) {
         guard reply.isError, let error = reply.text else { return }
-        if error == "\(ImportState.supersededError)" { throw .superseded }
-        if error == "\(ImportState.inactiveError)" { throw .importEnded }
-        guard error.hasPrefix("\(ImportState.failurePrefix)") else {
-            throw Failure("the cluster refused a batch: \(error)\nFix the cause and run the command again to resume.")
+        // The shard refuses the batches after this one too.
+        dropBatches()
+        if reply.errorCode == .generic, case let state = try status(), let generation = state.number(named: "generation") {
+            if state.value(named: "state")?.text == "inactive" { throw .importEnded }
+            if generation != ownGeneration { throw .superseded }
+            if state.value(named: "state")?.text == "failed" {
+                throw Failure(
+                    "\(reply.errorMessage)\nRemove the cause; if Redis Cluster is moving slots, wait until it has finished. Then run "
+                        + "the command again. It will start with a full sync.")
+            }
         }
-        // The commands that Redis and Valkey replicate when slots move.
-        let isResharding: Bool = ["RESTORE-ASKING", "CLUSTER", "TRIMSLOTS"].contains { name in
-            error.uppercased().hasPrefix("\(ImportState.failurePrefix)\"\(name)\"".uppercased())
-        }
-        throw Failure(
-            "\(error.dropFirst("ERR ".count))\n"
-                + (isResharding ? "Redis Cluster is moving slots. Wait until it has finished" : "Remove the cause")
-                + ", then run the command again. It will start with a full sync.")
+        throw Failure("the cluster refused a batch: \(error)\nFix the cause and run the command again to resume.")
     }
 
     // MARK: reading
 
-    func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }])[0] }
+    func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }], isRead: false)[0] }
 
     /// Sends commands that are safe to repeat, after all batches, and returns their replies.
-    func ask(_ commands: [[[UInt8]]]) throws(Failure) -> [Reply] {
+    func ask(_ commands: [[[UInt8]]], isRead: Bool = true) throws(Failure) -> [Reply] {
         try drain()
         return try retrying { (connection: Connection) throws(Failure) -> [Reply] in
             output.removeAll()
@@ -111,7 +119,7 @@ final class ImportLane {
             connection.silenceMax = silenceMax(for: output.count)
             try connection.send(output, deadline: deadline)
             var replies: [Reply] = []
-            for _ in commands { replies.append(try reply(from: connection)) }
+            for _ in commands { replies.append(try reply(from: connection, isRead: isRead)) }
             return replies
         }
     }
@@ -128,14 +136,12 @@ final class ImportLane {
         try connection.send(output, deadline: deadline)
     }
 
-    private func reply(from connection: Connection) throws(Failure) -> Reply {
+    private func reply(from connection: Connection, isRead: Bool) throws(Failure) -> Reply {
         connection.silenceMax = silenceMax(for: unansweredBytes)
         let reply: Reply = try connection.reply(deadline: deadline)
         // Waiting doesn't help a read that is too large.
-        if unanswered.isEmpty && PagedValue.isTooLarge(reply) { return reply }
-        if reply.isError, let text = reply.text, ImportLane.temporaryErrors.contains(where: text.hasPrefix) {
-            throw Failure("\(connection.address): \(text)")
-        }
+        if isRead && PagedValue.isTooLarge(reply) { return reply }
+        if reply.isTemporaryError { throw Failure("\(connection.address)", reply: reply) }
         return reply
     }
 

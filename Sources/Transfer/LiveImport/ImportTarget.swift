@@ -92,18 +92,18 @@ final class ImportTarget {
         var positions: Positions = []
         while positions.count < lanes.count {
             let reply: Reply = try lanes[positions.count].begin(importer: importer, generation: generation)
-            if reply.isError && reply.text == "\(ImportState.supersededError)" {
+            if reply.errorCode == .generic, case let current = try status(of: lanes[positions.count]),
+                current.generation > generation
+            {
                 if !positions.isEmpty { throw .superseded }
-                let current: Status = try status(of: lanes[0])
                 // This also keeps `leave` from withdrawing the other kvctl's import as its own.
                 earlier = current
-                guard current.isActive, current.generation > generation, current.generation <= generationMax else {
-                    throw .superseded
-                }
+                guard current.isActive, current.generation <= generationMax else { throw .superseded }
                 generation = current.generation
                 continue
             }
-            if reply.isError && reply.text == "\(ImportState.changingError)" { throw .layoutChanges }
+            // Otherwise a shard refuses only a new import over existing keys, or one during a change of the layout.
+            if reply.errorCode == .generic && isSharded, try (wasActive ? true : !hasKeys()) { throw .layoutChanges }
             guard !reply.isError, let text = reply.text else { throw refusal(reply.text ?? "error") }
             positions.append(try ImportTarget.positions(in: text))
         }
@@ -194,7 +194,7 @@ final class ImportTarget {
     /// Ends the import, so that keys expire again.
     func end() throws(Failure) {
         lastBatch += 1
-        try ImportLane.require(try ask(["KV.IMPORT", "END", "\(importer)", "\(lastBatch)"]))
+        try lanes[0].require(try ask(["KV.IMPORT", "END", "\(importer)", "\(lastBatch)"]))
         // The import has ended for good, so a shard that is late must not undo the cut-over.
         for (shard, lane) in lanes.enumerated().dropFirst() {
             var isActive: Bool = true
@@ -263,7 +263,10 @@ final class ImportTarget {
         }
     }
 
-    func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }])[0] }
+    func ask(_ command: [String]) throws(Failure) -> Reply {
+        try drain()
+        return try lanes[0].ask(command)
+    }
 
     /// Sends commands that are safe to repeat, after all batches, and returns their replies.
     func ask(_ commands: [[[UInt8]]]) throws(Failure) -> [Reply] {

@@ -18,7 +18,6 @@ struct LiveComparison {
     private static let info: [[UInt8]] = words("INFO", "replication")
     static let listLibraries: [[UInt8]] = words("FUNCTION", "LIST", "WITHCODE")
     /// The errors of a master that are worth another attempt.
-    static let temporaryErrors: [String] = ["MOVED ", "CLUSTERDOWN ", "LOADING ", "BUSY "]
 
     private let live: LiveImport
     private var differences: [String] = []
@@ -155,7 +154,7 @@ struct LiveComparison {
     }
 
     /// Whether a reply to `listLibraries` shows that the server has FUNCTION disabled, so that no library can change.
-    static func lacksFunctions(_ reply: Reply) -> Bool { reply.isError && reply.text?.hasPrefix("ERR unknown command") == true }
+    static func lacksFunctions(_ reply: Reply) -> Bool { reply.isRedisError(.unknownCommand) }
 
     private mutating func compareFunctions(_ link: SourceLink) throws(Failure) -> Bool {
         let list: [[UInt8]] = LiveComparison.listLibraries
@@ -198,15 +197,16 @@ struct LiveComparison {
         var sent: [[[UInt8]]] = commands + [LiveComparison.info]
         if isAtomic { sent = [LiveComparison.words("MULTI")] + sent + [LiveComparison.words("EXEC")] }
         guard let replies = ask(link, [select] + sent) else { return nil }
-        if let error = replies.first(where: \.isError)?.text {
-            if LiveComparison.temporaryErrors.contains(where: error.hasPrefix) { return nil }
-            throw Failure("can't compare with \(link.address): \(error)")
+        if let refusal = replies.first(where: \.isError) {
+            if refusal.hasCode(.moved, .clusterDown, .loading, .busy) { return nil }
+            throw Failure("can't compare with \(link.address)", reply: refusal)
         }
         let theirs: [Reply] = isAtomic ? replies.last?.elements ?? [] : Array(replies.dropFirst())
         guard theirs.count == commands.count + 1 else { throw Failure("\(link.address) sent an unexpected reply to EXEC") }
         guard try live.advance(to: [(link, try SourceInfo(theirs.last, from: link.address))]) else { return nil }
         var ours: [Reply] = try live.target.ask([select] + commands)
-        for (index, command) in zip(1..., commands) where PagedValue.isTooLarge(ours[index]) && command[0] == Array("DUMP".utf8) {
+        for (index, command) in zip(1..., commands)
+        where PagedValue.isTooLargeToDump(ours[index]) && command[0] == Array("DUMP".utf8) {
             ours[index] = try readInPages(command[1], select: select)
         }
         if let error = ours.first(where: \.isError)?.text { throw Failure("can't read from the cluster to compare: \(error)") }

@@ -25,7 +25,7 @@ struct SourceInfo {
 
     init(_ reply: Reply?, from address: Address) throws(Failure) {
         guard let text = reply?.text, reply?.isError == false else {
-            throw Failure("\(address) refused INFO: \(reply?.text ?? "error")\(Access.redisAdvice(for: reply?.text))")
+            throw Failure("\(address) refused INFO: \(reply?.text ?? "error")\(Access.redisAdvice(for: reply))")
         }
         fields = ServerInfo(text)
     }

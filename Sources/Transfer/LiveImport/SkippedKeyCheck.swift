@@ -103,8 +103,8 @@ struct SkippedKeyCheck {
             live.progress.problem(error.message)
             return nil
         }
-        guard let error = replies.first(where: \.isError)?.text else { return replies }
-        if !(LiveComparison.temporaryErrors + ["ASK "]).contains(where: error.hasPrefix) {
+        guard let refusal = replies.first(where: \.isError), let error = refusal.text else { return replies }
+        if !refusal.isTemporaryError && !refusal.isRedirection {
             throw Failure("--skip-unsupported needs SCAN and TYPE, but \(link.address) answered: \(error)")
         }
         live.progress.problem("\(link.address) answered: \(error)")

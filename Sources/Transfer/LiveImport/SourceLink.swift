@@ -224,7 +224,9 @@ final class SourceLink {
             case .keepalive, .fileEnds: break
             case .refused(let error):
                 let message: String = "\(address) refused PSYNC: \(error)"
-                if error.hasPrefix("NOPERM") || error.hasPrefix("ERR unknown command") {
+                if case let reply = Reply.error(Array(error.utf8)),
+                    reply.errorCode == .noPermission || reply.isRedisError(.unknownCommand)
+                {
                     throw Failure("\(message). \(RedisSource.scanAdvice)")
                 }
                 input.removeAll()

@@ -25,7 +25,6 @@ struct StaleKeyCopier {
     private static let pauseFactor: UInt64 = 4
     private static let retryPause: Nanoseconds = .milliseconds(250)
     /// Redis 7.0 refuses any transaction while it is above `maxmemory`, and a master that was just demoted may refuse reads.
-    private static let temporaryErrors: [String] = LiveComparison.temporaryErrors + ["ASK ", "TRYAGAIN ", "OOM ", "MASTERDOWN "]
 
     /// In the order of their offsets.
     private var copies: ArraySlice<Copy> = []
@@ -109,9 +108,9 @@ struct StaleKeyCopier {
         var copies: [Copy] = []
         for (group, request) in zip(groups, requests) {
             let results: [Reply] = replies.prefix(request.count).last?.elements ?? []
-            if let error = (replies.prefix(request.count) + results).first(where: \.isError)?.text {
+            if let refusal = (replies.prefix(request.count) + results).first(where: \.isError), let error = refusal.text {
                 let message: String = "can't copy the changed JSON documents and new Bloom filters of \(link.address): \(error)"
-                guard temporaryErrors.contains(where: error.hasPrefix) else {
+                guard refusal.isTemporaryError || refusal.isRedirection else {
                     throw Failure("\(message). kvctl needs SELECT, MULTI, EXEC, DUMP and PEXPIRETIME for that")
                 }
                 live.progress.problem(message)

@@ -87,9 +87,7 @@ final class CoracleEnd {
         // A user who may not ask gets no protection.
         let status: Reply = try link.attempt("KV.IMPORT", "STATUS")
         // After any other error, such as CLUSTERDOWN, the state is unknown.
-        if status.isError, let text = status.text, !text.hasPrefix("NOPERM") {
-            throw link.refusal(of: "KV.IMPORT STATUS", status)
-        }
+        if status.isError && status.errorCode != .noPermission { throw link.refusal(of: "KV.IMPORT STATUS", status) }
         if let state = status.elements?.dropFirst().first?.text, state != "inactive" {
             throw .fatal("the cluster has an unfinished import; \(advice)")
         }
@@ -169,8 +167,8 @@ final class CoracleEnd {
                 try prepare(link)
                 return link
             } catch {
-                guard case .interrupted(let reason) = error else { throw error }
-                problem = problem ?? reason
+                guard case .interrupted(let failure) = error else { throw error }
+                problem = problem ?? failure.message
             }
         }
         throw .interrupted(problem ?? "the client address of no node of shard \(shard) is known; add one to \(option)")
@@ -221,7 +219,7 @@ final class CoracleEnd {
 
     /// Nil if the node has exited, which discards its clients' writes.
     private static func problem(_ error: MirrorError) throws(MirrorError) -> String? {
-        guard case .interrupted(let reason) = error else { throw error }
-        return reason.lowercased().hasSuffix("connection refused") ? nil : reason
+        guard case .interrupted(let failure) = error else { throw error }
+        return failure.cause == .connectionRefused ? nil : failure.message
     }
 }

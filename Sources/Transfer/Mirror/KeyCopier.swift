@@ -268,7 +268,7 @@ final class KeyCopier {
             // If a small key doesn't fit, the target is full, and the mirror waits for room.
             guard let size else { throw error }
             // A single lost connection is more likely a failover.
-            let isBySize: Bool = error.failure.message.contains(": OOM ") || failures.isSuspect(name, in: database)
+            let isBySize: Bool = error.failure.code == .outOfMemory || failures.isSuspect(name, in: database)
             if size.type == .stream && isBySize { failures.streamFailed(bytes: size.bytes) }
             throw failures.failed(name, in: database, description: "\(describe(name)) (\(byteSize(Int64(size.bytes))))", error)
         }
@@ -354,7 +354,7 @@ final class KeyCopier {
         for _ in 0..<replies {
             let reply: Reply = try link.reply()
             if let error = reply.isError ? reply : reply.elements?.first(where: \.isError) {
-                if error.text == "ERR Bad data format" {
+                if error.isRedisError(.badDataFormat) {
                     throw .fatal(
                         "\(link.name) refused RESTORE of \(describe(name)): ERR Bad data format. It may lack the key's type: Redis "
                             + "needs its modules for JSON documents and Bloom filters, and Coracle has no other module's types. "

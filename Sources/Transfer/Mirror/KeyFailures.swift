@@ -27,12 +27,12 @@ final class KeyFailures {
 
     /// Counts an interruption, and returns the error to throw.
     func failed(_ name: [UInt8], in database: Int, description: String, _ error: MirrorError) -> MirrorError {
-        guard case .interrupted(let reason) = error else { return error }
+        guard case .interrupted(let failure) = error else { return error }
         let key: Key = Key(database: database, name: name)
         attempts[key, default: 0] += 1
         if attempts[key, default: 0] < KeyFailures.attemptsMax { return error }
         return .fatal(
-            "can't copy \(description) in \(KeyFailures.attemptsMax) attempts: \(reason)\nAdd memory, make the key smaller, "
+            "can't copy \(description) in \(KeyFailures.attemptsMax) attempts: \(failure.message)\nAdd memory, make the key smaller, "
                 + "or leave it out with --exclude. Then run the command again with --replace")
     }
 

@@ -93,10 +93,10 @@ package struct MirrorCommand {
             } catch {
                 switch error {
                 case .fatal(let failure): throw failure == .stopped ? stopped : failure
-                case .interrupted(let reason):
+                case .interrupted(let failure):
                     // At the start, a wrong address is more likely than an outage.
-                    if !hasConnected { throw Failure(reason) }
-                    progress.interrupted(reason)
+                    if !hasConnected { throw failure }
+                    progress.interrupted(failure.message)
                 }
             }
             let pause: UInt64 = MirrorCommand.retryPauseMilliseconds << min(unfinishedResyncs, MirrorCommand.doublingsMax)

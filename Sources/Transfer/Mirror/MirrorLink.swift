@@ -5,40 +5,37 @@ import RESP
 /// Why a mirror can't continue with its connections.
 enum MirrorError: Error {
     /// A server failed or is not ready. The mirror reconnects and resyncs.
-    case interrupted(String)
+    case interrupted(Failure)
     /// Another attempt would fail too.
     case fatal(Failure)
 
-    /// Error codes that waiting doesn't fix. All others, such as LOADING, OOM, CLUSTERDOWN and MOVED, may pass.
-    private static let fatalCodes: Set<Substring> = [
-        "ERR", "NOPERM", "NOAUTH", "WRONGPASS", "NOPROTO", "READONLY", "EXECABORT", "DENIED",
-    ]
-
+    static func interrupted(_ message: String) -> MirrorError { .interrupted(Failure(message)) }
     static func fatal(_ message: String) -> MirrorError { .fatal(Failure(message)) }
 
     /// Classifies the failure of a connection.
     init(_ failure: Failure) {
-        self = failure == .stopped || failure.message.contains("WRONGPASS") ? .fatal(failure) : .interrupted(failure.message)
+        self = failure == .stopped || failure.code == .wrongPassword ? .fatal(failure) : .interrupted(failure)
     }
 
     /// Classifies an error reply.
     init(refusal reply: Reply, of command: String, by server: String) {
-        let text: String = reply.text ?? "error"
-        if text.hasPrefix("NOREPLICAS") {
+        if reply.isRedisError(.noReplicas) {
             self = .interrupted(
                 "\(server) refuses writes (NOREPLICAS). After a cut-over, allow them with CONFIG SET min-replicas-to-write 0")
             return
         }
-        let message: String = "\(server) refused \(command): \(printable(text))"
-        let isFatal: Bool = MirrorError.fatalCodes.contains(text.prefix { $0 != " " }) && !text.hasPrefix("ERR max number")
-        self = isFatal ? .fatal(message) : .interrupted(message)
+        let failure = Failure("\(server) refused \(command)", reply: reply)
+        // All other errors, such as LOADING, OOM, CLUSTERDOWN and MOVED, may pass.
+        let isFatal: Bool =
+            reply.hasCode(.generic, .noPermission, .noAuthentication, .wrongPassword, .noProtocol, .execAbort, .denied)
+            || reply.isRedisError(.readOnly)
+        self = isFatal && !reply.isRedisError(.tooManyClients) ? .fatal(failure) : .interrupted(failure)
     }
 
     /// For a caller that doesn't retry.
     var failure: Failure {
         switch self {
-        case .fatal(let failure): failure
-        case .interrupted(let reason): Failure(reason)
+        case .fatal(let failure), .interrupted(let failure): failure
         }
     }
 }

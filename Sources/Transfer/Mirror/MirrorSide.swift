@@ -47,7 +47,7 @@ final class MirrorSide {
     func select(_ database: Int) throws(MirrorError) {
         for link in links {
             let reply: Reply = try link.attempt("SELECT", "\(database)")
-            if reply.text?.hasPrefix("ERR") == true {
+            if reply.errorCode == .generic {
                 throw .fatal(
                     "database \(database) has keys, but \(link.name) has no such database (\(printable(reply.text ?? ""))); "
                         + "move or delete those keys first")

@@ -18,8 +18,8 @@ enum MirrorTarget {
             warnOfEviction(link, info, progress)
             if !mustBeEmpty { continue }
             let list: Reply = try link.attempt("FUNCTION", "LIST")
-            if list.isError, case .interrupted(let reason) = link.refusal(of: "FUNCTION LIST", list) {
-                throw .interrupted(reason)
+            if list.isError, case .interrupted(let failure) = link.refusal(of: "FUNCTION LIST", list) {
+                throw .interrupted(failure)
             }
             libraries = max(libraries, list.elements?.count ?? 0)
         }

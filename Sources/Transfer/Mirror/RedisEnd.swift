@@ -40,8 +40,8 @@ final class RedisEnd {
                 if info["role"] == "slave" && given.count > 1 { throw .interrupted("\(link.name) is a replica") }
                 masters.append(address)
             } catch {
-                guard case .interrupted(let reason) = error else { throw error }
-                if !problems.contains(reason) { problems.append(reason) }
+                guard case .interrupted(let failure) = error else { throw error }
+                if !problems.contains(failure.message) { problems.append(failure.message) }
             }
         }
         if masters.isEmpty { throw .interrupted(problems.prefix(3).joined(separator: "; ")) }
@@ -64,7 +64,7 @@ final class RedisEnd {
     /// The reply to INFO, of a server that is a Redis and has loaded its data.
     static func describe(_ link: MirrorLink) throws(MirrorError) -> ServerInfo {
         let reply: Reply = try link.attempt("INFO")
-        if reply.isError { throw link.refusal(of: "INFO" + Access.redisAdvice(for: reply.text), reply) }
+        if reply.isError { throw link.refusal(of: "INFO" + Access.redisAdvice(for: reply), reply) }
         let info: ServerInfo = ServerInfo(reply.text ?? "")
         if info["coracle_version"] != nil { throw .fatal("\(link.name) is a Coracle node, but kvctl expected a Redis there") }
         if info.number("loading") == 1 { throw .interrupted("\(link.name) is loading its data") }

@@ -38,7 +38,7 @@ struct StagedCopy {
         if refusal == nil { refusal = try ask(value.command("RENAME", name)) }
         guard let refusal else { return }
         _ = try ask(value.command("UNLINK"))
-        if refusal.isError && refusal.text != "ERR no such key" { throw link.refusal(of: "a part of \(description)", refusal) }
+        if refusal.isError && !refusal.isRedisError(.noSuchKey) { throw link.refusal(of: "a part of \(description)", refusal) }
         guard key.expiryTime ?? .max <= horizon() || value.hasOnlyExpiredFields(at: horizon()) else {
             throw .interrupted("\(link.name) lost the copy of \(description): \(StagedValue.lostError)")
         }

@@ -22,11 +22,4 @@ import Testing
         expectEqual(end { $0 < 600 ? ["\($0)"] : [] }, 660)
     }
 
-    @Test func onlyAStartingNodesErrorIsProgress() {
-        var status = NodeStatus(id: 1, client: NodeStatus.unknownAddress, peer: nil, process: nil, state: .unreachable)
-        status.reason = "can't log in: " + ErrorText.starting(progress: "1 of 4 MiB read (25 %)")
-        expectEqual(status.loadingProgress, "is loading its data, 1 of 4 MiB read (25 %)")
-        status.reason = ErrorText.resyncing
-        expectEqual(status.loadingProgress, nil)
-    }
 }

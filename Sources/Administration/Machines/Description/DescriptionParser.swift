@@ -46,9 +46,7 @@ struct DescriptionParser {
         }
         var shown: [String] = Array(parser.errors.prefix(errorsMax))
         if parser.errors.count > errorsMax { shown.append("only the first \(errorsMax) errors are listed") }
-        if errors.contains(where: { $0.contains("unknown option") }) {
-            shown.append("Put 'kvd' before an option of the nodes, as in 'kvd memory-limit 4gb'.")
-        }
+        if !errors.isEmpty { shown.append("Put 'kvd' before an option of the nodes, as in 'kvd memory-limit 4gb'.") }
         throw .usage(shown.joined(separator: "\n"))
     }
 

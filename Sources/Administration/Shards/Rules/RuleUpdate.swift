@@ -46,9 +46,7 @@ struct RuleUpdate {
                 .first, bytes: [Array("KV.SHARD".utf8), Array("PLACE".utf8)] + edits.flatMap(\.words))
             if case .integer(let id)? = reply { return try finish(Int(id)) }
             problem = printable(reply?.text ?? "shard 0 did not respond")
-            if ShardService.isPermanent(problem) {
-                throw ShardService.refusal(problem, by: .first)
-            }
+            if let reply { try ShardService.requireTemporary(reply, from: .first) }
             return nil
         }
         try waitForOtherShards()

@@ -44,7 +44,7 @@ final class QueuePatcher {
             // The key may have expired in the target before it got a later expiry time.
             let isLost: Bool = writes[index].count > patch.commands.count && replies.last == .integer(0)
             let hasFailed: Bool = isLost || replies.contains(where: \.isError)
-            let isGone: Bool = wanted[index].last == .integer(-2) || wanted[index].first?.text?.hasPrefix("WRONGTYPE") == true
+            let isGone: Bool = wanted[index].last == .integer(-2) || wanted[index].first?.errorCode == .wrongType
             return LargeKeys.Step(
                 outcome: hasFailed ? .needsCopy : patch.outcome(replies.prefix(patch.commands.count).last),
                 valueBytes: isGone ? 0 : keys[index].ends.bytes, readBytes: wanted[index].reduce(0) { $0 + $1.byteCount },
@@ -69,7 +69,7 @@ final class QueuePatcher {
             var replies: [Reply] = []
             for _ in 0..<commands.count + (isAtomic && !commands.isEmpty ? 2 : 0) { replies.append(try link.reply()) }
             // After an error such as CLUSTERDOWN, the write may still take effect.
-            for reply in replies where writes && reply.isError && reply.text?.hasPrefix("OOM") == false {
+            for reply in replies where writes && reply.isError && reply.errorCode != .outOfMemory {
                 let refusal: MirrorError = link.refusal(of: "a change of \(describe(key: name))", reply)
                 if case .interrupted = refusal { throw refusal }
             }
