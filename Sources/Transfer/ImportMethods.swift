@@ -55,7 +55,7 @@ package struct ImportMethods {
     private static func readRefusal(unusedKey: String, by link: MirrorLink) throws(MirrorError) -> String? {
         let transaction: [[[UInt8]]] = StaleKeyCopier.commands(reading: [Array(unusedKey.utf8)])
         link.writer.command(LiveComparison.listLibraries)
-        let libraries: [[[UInt8]]] = LiveComparison.lacksFunctions(try link.reply()) ? [] : [LiveComparison.listLibraries]
+        let libraries: [[[UInt8]]] = try link.reply().isRedisError(.unknownCommand) ? [] : [LiveComparison.listLibraries]
         let commands: [[[UInt8]]] =
             KeyScan(database: 0).commands(count: 1) + libraries + transaction.dropFirst().dropLast()
             + transaction.prefix(1) + transaction.suffix(1)

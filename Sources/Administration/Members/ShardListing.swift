@@ -26,7 +26,7 @@ package struct ShardListing: Equatable, Sendable {
 
     /// The shards that a node knows, in order.
     ///
-    /// - Throws: also if the node lacks the command, or the user may not run it.
+    /// - Throws: also if the user may not run the command.
     static func all(at address: Address) throws(Failure) -> [ShardListing] {
         let timeout: Nanoseconds = .milliseconds(1000)
         let reply: Reply = try Connection(to: address, timeout: timeout).ask(["KV.SHARDS"], deadline: monotonicNow() + timeout)

@@ -32,38 +32,21 @@ package struct SnapshotInfo: Equatable, Sendable {
 
     /// Nil if the reply has another shape.
     package init?(_ reply: Reply) {
-        guard let fields = SnapshotInfo.fields(reply), let id = fields["id"]?.text, let state = fields["state"]?.text else {
-            return nil
-        }
-        func number(_ name: String) -> Int { if case .integer(let value)? = fields[name] { Int(value) } else { 0 } }
+        guard let id = reply.value(named: "id")?.text, let state = reply.value(named: "state")?.text else { return nil }
+        func number(_ name: String) -> Int { reply.number(named: name) ?? 0 }
         self.id = id
         self.state = state
         isStrict = number("strict") == 1
-        part = fields["part"]?.text ?? "none"
+        part = reply.value(named: "part")?.text ?? "none"
         partBytes = number("part-bytes")
         manifestBytes = number("manifest-bytes")
         inFlight = number("in-flight")
-        parts = (fields["parts"]?.elements ?? []).compactMap { SnapshotInfo.node($0) }
-        missing = (fields["missing"]?.elements ?? []).compactMap { item in
-            SnapshotInfo.node(item).map {
-                Missing(node: $0, reason: SnapshotInfo.fields(item)?["reason"]?.text ?? "no reason is given")
+        parts = (reply.value(named: "parts")?.elements ?? []).compactMap { $0.number(named: "node") }
+        missing = (reply.value(named: "missing")?.elements ?? []).compactMap { item in
+            item.number(named: "node").map {
+                Missing(node: $0, reason: item.value(named: "reason")?.text ?? "no reason is given")
             }
         }
-    }
-
-    private static func node(_ reply: Reply) -> Int? {
-        if case .integer(let node)? = fields(reply)?["node"] { Int(node) } else { nil }
-    }
-
-    /// Names and values of a map, which RESP2 sends as an array.
-    private static func fields(_ reply: Reply) -> [String: Reply]? {
-        guard let elements = reply.elements, elements.count % 2 == 0 else { return nil }
-        var fields: [String: Reply] = [:]
-        for index in stride(from: 0, to: elements.count, by: 2) {
-            guard let name = elements[index].text else { return nil }
-            fields[name] = elements[index + 1]
-        }
-        return fields
     }
 
     /// The missing nodes and reasons on one line. A partial snapshot with no missing node has an incompletely recorded channel.

@@ -23,7 +23,7 @@ package struct NodeCounters {
         /// CPU usage; 1 is one full core.
         var processor: Double
         /// The main thread's part of that, and its time in the kernel.
-        var mainThread: (total: Double, system: Double)?
+        var mainThread: (total: Double, system: Double) = (0, 0)
         var hasIOThreads: Bool = false
 
         var total: Calls { commands.values.reduce(Calls(), +) }
@@ -38,7 +38,7 @@ package struct NodeCounters {
     /// The server's `run_id`, which changes at each restart.
     private var run = ""
     private var processorSeconds = 0.0
-    private var mainThreadSeconds: (user: Double?, system: Double?)
+    private var mainThreadSeconds: (user: Double, system: Double) = (0, 0)
     private var hasIOThreads: Bool = false
     private var commands: [String: Calls] = [:]
     let load: NodeLoad?
@@ -90,9 +90,8 @@ package struct NodeCounters {
         let seconds = Double((time - before.time).rawValue) / 1e9
         func rate(_ now: Double, _ then: Double) -> Double { min(max(0, now - then) / seconds, 1e15) }
         var rates = Rates(processor: rate(processorSeconds, before.processorSeconds), hasIOThreads: hasIOThreads)
-        if case (let user?, let system?) = mainThreadSeconds, case (let userThen?, let systemThen?) = before.mainThreadSeconds {
-            rates.mainThread = (rate(user + system, userThen + systemThen), rate(system, systemThen))
-        }
+        let system: Double = rate(mainThreadSeconds.system, before.mainThreadSeconds.system)
+        rates.mainThread = (rate(mainThreadSeconds.user, before.mainThreadSeconds.user) + system, system)
         for (name, now) in commands {
             let then = before.commands[name] ?? Calls()
             if now.count == then.count && now.errors == then.errors { continue }

@@ -38,9 +38,7 @@ package struct TopView {
 
     /// The busiest main thread, if it is nearly saturated. I/O threads can take over only its time in the kernel, and TLS.
     private static func busyThread(_ rates: [Int: NodeCounters.Rates]) -> [ClusterLoad.Suspect] {
-        let threads: [(node: Int, total: Double, system: Double)] = rates.compactMap { node, rates in
-            rates.mainThread.map { (node, $0.total, $0.system) }
-        }
+        let threads: [(node: Int, total: Double, system: Double)] = rates.map { ($0, $1.mainThread.total, $1.mainThread.system) }
         guard let worst = threads.max(by: { ($0.total, $1.node) < ($1.total, $0.node) }), worst.total >= 0.8 else { return [] }
         let advice: String =
             rates[worst.node]?.hasIOThreads == false && worst.system >= worst.total / 2
@@ -95,7 +93,7 @@ package struct TopView {
         row += columns(rates[node.id]?.total)
         row += [
             "cores": Column("CPU", share: rates[node.id]?.processor),
-            "mainThreadCores": Column("MAIN", share: rates[node.id]?.mainThread?.total),
+            "mainThreadCores": Column("MAIN", share: rates[node.id]?.mainThread.total),
             "lag": Column("LAG", status.lag(of: node)),
             "role": node.value("role"),
             "connectedClients": Column("CLIENTS", node.value("connected-clients")),

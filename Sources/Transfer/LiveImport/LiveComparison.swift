@@ -153,13 +153,11 @@ struct LiveComparison {
         return true
     }
 
-    /// Whether a reply to `listLibraries` shows that the server has FUNCTION disabled, so that no library can change.
-    static func lacksFunctions(_ reply: Reply) -> Bool { reply.isRedisError(.unknownCommand) }
-
     private mutating func compareFunctions(_ link: SourceLink) throws(Failure) -> Bool {
         let list: [[UInt8]] = LiveComparison.listLibraries
         guard let probe = ask(link, [list]) else { return false }
-        if LiveComparison.lacksFunctions(probe[0]) {
+        // With FUNCTION disabled, no library can change.
+        if probe[0].isRedisError(.unknownCommand) {
             comparesLibraries = false
             return true
         }
