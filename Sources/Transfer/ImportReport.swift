@@ -102,8 +102,8 @@ struct ImportReport {
     }
 
     /// Counts an error reply for a key. `problem` is the value's decoding error, if known.
-    mutating func note(refusal: Reply, _ problem: RDBError? = nil, key: ByteView) {
-        if refusal.errorCode == .busyKey {
+    mutating func note(refusal error: String, _ problem: RDBError? = nil, key: ByteView) {
+        if ErrorCode(ofText: error) == .busyKey {
             kept += 1
         } else if problem == .empty {
             empty += 1
@@ -111,7 +111,7 @@ struct ImportReport {
             refused += 1
             if firstRefusal != nil { return }
             firstRefusal = (
-                key.slice(0, min(key.count, 100)).array, (refusal.text ?? "error") + (problem.map { ": \($0.text)" } ?? "")
+                key.slice(0, min(key.count, 100)).array, error + (problem.map { ": \($0.text)" } ?? "")
             )
         }
     }

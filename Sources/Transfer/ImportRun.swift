@@ -35,10 +35,10 @@ struct ImportRun {
             case .lease: stagingError = stagingError ?? error ?? (reply == .integer(1) ? nil : StagedValue.lostError)
             case .question: answer = reply
             case .key(let key, let type, let value):
-                if reply.isError {
+                if let error {
                     // The server's error has no details, so decode the value here to find the cause.
                     let problem = reply.errorCode == .generic ? value.flatMap { Outcome.problem(type, $0) } : nil
-                    key.withView { report.note(refusal: reply, problem, key: $0) }
+                    key.withView { report.note(refusal: error, problem, key: $0) }
                 } else {
                     report.imported += 1
                 }

@@ -95,7 +95,7 @@ struct SnapshotServer {
     mutating func status(_ id: SnapshotID, within limit: Nanoseconds? = nil) throws(Failure) -> SnapshotInfo? {
         let reply = try reply(to: ["KV.SNAPSHOT", "STATUS", "\(id)"], within: limit ?? SnapshotServer.replyTimeout)
         // LIST fails too, unless the node only lacks this snapshot.
-        if reply.errorCode == .generic { return try list().first { $0.id == id } }
+        if reply.errorCode == .generic { return try list().first { $0.id == "\(id)" } }
         if reply.isError { throw Failure("\(node.client)", reply: reply) }
         guard let info = SnapshotInfo(reply) else {
             throw Failure("unexpected reply to KV.SNAPSHOT STATUS from \(node.client); is it a kvd?")

@@ -111,7 +111,7 @@ package struct TopView {
 
     private var shardRows: [Fields] {
         assessment.shards.map { shard in
-            let rate: Int? = shard.best?.isPartial == false ? shard.commandsPerSecond : nil
+            let rate: Int? = shard.best == nil ? nil : shard.commandsPerSecond
             return [
                 "shard": Column("SHARD", shard.id),
                 "state": Column("STATE", shard.state.rawValue),
