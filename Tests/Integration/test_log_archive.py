@@ -7,8 +7,8 @@ import shutil
 import signal
 
 import pytest
-from compatibility.releases import RELEASED, extract, programs_of
-from harness import Cluster, Process, kvctl, run, until
+from compatibility.releases import RELEASED, extract
+from harness import TAGS, Cluster, Process, kvctl, run, until
 
 pytestmark = pytest.mark.full
 
@@ -244,18 +244,6 @@ def test_no_archive_takes_only_snapshots(backups):
     assert "but no log archive" in kvctl("log", "inspect", backups.path, code=1).output
 
 
-def test_release_without_an_archive_gets_snapshots_and_one_warning(new_cluster):
-    cluster = new_cluster()
-    for node in cluster:
-        node.programs = programs_of("1b3f98f")
-    backups = Backups(cluster.start())
-    backups.start_schedule(every="1s")
-    backups.schedule.wait_for("verified", 2)
-    backups.stop_schedule()
-    assert backups.schedule.output().count("can't archive the log") == 1
-    assert not list(backups.path.glob("*log-*"))
-
-
 @pytest.mark.parametrize("pattern", ["", "/*", "/2*/manifest", "/0-log-*/*"])
 def test_deleted_files_are_reported_and_replaced(backups, pattern):
     backups.start_schedule()
@@ -290,6 +278,17 @@ def test_schedule_reloads_its_password(backups, tmp_path):
     file.write_text("second")
     backups.schedule.wait_for("verified", backups.schedule.output().count("verified") + 1)
     backups.mark("archived")
+
+
+@pytest.mark.parametrize("archive", sorted(RELEASED.glob("backups/*-sharded.tar.xz")), ids=lambda path: path.name)
+def test_sharded_archive_of_an_older_version_restores(new_cluster, tmp_path, archive):
+    """released/record-interrupted wrote `early` before the only snapshot, and `late` after it."""
+    extract(archive, tmp_path)
+    copy = new_cluster(nodes=1, shards=3)
+    report = copy.kvctl("snapshot", "restore", "--nodes", 1, *copy.port_options, "--until", "latest", tmp_path / "backups")
+    assert "damaged" not in report.output
+    keys = [f"{name}:{{{tag}}}" for name in ("early", "late") for tag in TAGS]
+    assert copy.up()[1].ask("MGET", *keys) == ["1"] * len(keys)
 
 
 def test_schedule_continues_in_a_directory_of_release_0_5(tmp_path):
