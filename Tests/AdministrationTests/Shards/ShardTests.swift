@@ -66,7 +66,7 @@ import Client
         func leaderless(_ leaders: [Int: Int64]) -> [String] {
             let nodes: [NodeStatus] = file.nodes.map { node in
                 var status: NodeStatus = NodeStatus(id: node.id, client: node.client, peer: nil, process: nil, state: .running)
-                status.fields = [("leader", .integer(leaders[node.id] ?? 0))]
+                status.fields = [("report", .bulk(Array("role=follower;leader=\(leaders[node.id] ?? 0)".utf8)))]
                 return status
             }
             let findings: [HealthFinding] = ClusterStatus(nodes, shardCount: file.shardCount).assessment.findings
