@@ -68,20 +68,29 @@ def check_commands_and_defaults(nodes: list[Node]) -> None:
         assert node.ask("CONFIG", "GET", "protected-mode") == ["protected-mode", "yes"]
 
 
+def lose_founders(cluster: Cluster) -> Cluster | None:
+    """Lets the nodes meet, and kills one of each shard. Returns None if an election came first, as it can on a busy machine."""
+    for node in cluster:
+        node.start()
+    for node in cluster:
+        for peer in cluster.members(node.shard):
+            if peer is not node:
+                node.process.wait_for(f"linked with node {peer.id},")
+    cluster.kill(last_of_each_shard(cluster))
+    if figures(cluster.running(), "raft_term") == {0}:
+        return cluster
+    cluster.kill()
+    return None
+
+
 @pytest.mark.parametrize(("shards", "hold"), [(1, None), (1, FLOOR), (2, None)])
 def test_new_cluster_has_all_commands_and_protected_mode_although_a_founder_died(new_cluster, shards, hold):
-    cluster = new_cluster(shards=shards, options=["--hold-version", hold] if hold else [])
-    # The founders meet, but hold no election before the others' restart.
-    for node in cluster:
-        node.start("--election-timeout-ms", "600000..600001")
-    for node in cluster:
-        for peer in all_but(cluster, [node]):
-            if peer.shard == node.shard:
-                node.process.wait_for(f"linked with node {peer.id}")
-    assert figures(cluster, "raft_commit_index") == {0}
-    cluster.kill()
-    survivors = all_but(cluster, last_of_each_shard(cluster))
-    cluster.start(survivors)
+    options = ["--election-timeout-ms", "4000..6000", *(["--hold-version", hold] if hold else [])]
+    cluster = until(
+        "a founder dies before the first election", lambda: lose_founders(new_cluster(shards=shards, options=options)), 300
+    )
+    survivors = cluster.running()
+    cluster.wait_until_ready()
     check_commands_and_defaults(survivors)
     assert figures(survivors, "cluster_version") == {hold or NEWEST}
 
@@ -193,10 +202,11 @@ def test_hold_below_the_floor_is_refused_for_a_new_node(new_cluster):
     check_hold_is_refused(node, FLOOR - 1)
 
 
-def test_leftover_hold_has_no_effect_on_data_of_the_previous_release(stored_cluster, tmp_path):
-    cluster = stored_cluster(RELEASED / "8-7f0746df.tar.xz")
+@each(archive for archive in ARCHIVES if version_of(archive) == FLOOR)
+def test_leftover_hold_has_no_effect_on_data_of_the_previous_release(stored_cluster, tmp_path, archive):
+    cluster = stored_cluster(archive)
     for node in cluster:
-        node.options += ["--hold-version", 7]
+        node.options += ["--hold-version", FLOOR - 1]
     cluster.start()
     assert not dataset.differences(json.loads((tmp_path / "summary.json").read_text()), dataset.summarize(cluster[1]))
     wait_for_version(cluster.nodes, NEWEST)
