@@ -160,12 +160,13 @@ def test_empty_nodes_on_a_new_host_replace_a_machine(new_cluster, cleanup, tmp_p
     assert until("the new nodes are part of a quorum", lambda: cluster[3].ask("MGET", *keys)) == keys
 
 
-@pytest.mark.parametrize("switch, new_leaders", [("on", []), ("off", [2])])
-def test_rebalance_moves_only_leaders_that_do_not_spread_by_themselves(new_cluster, switch, new_leaders):
+@pytest.mark.parametrize("switch", ["on", "off"])
+def test_rebalance_leaves_the_leaders_to_the_nodes(new_cluster, switch):
     cluster = three_machines(new_cluster)
     for node in cluster:
         node.options += ["--leader-zone", "zone1", "--move-leaders", switch]
     cluster.start()
     lead_from(cluster, 1)
     until("db1 leads both shards", lambda: column(cluster, "leaders") == [2, 0, 0])
-    assert cluster.kvctl("--json", "shard", "rebalance").json()["newLeaders"] == new_leaders
+    assert cluster.kvctl("--json", "shard", "rebalance").json()["newLeaders"] == []
+    assert column(cluster, "leaders") == [2, 0, 0]
