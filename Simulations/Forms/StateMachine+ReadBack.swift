@@ -27,7 +27,7 @@ extension StateMachine {
         let written = FormSurvey(self)
         let machine: StateMachine
         do throws(StateFormatError) {
-            let loader = StateLoader(table: execution.table.all)
+            let loader = StateLoader(table: internals.table.all)
             try loader.load(bytes.view)
             machine = try loader.finish()
         } catch {

@@ -12,7 +12,8 @@
 // - `CommandTable` and `Command`: what commands exist, their arity, flags and keys, and the function that runs them.
 //   Definitions and bodies are in the module `Commands`; scripts are run by a `ScriptRunner`.
 // - `Execution`: what a command's body sees: arguments, reply, keys, time, random numbers. Its state is grouped by job
-//   (`CommandOrigin`, `DatabaseSet`, `ReplicatedConfiguration`, `SystemIndexes`, `ScriptingState` and others).
+//   (`CommandOrigin`, `DatabaseSet`, `ReplicatedConfiguration`, `SystemIndexes`, `ScriptingState` and others). Only `UnreplicatedState`
+//   differs between replicas. A node has the views in `StateMachine+Access` instead.
 // - `Keyspace`, `Subtable`, `StoredKey`: the table in memory, from the outside in. `KeySlabs` allocates the keys.
 //   Collections are in the module `Structures`, and `Values/` has the stored forms of each (`ValueCoding`).
 // - `CommandBatch`: the format of a log entry. An entry holds *items*: commands, transactions, internal commands
@@ -22,6 +23,7 @@
 // - `SystemKeyKind` and `Deliveries` (`System/`): *system keys*, which hold replicated state other than user data, and
 //   messages that a command sends to other clients.
 // - `DeclaredError` and `ErrorText` (`Errors/`): the errors that clients tell apart, in every module, and their texts.
+// - `Once/`: KV.ONCE. `OldRules/`: what only old log entries and files need.
 // - `ShardState` (`Sharding/`): a shard's slots and outboxes, its transactions across shards, and its moves of slots.
 //
 // Sources: docs/design.md, sections 4, 5 and 9, and the behaviour of Redis 7.2.

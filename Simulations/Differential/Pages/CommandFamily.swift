@@ -200,7 +200,7 @@ package struct CommandFamily: Sendable {
                 (integer) 1
                 """#,
             notes: [
-                "These commands need cluster version 7. [JSON](../json.md) describes paths, replies and the differences from Redis."
+                "[JSON](../json.md) describes paths, replies and the differences from Redis."
             ]),
         CommandFamily(
             group: .bloom, title: "Bloom filters", file: "bloom.md",
@@ -215,7 +215,7 @@ package struct CommandFamily: Sendable {
                 (integer) 0
                 """,
             notes: [
-                "These commands need cluster version 8. [Bloom filters](../bloom.md) has the sizes, limits and differences from Redis."
+                "[Bloom filters](../bloom.md) has the sizes, limits and differences from Redis."
             ]),
         CommandFamily(
             group: .search, title: "Search", file: "search.md",
@@ -231,7 +231,7 @@ package struct CommandFamily: Sendable {
                 OK
                 """,
             notes: [
-                "These commands need cluster version 8. The [guide](../../guides/search.md) has the fields, queries and limits."
+                "The [guide](../../guides/search.md) has the fields, queries and limits."
             ]),
         CommandFamily(
             group: .pubsub, title: "Pub/Sub", file: "pubsub.md",

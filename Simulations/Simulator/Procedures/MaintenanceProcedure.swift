@@ -124,7 +124,7 @@ final class MaintenanceProcedure: Procedure {
         let machine: Machine = random.choice(of: members)
         let (client, counter): (Client, String) = (try connect(to: machine), key("count", in: machine.shard))
         func command(_ id: Int) -> String { "KV.ONCE \(id) INCR \(counter)" }
-        for node in members.compactMap(\.node) { OnceRetention(node.machine.internals).setFallbackShare(bytes: 4_000) }
+        for node in members.compactMap(\.node) { OnceRetention(node.machine).setFallbackShare(bytes: 4_000) }
         for ids in [1...1, 2...200, 201...220] {
             write(ids.map(command), to: client)
             for id in ids { try receive("\(id)", by: client, after: "KV.ONCE") }

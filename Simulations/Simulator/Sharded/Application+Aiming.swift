@@ -50,5 +50,5 @@ extension StateMachine {
     /// The move whose source this shard is, while it can still be aborted.
     var outgoingMove: SlotMove? { shard.flatMap { !$0.moves.isIdle && $0.moves.move.isOutgoing ? $0.moves.move : nil } }
 
-    func slot(of key: [UInt8]) -> Int { World.slot(of: key, execution.rules.all) }
+    func slot(of key: [UInt8]) -> Int { World.slot(of: key, internals.rules.all) }
 }

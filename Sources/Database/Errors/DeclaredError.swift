@@ -149,7 +149,7 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .lostRepliesAcrossShards:
             Facts(
                 .outOfMemory, "the replies of a command across shards ...; the command was executed...", executed: .yes,
-                cause: "Below cluster version 6, the replies of the shards together exceed "
+                cause: "A transaction that release 0.4.0 began has replies that together exceed "
                     + "[`cross-shard-max-bytes`](across-shards.md#limits).",
                 advice: "Don't retry. Use fewer keys next time.")
         case .scriptRolledBack:
@@ -213,7 +213,7 @@ package enum DeclaredError: CaseIterable, Sendable {
                 advice: "Nothing. For a read-only script, send it to the node that runs the script.")
         case .unkillable:
             Facts(
-                .unkillable, executed: .no, cause: "The script has already written, or it started during an upgrade.",
+                .unkillable, executed: .no, cause: "The script has already written.",
                 advice: "Wait until it ends or reaches `script-max-instructions`.")
         case .unblocked:
             Facts(

@@ -262,13 +262,6 @@ package enum ErrorText {
         text(.unkillable, "the script has already written data. It runs until it finishes or reaches script-max-instructions.")
     }
 
-    package static var scriptPredatesUpgrade: String {
-        text(
-            .unkillable,
-            "the script started while some nodes ran an older release. It runs until it finishes or reaches "
-                + "script-max-instructions.")
-    }
-
     package static func scriptStopped(instructions: Int) -> String {
         text(.scriptFailed, "the script was stopped after \(instructions) instructions, which is the limit")
     }

@@ -99,9 +99,6 @@ final class ScriptSupervisor: NodeComponent {
         }
         if machine.loggedScript == nil { return nil }
         if machine.scriptHasWritten { return ScriptSupervisor.hasWrittenError }
-        if !machine.scriptNeedsDecisions {
-            return ErrorText.scriptPredatesUpgrade
-        }
         return replica.isRefusingCommands ? replica.refusal : nil
     }
 

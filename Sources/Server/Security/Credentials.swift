@@ -51,7 +51,7 @@ package struct Credentials: Sendable {
         }
     }
 
-    /// The node keeps using its first line exactly as it is, because nodes of earlier releases accept nothing else. It also accepts
+    /// The node keeps using its first line exactly as it is, because its peers may accept nothing else. It also accepts
     /// each secret as another editor would have saved it, so a byte order mark can be removed one node at a time.
     private mutating func acceptOtherReadings(of path: String) {
         for line in secrets.map(SecretLine.init) {

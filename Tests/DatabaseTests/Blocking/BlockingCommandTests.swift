@@ -146,7 +146,7 @@ struct BlockingCommandTests {
         clients.run("xadd s 1 a b", client: 99)
         expectEqual(served(), [1, 2, 41])
         expectEqual(
-            clients.machine.execution.local.statistics.waitersTried, 5,
+            clients.machine.internals.local.statistics.waitersTried, 5,
             "includes the next reader of each group, which finds no entry"
         )
         clients.disconnect(4)

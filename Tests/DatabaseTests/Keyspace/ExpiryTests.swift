@@ -22,7 +22,7 @@ import Testing
         machine.tick()
         expectEqual(machine.call("GET a"), "$-1\r\n")
         #expect(machine.machine.keyCount(0) == 0 && machine.machine.nextExpiryTime == nil)
-        expectEqual(machine.machine.execution.local.statistics.expiredKeys, 1)
+        expectEqual(machine.machine.internals.local.statistics.expiredKeys, 1)
     }
 
     @Test func keyExpiresExactlyAtItsExpiryTime() {

@@ -51,7 +51,7 @@ import Testing
             machine.call(["UNLINK"] + reply[4...].enumerated().filter { $0.offset % 2 == 1 }.map { String($0.element) })
             machine.checkInvariants()
             let loaded = try EncodedState.load(try EncodedState.bytes(of: machine.machine)).get()
-            for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
+            for keyspace in loaded.internals.keyspaces { keyspace.checkInvariants() }
             expectEqual(loaded.digest(), machine.machine.digest())
         } while cursor != "0"
         expectEqual(machine.machine.keyCount(0), 0)

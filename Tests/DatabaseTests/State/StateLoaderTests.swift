@@ -148,7 +148,7 @@ struct StateLoaderTests {
             mutated.withView { view in
                 let loader = StateLoader(checksDigest: false)
                 guard (try? loader.load(view)) != nil, let machine = try? loader.finish() else { return }
-                for keyspace in machine.execution.keyspaces { keyspace.checkInvariants() }
+                for keyspace in machine.internals.keyspaces { keyspace.checkInvariants() }
                 var commands = RandomCommands(seed: random.next())
                 commands.longEvery = 0
                 let driver = LogDriver(machine, like: LogDriver())

@@ -22,7 +22,7 @@ struct StateVersion1Tests {
         }
         // Version 1 also lacked the last keyspace, which holds the system keys.
         let counts = ByteBuffer()
-        for keyspace in machine.machine.execution.keyspaces { counts.append(variable: UInt64(keyspace.count)) }
+        for keyspace in machine.machine.internals.keyspaces { counts.append(variable: UInt64(keyspace.count)) }
         let databases = counts.view.array
         let head = try #require(items.indices.first { items[$0...].starts(with: [17] + databases) })
         items.replaceSubrange(head...head + databases.count, with: [16] + databases.dropLast())
@@ -101,7 +101,7 @@ struct StateVersion1Tests {
             let old = try StateVersion1Tests.version1(bytes, of: machine, lists, blockBytes: blockBytes)
             let loaded = try EncodedState.load(old, piece: [.max, 977][Int(seed) % 2]).get()
             expectEqual(loaded.digest(), machine.machine.digest())
-            for keyspace in loaded.execution.keyspaces { keyspace.checkInvariants() }
+            for keyspace in loaded.internals.keyspaces { keyspace.checkInvariants() }
             // A version 1 file without missing nodes loads as usual.
             let whole = try StateVersion1Tests.version1(bytes, of: machine, [], blockBytes: blockBytes)
             try expectEqual(EncodedState.load(whole).get().digest(), machine.machine.digest())

@@ -273,7 +273,7 @@ import Testing
         }
         expectEqual(
             times.totals.stages,
-            StageTimes(requests: 4, queue: 4000, disk: 14_000, replication: 27_000, execution: 15_000, otherShards: 20_000))
+            StageTimes(requests: 4, queue: 4000, disk: 14_000, replication: 27_000, executing: 15_000, otherShards: 20_000))
         expectEqual([times.totals.executionNanoseconds, times.totals.logWriteNanoseconds], [5_000_000, 7_000_000])
     }
 

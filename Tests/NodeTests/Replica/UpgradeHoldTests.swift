@@ -98,7 +98,7 @@ import Testing
         let later = CommandDefinition(
             "later", "key:k", arity: 2, [.write, .fast], [.string], keys: [.key(1, [.readWrite, .access, .delete])],
             group: .string,
-            since: "6.2.0", version: .newest, complexity: "O(1)", summary: "A command of the newest version.",
+            since: "6.2.0", complexity: "O(1)", summary: "A command of the newest version.", version: .newest,
             body: .write({ $0.reply.ok() }, reply: .storedData, work: .argumentsAndReply))
         let commands = CommandTable(families: CommandTable.families + [[later]])
         let cluster = try MiniCluster(1) {

@@ -9,10 +9,10 @@ extension StateMachine {
 
     /// The shard to which `sendingTransfer` takes a key; nil if the key stays or is not this shard's.
     func destination(of key: ByteView) -> ShardID? {
-        guard let record = shard?.record, let move = sendingTransfer, record.slots.owner(of: key, execution.rules) == record.shard
+        guard let record = shard?.record, let move = sendingTransfer, record.slots.owner(of: key, internals.rules) == record.shard
         else { return nil }
-        if !move.isForRules { return move.slots.contains(key, execution.rules) ? move.peer : nil }
-        let next: ShardID = record.slots.owner(of: key, execution.ruleChange.proposed)
+        if !move.isForRules { return move.slots.contains(key, internals.rules) ? move.peer : nil }
+        let next: ShardID = record.slots.owner(of: key, internals.ruleChange.proposed)
         return next == record.shard ? nil : next
     }
 }

@@ -162,7 +162,7 @@ final class RejoinGuard {
         hello.knownState.incarnation == context.incarnation && !metPeers.contains(hello.sender)
     }
 
-    /// Call after each hello, also a rejected one: earlier releases take a rejection as proof that theirs was accepted.
+    /// Call after each hello, also a rejected one.
     func noteHello(from node: NodeID) { if transport[node] != nil && !metPeers.contains(node) { metPeers.append(node) } }
 
     /// Whether this incarnation has seen a commit in a term newer than `knownState`. Promises lost from older terms can then no
