@@ -319,7 +319,7 @@ let package = Package(
             ]),
         tests("DifferentialTests", ["Base", "RESP", "Database", "Forms", "Commands", "Differential", "kvdiff"]),
         tests("ArgumentParsingTests", ["ArgumentParsing"]),
-        tests("ClientTests", ["Base", "RESP", "Database", "Client"]),
+        tests("ClientTests", ["Base", "RESP", "Client"]),
         tests(
             "TransferTests",
             ["Base", "RESP", "JSON", "Structures", "Database", "Commands", "Client", "Transfer", "DatabaseTestSupport"]),

@@ -86,7 +86,6 @@ package struct CoverageMark: Sendable {
         // Database.
         .init("carriedOutOnce", "A command appears in the log a second time."),
         .init("compactIDFound", "A KV.ONCE id is used again after its reply was dropped."),
-        .init("expirySentFirst", "A moving string's edits are rewritten for a shard at cluster version 6.", needsShards: true),
         .init("compactIDsMoved", "KV.ONCE ids move to another shard without their replies.", needsShards: true),
         .init("piecesRecorded", "A point-in-time view is taken between the fragments of a command."),
         .init("valuesFetched", "The home of a transaction fetches values in fragments.", needsShards: true),

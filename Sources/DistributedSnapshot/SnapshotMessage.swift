@@ -70,6 +70,26 @@ package enum SnapshotMessage: Equatable, Sendable {
     case floor(SnapshotID)
     case report(SnapshotReport)
     case end(SnapshotID, SnapshotOutcome)
+
+    /// The message with lists that a peer can decode; nil if it fits as it is.
+    ///
+    /// That peer misses some news of restarts, as it does once its own table is full. This is safe, because no snapshot in which
+    /// it has a part lists that many nodes. It forwards any other snapshot as ended.
+    var shortened: SnapshotMessage? {
+        let limit: Int = SnapshotOptions.membersMax
+        switch self {
+        case .opening(var opening):
+            if opening.incarnations.count <= limit && opening.open.allSatisfy({ $0.members.count <= limit }) { return nil }
+            opening.incarnations = Array(opening.incarnations.prefix(limit))
+            opening.open = opening.open.map { $0.members.count <= limit ? $0 : .ended($0.id) }
+            return .opening(opening)
+        case .marker(let marker, let previous):
+            return marker.members.count <= limit ? nil : .marker(.ended(marker.id), previous: previous)
+        case .incarnations(let incarnations):
+            return incarnations.count <= limit ? nil : .incarnations(Array(incarnations.prefix(limit)))
+        case .floor, .report, .end: return nil
+        }
+    }
 }
 
 /// How a snapshot ended.

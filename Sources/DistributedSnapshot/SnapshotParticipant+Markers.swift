@@ -191,7 +191,7 @@ extension SnapshotParticipant {
         peers[index].outgoing?.newsSent = newsCount
         let news: SnapshotMessage = .incarnations(
             peers.filter { $0.learnedAt > sent }.map { NodeIncarnation($0.node, $0.newestIncarnation) })
-        return news.encoded()
+        return (news.shortened ?? news).encoded()
     }
 
     /// Some node has forgotten the snapshots up to this id. Its frames may depend on what it did after recording one of them. So

@@ -183,11 +183,11 @@ package struct SnapshotParticipant: Sendable {
     mutating func send(_ message: SnapshotMessage, to peer: NodeID) {
         guard let index = position(peer), peers[index].outgoing != nil else { return }
         if let news = takeNews(at: index) { effects.append(.send(to: peer, payload: news)) }
-        effects.append(.send(to: peer, payload: message.encoded()))
+        effects.append(.send(to: peer, payload: (message.shortened ?? message).encoded()))
     }
 
     mutating func broadcast(_ message: SnapshotMessage, except source: NodeID? = nil) {
-        let payload = message.encoded()
+        let payload = (message.shortened ?? message).encoded()
         for index in peers.indices where peers[index].outgoing != nil && peers[index].node != source {
             if let news = takeNews(at: index) { effects.append(.send(to: peers[index].node, payload: news)) }
             effects.append(.send(to: peers[index].node, payload: payload))

@@ -1,4 +1,5 @@
 import Base
+import Database
 import Node
 
 /// Checks that a node is out of service only for a documented cause (docs/reference/errors.md). Other checkers excuse errors and
@@ -9,7 +10,8 @@ struct RefusalChecker {
     private var hasHadFullDisk: Bool = false
 
     mutating func check(_ node: Node, on machine: Machine, at now: Instant) throws(Violation) {
-        let hasLeader: Bool = node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged
+        let hasLeader: Bool =
+            node.raftLeader != nil && !node.isRaftResyncing && !node.isDiverged && node.machine.clusterVersion >= .floor
         if hasLeader && node.isActive || hadLeaderAt == nil { hadLeaderAt = now }
         if machine.disk.capacity != .max || machine.diskWasFullIn == machine.generation { hasHadFullDisk = true }
         guard node.isRefusingCommands, !hasHadFullDisk, !node.isDiverged, let hadLeaderAt else { return }

@@ -58,7 +58,8 @@ extension Tolerance {
     static let loading: Tolerance = Tolerance(
         "loading", when: "LOADING: the node is resyncing or diverged, or lacks its first state, its users or the other shards.",
         page: errors,
-        says: "resyncing after it lost data or diverged, or it has not received the cluster's users yet. A new shard, or a "
+        says:
+            "resyncing after it lost data or diverged, or it has not received the cluster's version or users yet. A new shard, or a "
             + "snapshot, also waits until it reaches all shards.")
     static let ownDiskFull: Tolerance = Tolerance(
         "ownDiskFull", when: "DISKFULL this node: its disk is full, or it has not recovered from that yet.", page: errors,

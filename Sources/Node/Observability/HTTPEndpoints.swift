@@ -86,8 +86,8 @@ final class HTTPEndpoints: NodeComponent {
             return "it is starting or resyncing"
         }
         if replica.knownLeader == nil { return "no leader is known" }
-        if replica.isBelowFloor { return "it has not reached cluster version \(ClusterVersion.floor) yet" }
         if status == .candidate { return "its shard has not been added" }
+        if replica.isBelowFloor { return "it has not reached cluster version \(ClusterVersion.floor) yet" }
         if view.shardLinks?.isOwnShardRefused == true { return "the other shards refuse its shard" }
         if view.users.awaitsOtherShards { return "its shard has not reached all other shards yet" }
         if view.scripts.isOverdue { return "it is running a long script" }

@@ -102,10 +102,10 @@ import Testing
         #expect(bench.context.effects.closePeers.last == PeerLinkID(9) && bench.transport.links[9] == nil)
     }
 
-    @Test(arguments: [8, 9]) func anAcceptedHelloIsAnsweredWithAddressesAndAKeepalive(versions: Int) throws {
+    @Test func anAcceptedHelloIsAnsweredWithAddressesAndAKeepalive() throws {
         let link: PeerLink = try newLink()
         link.authenticatedPeer = (NodeID(1), .secret)
-        bench.deliver(hello { $0.release.semantics = Array($0.release.semantics.prefix(versions)) }, on: link)
+        bench.deliver(hello { _ in }, on: link)
         let frames = bench.takeFrames(on: link)
         expectEqual(
             frames.map(\.type),
@@ -214,7 +214,8 @@ import Testing
             bench.components.peers.keepalives.beforeProposing()
             return bench.takeFrames(on: link).count
         }
-        expectEqual([0, 249, 1].map(keepalives), [1, 0, 1])
+        // The first round also has the node's `LeaderWish`.
+        expectEqual([0, 249, 1].map(keepalives), [2, 0, 1])
         // After a pause of this node, the silence counts from now.
         expectEqual(keepalives(after: 501), 1)
         for _ in 0..<silence / 500 { expectEqual(keepalives(after: 500), 1) }

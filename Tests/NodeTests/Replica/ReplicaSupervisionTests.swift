@@ -87,29 +87,25 @@ import Testing
         for (versions, hasData, expected): (Int, Bool, [[UInt64]]) in [
             (8, false, [[8, 1]]), (9, false, [[9, 1]]), (9, true, [[9]]),
         ] {
-            let bench = try Bench(version: .first) {
+            let bench = try Bench(isFounded: false) {
                 $0.access.protectsNewCluster = true
                 $0.slots = hasData ? SlotMap(shardCount: 2) : nil
             }
-            let upgrader = ClusterUpgrader(
-                bench.context, bench.transport, bench.replica, bench.proposer,
-                otherShards: bench.components.replication.shardLinks)
             if hasData {
                 bench.follow()
                 try bench.execute("INCR n")
             }
-            bench.lead()
-            bench.takeLog()
             for node: UInt32 in [1, 3] {
                 bench.link(to: node)
                 bench.peer(node).release = Release(name: "", semantics: Array(repeating: 0, count: versions))
             }
-            for _ in 0..<2 { upgrader.raiseVersionIfSupported() }
+            bench.lead()
+            for _ in 0..<2 { bench.components.replication.upgrader.raiseVersionIfSupported() }
             expectEqual(proposed(bench), expected)
-            expectEqual(bench.takeLog().count, hasData ? 1 : 0)
+            expectEqual(bench.takeLog().count { $0.contains("--shards only applies to a new one") }, hasData ? 1 : 0)
         }
         for isProtected in [false, true] {
-            let bench = try Bench(version: .first) {
+            let bench = try Bench(isFounded: false) {
                 $0.access.protectsNewCluster = isProtected
                 $0.slots = SlotMap(shardCount: 2)
             }

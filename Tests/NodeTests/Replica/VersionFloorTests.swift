@@ -18,6 +18,7 @@ import Testing
     /// Three nodes that have just started on the data of an earlier release.
     private func opened(version: UInt8, configure: @escaping (inout NodeOptions) -> Void = { _ in }) throws -> MiniCluster {
         let driver = LogDriver(version: ClusterVersion(rawValue: version), "set old 1")
+        driver.machine.resetSessions()
         let id = ClusterID(high: 1, low: 2)
         let files = (1...3).map { MiniCluster.files(driver.machine, node: NodeID($0), of: 3, in: id) }
         let cluster = try MiniCluster(3, clusterID: id, files: files, configure: configure)

@@ -47,7 +47,7 @@ extension Bench {
         receive(.voteResponse(granted: true))
         acknowledgeLog()
         components.applier.applyCommitted()
-        check(replica.canServe, "the bench's node leads")
+        check(replica.isEstablishedLeader, "the bench's node leads")
     }
 
     /// On the leader: both followers acknowledge every entry.

@@ -26,15 +26,15 @@ final class Bench: PeerTransportDelegate {
     var frames: [PeerFrameType] = []
     var endedLinks: [NodeID] = []
 
-    /// - Parameter version: that of the empty state. With `first`, the cluster has yet to be founded.
-    init(id: UInt32 = 2, version: ClusterVersion = .newest, configure: (inout NodeOptions) -> Void = { _ in }) throws {
+    /// - Parameter isFounded: whether the empty state has a cluster version. That of a shard never has.
+    init(id: UInt32 = 2, isFounded: Bool = true, configure: (inout NodeOptions) -> Void = { _ in }) throws {
         let members = (1...3).map { NodeOptions.Member(id: NodeID($0), address: "10.0.0.\($0):7000") }
         var options = NodeOptions(id: NodeID(id), clusterID: ClusterID(high: 1, low: 2), members: members, commands: .standard)
         configure(&options)
         let now = Now(instant: Instant(nanoseconds: 1_000_000_000), wall: WallTime(microseconds: 1_700_000_000_000_000))
         let identity = NodeIdentity(clusterID: options.clusterID, nodeID: options.id, salt: 7)
         recovered = try RecoveredNode(MemoryDisk(), options: options, identity: identity, marker: nil) { _, _ in }
-        recovered.machine.setVersion(version)
+        if isFounded && options.slots == nil { recovered.machine.setVersion(.newest) }
         context = NodeContext(options: options, incarnation: Incarnation(10), now: now, random: RandomGenerator(seed: 1))
         context.lifecycle.isIncarnationDurable = true
         components = NodeComponents(context, recovered, marker: nil)

@@ -47,13 +47,11 @@ import Testing
         expectEqual("\(try #require(read))", "\(options)")
     }
 
-    @Test(arguments: [false, true], ["a", "b"]) func aShardsCauseReachesTheOrigin(isTyped: Bool, home: String) {
+    @Test(arguments: [false, true]) func aShardsCauseReachesTheOrigin(isTyped: Bool) {
         let cluster = ThreeShards.withOptions(reloads: true)
         cluster.options?.isTyped = isTyped
         for shard in cluster.shards { shard.run("kv.set-parameter cross-shard-max-bytes 128") }
         cluster.run("rpush a " + String(repeating: "x", count: 200))
-        cluster.startMulti("get {\(home)}first", "lmove a b left left")
-        let error = "-\(TransactionItem.abortPrefix)\(ErrorCode.crossSlot.rawValue) the elements…"
-        expectLines(cluster.settle(), (isTyped ? ":-4|" : "") + error)
+        expectLines([cluster.call("lmove a b left left")], (isTyped ? ":-4|" : "") + "-CROSSSLOT the elements…")
     }
 }

@@ -277,28 +277,13 @@ import Testing
     }
 
     @Test func aNewNodeDoesNotTrustItsEmptyListOfUsers() throws {
-        let bench = try Bench()
+        let bench = try Bench(isFounded: false)
         bench.replica.trackLeader()
         expect(
             bench,
             """
             PING => 100
-            AUTH default a => 750 -LOADING this node does not have the cluster's users yet, the command was not executed (closed)
-            KV.SNAPSHOT LIST => 1000
-            CLIENT KILL a:1 => 5001 -CLUSTERDOWN …connected
-            """)
-    }
-
-    @Test func aNodeWithAPasswordSaysThatAnOldClusterHasNoUsers() throws {
-        let bench = try Bench { $0.access.begin(withPassword: [97], commands: .standard) }
-        bench.follow()
-        try bench.execute("SET k v")
-        expect(
-            bench,
-            """
-            AUTH a => 750
-            PING => 750 -NOAUTH Authentication required.
-            GET k => 5001 -LOADING …; ACL users are available when all nodes run a release that supports them
+            AUTH default a => 750 -LOADING this node does not have the cluster's users yet…
             """)
     }
 

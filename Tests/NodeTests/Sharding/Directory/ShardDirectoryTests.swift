@@ -103,7 +103,9 @@ import Testing
     }
 
     @Test func topologyFollowsEachStateOnceAndCountsOnlyRealChanges() throws {
-        let (bench, blank, plain): (GuestBench, Bench, MiniCluster) = (try GuestBench(), try Bench(), try MiniCluster(1))
+        let (bench, blank, plain): (GuestBench, Bench, MiniCluster) = (
+            try GuestBench(), try Bench(isFounded: false), try MiniCluster(1)
+        )
         expectEqual(plain.call("SET k v", on: plain.elect()), "+OK")
         let (sharded, unsharded): (StateMachine, StateMachine) = (
             bench.components.replication.replica.machine, plain.machines[0].node!.components.replication.replica.machine

@@ -67,12 +67,4 @@ import Testing
         cluster.skip(milliseconds: 3_000)
         expectSuccess(of: clients)
     }
-
-    @Test func aShardThatHasNotReportedItsVersionIsUnavailableAndNotOld() throws {
-        let cluster: MiniCluster = try .serving(shards: 2)
-        for index in 0..<2 { cluster.crash(index) }
-        try cluster.start(cluster.machines[0])
-        cluster.skip(milliseconds: 1_000)
-        expectLines([cluster.call("CONFIG SET once-window-seconds 60")], "-CLUSTERDOWN …shard 1…")
-    }
 }
