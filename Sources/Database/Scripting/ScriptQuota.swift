@@ -120,9 +120,6 @@ extension StateMachine {
         return LoggedScript(entry: open.index, number: execution.scripting.quota.script)
     }
 
-    /// Whether the running script is subject to decisions.
-    package var scriptNeedsDecisions: Bool { execution.scripting.quota.allowed < .max }
-
     /// Whether the suspended script has called a command that may write.
     package var scriptHasWritten: Bool { execution.scripting.runner?.hasWritten ?? false }
 

@@ -26,7 +26,6 @@ extension ClusterVersion {
     /// CLUSTER and SENTINEL.
     @inlinable package static var topologyCommands: Self { third }
     @inlinable package static var readOnlyScriptCaching: Self { third }
-    @inlinable package static var healthInKeepalives: Self { third }
     @inlinable package static var scriptSourceLimits: Self { third }
     @inlinable package static var scriptCallsOfRedis72: Self { third }
 
@@ -36,7 +35,6 @@ extension ClusterVersion {
     @inlinable package static var memoryBudget: Self { fourth }
     @inlinable package static var oncePerUser: Self { fourth }
     @inlinable package static var emptyScriptFlags: Self { fourth }
-    @inlinable package static var digestChecks: Self { fourth }
     @inlinable package static var boundedTableFunctions: Self { fourth }
 
     // MARK: Version 5
@@ -48,9 +46,6 @@ extension ClusterVersion {
     @inlinable package static var nodeCommandsInScripts: Self { fifth }
     @inlinable package static var scriptEvictionByUse: Self { fifth }
     @inlinable package static var shards: Self { fifth }
-    @inlinable package static var leaseReads: Self { fifth }
-    @inlinable package static var logProbes: Self { fifth }
-    @inlinable package static var listenerAddresses: Self { fifth }
     /// The options that Redis 7.4 to 8.4 added to older commands.
     @inlinable package static var optionsOfRedis8: Self { fifth }
     /// KV.SUBSCRIBE excludes a named client from late replays.
@@ -94,21 +89,7 @@ extension ClusterVersion {
     @inlinable package static var placementRules: Self { sixth }
     /// Scripts in a shard may use more keys and commands.
     @inlinable package static var wideScriptScope: Self { sixth }
-    /// A shard that has all keys takes the commands for all shards.
-    @inlinable package static var ownerOfAllKeys: Self { sixth }
     @inlinable package static var restoredShareWakeUp: Self { sixth }
-    @inlinable package static var noTouchMark: Self { sixth }
-    /// The release stores keys in less memory.
-    @inlinable package static var compactKeys: Self { sixth }
-    /// Snapshots cover up to 256 nodes.
-    @inlinable package static var largeSnapshots: Self { sixth }
-    @inlinable package static var healthReports: Self { sixth }
-    /// A shard's status has its cluster version and key counts.
-    @inlinable package static var extendedShardStatus: Self { sixth }
-    @inlinable package static var pipelineRuns: Self { sixth }
-    /// A guest may read a MULTI block or a `ReadList`.
-    @inlinable package static var readMarks: Self { sixth }
-    @inlinable package static var writeGroups: Self { sixth }
     /// XSETID refuses an ID before a deleted entry that is still stored.
     @inlinable package static var deletedStreamIDCheck: Self { sixth }
 
@@ -123,8 +104,6 @@ extension ClusterVersion {
     @inlinable package static var pipelinedPops: Self { seventh }
     /// Reads share their locks.
     @inlinable package static var sharedLocks: Self { seventh }
-    /// A run in strict order may have both reads and writes.
-    @inlinable package static var mixedRuns: Self { seventh }
     /// The edits of a moving string count the same changes whether or not a replica has to reallocate it.
     @inlinable package static var stableKeyVersions: Self { seventh }
     /// XINFO STREAM, DUMP, SCAN, the charges of scripts and the order of blocked clients don't depend on a replica's history.
@@ -149,15 +128,10 @@ extension ClusterVersion {
     @inlinable package static var optionsOfValkey9: Self { seventh }
     @inlinable package static var counterChecksums: Self { seventh }
     @inlinable package static var singleUserReset: Self { seventh }
-    @inlinable package static var snapshotProgress: Self { seventh }
     @inlinable package static var remoteCopyReports: Self { seventh }
-    @inlinable package static var addressLookups: Self { seventh }
     /// COMMANDLOG, HOTKEYS, CLUSTER SLOT-STATS and KV.TOP, and the frames `slowCommand` and `linkProbe`.
     @inlinable package static var profiling: Self { seventh }
-    @inlinable package static var busyKeepalivesBetweenShards: Self { seventh }
     @inlinable package static var verifiedLargeKeyMoves: Self { seventh }
-    /// A leader answers a guest's write as a read if it changes nothing (`GuestReadOptions.poll`).
-    @inlinable package static var forwardedPolls: Self { seventh }
     /// A transaction across shards sends large values in fragments.
     @inlinable package static var fragmentedValues: Self { seventh }
     /// A transaction or script waits or is refused before its first write, or its client gets the whole reply.
@@ -174,8 +148,6 @@ extension ClusterVersion {
     @inlinable package static var sameSlotKeys: Self { seventh }
     /// A script's KEYS or SCAN on a pinned prefix fails if another shard has keys with that prefix.
     @inlinable package static var strayKeyReports: Self { seventh }
-    /// A leader reports the calls of their scripts to guests with tracking clients or monitors.
-    @inlinable package static var scriptCallReports: Self { seventh }
     /// Every shard counts the subscribers of channels and patterns, and a guest's subscribers resume by name.
     @inlinable package static var pubSubInAllShards: Self { seventh }
 
@@ -199,18 +171,10 @@ extension ClusterVersion {
     @inlinable package static var onceLoans: Self { eighth }
     /// A change of the rules copies only the KV.ONCE ids of the slots that keys can leave.
     @inlinable package static var narrowOnceCopies: Self { eighth }
-    /// Snapshots cover more than 256 nodes, with an abridged manifest.
-    @inlinable package static var abridgedManifests: Self { eighth }
-    /// A leader reports a change of the settings at once only to the nodes that send it a `settingsQuery`.
-    @inlinable package static var settingsQueries: Self { eighth }
-    /// A node sends its health report with its status to the other shards' nodes that have an HTTP port.
-    @inlinable package static var unaskedHealthReports: Self { eighth }
     /// Bloom filters and their commands, and the escaped type in stored formats.
     @inlinable package static var filters: Self { eighth }
     /// The FT commands, and the definitions of their indexes (`SearchCatalog`).
     @inlinable package static var search: Self { eighth }
-    /// The frame `leaderWish`, which says who should lead.
-    @inlinable package static var leaderWishes: Self { eighth }
 
     // MARK: Version 9
 

@@ -57,14 +57,14 @@ import Testing
                 runner.instructions = (used, limit)
                 expectEqual(machine.quotasWanted, wanted, "\(used) of \(limit)")
             }
-            expectEqual([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [true, false])
+            expectEqual([execution.scripting.quota.allowed < .max, machine.awaitsScriptDecision], [true, false])
             execution.scripting.quota.awaitsDecision = true
             expectEqual(machine.awaitsScriptDecision, true)
             machine.stopRequiringScriptDecisions()
-            expectEqual([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [false, false])
+            expectEqual([execution.scripting.quota.allowed < .max, machine.awaitsScriptDecision], [false, false])
             execution.scripting.quota.awaitsDecision = true
             execution.scripting.quota.scriptBegins(.newest)
-            expectEqual([machine.scriptNeedsDecisions, machine.awaitsScriptDecision], [false, false])
+            expectEqual([execution.scripting.quota.allowed < .max, machine.awaitsScriptDecision], [false, false])
             execution.scripting.quota.awaitsDecision = true
         }
         machine.dropSuspended()

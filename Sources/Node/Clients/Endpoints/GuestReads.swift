@@ -205,9 +205,9 @@ final class GuestReads: NodeComponent {
     private func refusal(_ error: String, for guest: NodeID) -> String {
         if guest == context.id { return error }
         let reason: String
-        switch error {
-        case ErrorText.noLeader, ErrorText.resyncing, ErrorText.diverged: reason = "has lost its leadership"
-        case ErrorText.ownDiskFull: reason = "has a full disk"
+        switch ErrorCode(ofText: error) {
+        case .clusterDown where replica.shardFault == nil, .loading: reason = "has lost its leadership"
+        case .diskFull: reason = "has a full disk"
         default: return error
         }
         return ErrorText.noLeader(in: context.id.shard, reason: "node \(context.id) \(reason)")

@@ -220,14 +220,8 @@ package struct PeerFrame {
 package struct PeerHello: Equatable, Sendable {
     /// "CRCL".
     static let magic: UInt32 = 0x4C43_5243
-    /// Version 2 added snapshot frames and colours. Version 3 added the release and `KnownPeerState` to the hello, and keepalives.
-    /// Version 4 added membership changes, and links between releases that support different cluster versions.
-    ///
-    /// Since version 4, a newer version may only append fields, and must not send an older peer anything else that the peer does
-    /// not know.
+    /// A newer version may only append fields, and must not send an older peer anything else that the peer does not know.
     package static let protocolVersion: UInt32 = 4
-    /// The oldest supported version.
-    package static let protocolVersionMin: UInt32 = 4
     /// Precedes `Release.heldVersion`, the last field.
     private static let holdTag: UInt8 = 0xA6
 
@@ -270,25 +264,22 @@ package struct PeerHello: Equatable, Sendable {
         buffer.append(integer: sender.rawValue)
         buffer.append(integer: receiver.rawValue)
         buffer.append(integer: incarnation.rawValue)
-        if version >= PeerHello.protocolVersionMin {
-            for number in [
-                knownState.incarnation.rawValue, knownState.term.rawValue, knownState.index.rawValue, knownState.votedIn.rawValue,
-                lastIndex.rawValue,
-            ] {
-                buffer.append(integer: number)
-            }
-            buffer.append(byte: UInt8(release.semantics.count))
-            for hash in release.semantics { buffer.append(integer: hash) }
-            buffer.append(byte: UInt8(release.name.utf8.count))
-            buffer.append(text: release.name)
-            shard?.encode(into: buffer)
-            if let held = release.heldVersion { buffer.append([PeerHello.holdTag, held.rawValue]) }
+        for number in [
+            knownState.incarnation.rawValue, knownState.term.rawValue, knownState.index.rawValue, knownState.votedIn.rawValue,
+            lastIndex.rawValue,
+        ] {
+            buffer.append(integer: number)
         }
+        buffer.append(byte: UInt8(release.semantics.count))
+        for hash in release.semantics { buffer.append(integer: hash) }
+        buffer.append(byte: UInt8(release.name.utf8.count))
+        buffer.append(text: release.name)
+        shard?.encode(into: buffer)
+        if let held = release.heldVersion { buffer.append([PeerHello.holdTag, held.rawValue]) }
         PeerFrame.end(start, in: buffer)
     }
 
-    /// Decodes a hello; nil if the payload is not one. For a version that is too old, reads only the fields that all versions
-    /// share, because that hello will be refused.
+    /// Decodes a hello; nil if the payload is not one. Below version 4 it has no release, and so is refused with advice.
     package init?(payload: ByteView) {
         var reader = ByteReader(payload)
         guard let magic = reader.integer(UInt32.self), magic == PeerHello.magic,
@@ -300,7 +291,7 @@ package struct PeerHello: Equatable, Sendable {
         self.init(
             version: version, clusterID: ClusterID(high: high, low: low), sender: NodeID(sender),
             receiver: NodeID(receiver), incarnation: Incarnation(incarnation), release: Release(name: "", semantics: []))
-        if version < PeerHello.protocolVersionMin { return }
+        if version < 4 { return }
         guard let knownIncarnation = reader.integer(UInt64.self),
             let term = reader.integer(UInt64.self), let index = reader.integer(UInt64.self),
             let vote = reader.integer(UInt64.self),
