@@ -28,6 +28,7 @@ import Structures
     package var random = RandomGenerator(seed: 0)
     /// A buffer for short-lived bytes, such as the decimal text of a number.
     package let scratch = ByteBuffer()
+    var historyPrefetcher = KeyPrefetcher()
     var blocking: BlockingState = BlockingState()
     /// The arguments of the current log item.
     let itemArguments: Arguments = Arguments()

@@ -7,5 +7,4 @@
     package var search = SearchState()
     package var hyperLogLogCounts = HyperLogLogCounts()
     var timer = CommandTimer()
-    var historyPrefetcher = KeyPrefetcher()
 }

@@ -84,11 +84,11 @@ extension Execution {
     }
 
     private func prefetchOldest() {
-        local.historyPrefetcher.requestEntries()
+        historyPrefetcher.requestEntries()
         pubSub.history.prefetchOldest {
-            local.historyPrefetcher.add(systemKeys.key(.history, sequenceKey($0)), in: .passUnretained(system))
+            historyPrefetcher.add(systemKeys.key(.history, sequenceKey($0)), in: .passUnretained(system))
         }
-        local.historyPrefetcher.requestSlots()
+        historyPrefetcher.requestSlots()
     }
 
     /// Stores a newly published message; returns its stored size.
