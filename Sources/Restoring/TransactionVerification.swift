@@ -38,7 +38,7 @@ struct TransactionVerification {
 
         private var getsVote: Bool {
             if let last = requests.last { return last == .lock || last == .tryLock }
-            let isRefused: Bool = answer == .lostWatch || answer == .refused || answer == .moved
+            let isRefused: Bool = [.lostWatch, .refused, .refusedForNow, .moved].contains(answer)
             return switch share {
             case .waiting: true
             // A shard that refuses a script's further keys keeps its locks until the release.

@@ -183,6 +183,21 @@ import Testing
         expectEqual(result.problems, ["transaction \(transaction.id) of shard 0 waits for a vote that shard 1 will never send"])
     }
 
+    @Test(arguments: [.busy, .lostWatch, .refused, .refusedForNow, .moved] as [TransactionMessage.Kind])
+    func aRefusalUnderWayIsAVote(kind: TransactionMessage.Kind) throws {
+        let cluster = try start()
+        cluster.paused = [1, 2]
+        _ = cluster.call("MSET b 1 c 1")
+        let states = try recover(stopped(cluster))
+        let transaction = try #require(states[0].shard?.transactions.coordinator.store.all.first)
+        let box = try #require(states[0].shard?.outboxes[ShardID(1)])
+        let home = try #require(ShardOutline(states[0])).transactions
+        let refusing = ShardOutline.Transactions(
+            id: ShardID(1), coordinated: [], shares: [],
+            sent: [(to: home.id, number: home.received[1] + 1, id: transaction.id, kind: kind)], received: [box.last, 0, 0])
+        expectEqual(TransactionVerification(home: home, participant: refusing).problems, [])
+    }
+
     // MARK: causal time
 
     @Test(arguments: [0, 1, 2]) func everyTimeKeepsOrderAndWholeTransactionsWithAWrongClock(ahead: Int) throws {

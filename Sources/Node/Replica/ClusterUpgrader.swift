@@ -43,8 +43,8 @@ final class ClusterUpgrader {
             return "release \(release.name) supports cluster versions up to \(release.newest), but this cluster has "
                 + "version \(replica.clusterVersion): start the newer release again"
         }
-        // A node without data can't tell whether the option is a leftover.
-        return replica.machine.isBlank ? nil : release.holdProblem(at: replica.clusterVersion)
+        // A node without data can't tell whether the option is a leftover. A peer of this release has checked that when it started.
+        return replica.machine.isBlank || release.newest > .floor ? nil : release.holdProblem(at: replica.clusterVersion)
     }
 
     func raiseVersionIfSupported() {

@@ -8,7 +8,6 @@ import RESP
 /// unanswered batches through another one, and the shard skips those that it has already applied.
 final class ImportLane {
     private static let batchesInFlightMax: Int = 16
-    /// Errors for a batch that was not executed. Waiting for memory or disk space saves repeating the initial load.
 
     /// The time at which to stop retrying.
     var deadline: Instant = .never
@@ -83,7 +82,7 @@ final class ImportLane {
 
     private func receive() throws(Failure) {
         let reply: Reply = try retrying { (connection: Connection) throws(Failure) in
-            try self.reply(from: connection, isRead: false)
+            try self.reply(from: connection, mayBeTooLarge: false)
         }
         unansweredBytes -= unanswered.popFirst()?.count ?? 0
         try require(reply)
@@ -108,10 +107,10 @@ final class ImportLane {
 
     // MARK: reading
 
-    func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }], isRead: false)[0] }
+    func ask(_ command: [String]) throws(Failure) -> Reply { try ask([command.map { Array($0.utf8) }], mayBeTooLarge: false)[0] }
 
     /// Sends commands that are safe to repeat, after all batches, and returns their replies.
-    func ask(_ commands: [[[UInt8]]], isRead: Bool = true) throws(Failure) -> [Reply] {
+    func ask(_ commands: [[[UInt8]]], mayBeTooLarge: Bool) throws(Failure) -> [Reply] {
         try drain()
         return try retrying { (connection: Connection) throws(Failure) -> [Reply] in
             output.removeAll()
@@ -119,7 +118,7 @@ final class ImportLane {
             connection.silenceMax = silenceMax(for: output.count)
             try connection.send(output, deadline: deadline)
             var replies: [Reply] = []
-            for _ in commands { replies.append(try reply(from: connection, isRead: isRead)) }
+            for _ in commands { replies.append(try reply(from: connection, mayBeTooLarge: mayBeTooLarge)) }
             return replies
         }
     }
@@ -136,11 +135,11 @@ final class ImportLane {
         try connection.send(output, deadline: deadline)
     }
 
-    private func reply(from connection: Connection, isRead: Bool) throws(Failure) -> Reply {
+    private func reply(from connection: Connection, mayBeTooLarge: Bool) throws(Failure) -> Reply {
         connection.silenceMax = silenceMax(for: unansweredBytes)
         let reply: Reply = try connection.reply(deadline: deadline)
         // Waiting doesn't help a read that is too large.
-        if isRead && PagedValue.isTooLarge(reply) { return reply }
+        if mayBeTooLarge && PagedValue.isTooLarge(reply) { return reply }
         if reply.isTemporaryError { throw Failure("\(connection.address)", reply: reply) }
         return reply
     }

@@ -103,7 +103,10 @@ final class ImportTarget {
                 continue
             }
             // Otherwise a shard refuses only a new import over existing keys, or one during a change of the layout.
-            if reply.errorCode == .generic && isSharded, try (wasActive ? true : !hasKeys()) { throw .layoutChanges }
+            if reply.errorCode == .generic && isSharded {
+                let isActive: Bool = try status(of: lanes[positions.count]).isActive
+                if try (isActive ? true : !hasKeys()) { throw .layoutChanges }
+            }
             guard !reply.isError, let text = reply.text else { throw refusal(reply.text ?? "error") }
             positions.append(try ImportTarget.positions(in: text))
         }
@@ -269,9 +272,9 @@ final class ImportTarget {
     }
 
     /// Sends commands that are safe to repeat, after all batches, and returns their replies.
-    func ask(_ commands: [[[UInt8]]]) throws(Failure) -> [Reply] {
+    func ask(_ commands: [[[UInt8]]], mayBeTooLarge: Bool = false) throws(Failure) -> [Reply] {
         try drain()
-        return try lanes[0].ask(commands)
+        return try lanes[0].ask(commands, mayBeTooLarge: mayBeTooLarge)
     }
 }
 

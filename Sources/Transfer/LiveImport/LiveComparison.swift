@@ -172,7 +172,7 @@ struct LiveComparison {
         var isEqual: Bool = matches(ours[0])
         while !isEqual && monotonicNow() < deadline {
             poll(nil, 0, 20)
-            isEqual = matches(try live.target.ask([list])[0])
+            isEqual = matches(try live.target.ask([list], mayBeTooLarge: true)[0])
         }
         if !isEqual { differences.append("the function libraries of \(link.address) are not the same as here") }
         return true
@@ -202,7 +202,7 @@ struct LiveComparison {
         let theirs: [Reply] = isAtomic ? replies.last?.elements ?? [] : Array(replies.dropFirst())
         guard theirs.count == commands.count + 1 else { throw Failure("\(link.address) sent an unexpected reply to EXEC") }
         guard try live.advance(to: [(link, try SourceInfo(theirs.last, from: link.address))]) else { return nil }
-        var ours: [Reply] = try live.target.ask([select] + commands)
+        var ours: [Reply] = try live.target.ask([select] + commands, mayBeTooLarge: true)
         for (index, command) in zip(1..., commands)
         where PagedValue.isTooLargeToDump(ours[index]) && command[0] == Array("DUMP".utf8) {
             ours[index] = try readInPages(command[1], select: select)
@@ -219,7 +219,7 @@ struct LiveComparison {
                 (command: [[UInt8]]) throws(MirrorError) in
                 do throws(Failure) {
                     try live.keepAlive()
-                    return try live.target.ask([select, command])[1]
+                    return try live.target.ask([select, command], mayBeTooLarge: true)[1]
                 } catch { throw .fatal(error) }
             }
             return payload.map(Reply.bulk) ?? .null

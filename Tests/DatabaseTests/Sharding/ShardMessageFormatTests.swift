@@ -44,6 +44,7 @@ import Testing
     @Test func codesOfMessagesAndSystemKeys() {
         let steps: [TransactionMessage.Kind] = [
             .lock, .tryLock, .commit, .release, .locked, .busy, .lostWatch, .refused, .done, .doneWithoutReplies, .moved, .part,
+            .refusedForNow,
         ]
         let messages: [ShardMessage.Kind] = [
             .begin, .keys, .seal, .take, .abort, .ready, .failed, .slots, .requeue, .left, .added, .removed, .setting, .joined,
@@ -56,7 +57,7 @@ import Testing
             .shardCreated, .shardMembers, .messagesAcknowledged, .feedReceived, .changeSetting, .publishRelayed,
             .transactionRequested, .transactionMessage, .shardRequest, .shardMessage, .moveStep, .clientResumed,
         ]
-        expectEqual(steps.map(\.rawValue), Array(1...12))
+        expectEqual(steps.map(\.rawValue), Array(1...13))
         expectEqual(messages.map(\.rawValue), Array(1...15))
         expectEqual(keys.map(\.rawValue), Array(21...29))
         expectEqual(commands.map(\.rawValue), Array(192...203))

@@ -67,11 +67,16 @@ import Testing
         #expect(!cluster.machines[0].lines.contains { $0.hasPrefix("linked with") })
     }
 
-    /// A node of the previous release may have such a hold.
-    @Test(arguments: [6, 7] as [UInt8]) func aPeersHoldBelowTheFloorIsRefusedUnlessItIsLeftOver(hold: UInt8) throws {
-        let cluster = try opened(version: 7) { if $0.id == NodeID(3) { $0.release.heldVersion = ClusterVersion(rawValue: hold) } }
+    /// A node of this release starts with such a hold only if its data is past it.
+    @Test(arguments: [6, 7] as [UInt8], [false, true])
+    func aPeersHoldBelowTheFloorIsRefusedUnlessItIsLeftOver(hold: UInt8, isPrevious: Bool) throws {
+        let cluster = try opened(version: 7) {
+            guard $0.id == NodeID(3) else { return }
+            $0.release.heldVersion = ClusterVersion(rawValue: hold)
+            if isPrevious { $0.release.semantics.removeLast() }
+        }
         cluster.run(milliseconds: 100)
-        expectEqual(cluster.machines[2].lines.contains { $0.contains(Self.advice) }, hold == 7)
+        expectEqual(cluster.machines[2].lines.contains { $0.contains(Self.advice) }, hold == 7 && isPrevious)
     }
 
     @Test func aHoldIsAProblemOnlyBelowTheFloorAndUntilTheDataIsPastIt() {
