@@ -334,7 +334,6 @@ package struct HealthAssessment: Sendable {
         guard let held = nodes.compactMap(\.report?.heldVersion).filter({ $0 >= reached }).min() else { return }
         add(.upgradeHeld, nil, [], "the cluster is held at version \(held)")
         for shard in shards {
-            // A node of the previous release needs no hold, and reports none.
             let lacking: [Int] = shard.nodes.filter { $0.report?.heldVersion == held && $0.report?.ownHeldVersion != held }.map(
                 \.id)
             if let version = shard.nodes.compactMap(\.report?.clusterVersion).max(), version > held {

@@ -98,7 +98,8 @@ struct Startup {
         // Never released: freeing every key would make the exit take as long as the data is large.
         _ = Unmanaged.passRetained(node)
         endLoading()
-        try requireHold(at: node.machine.clusterVersion)
+        // A node that repairs itself no longer has the data that shows whether the hold is a leftover.
+        if options.node.damagedFiles == nil { try requireHold(at: node.machine.clusterVersion) }
         directory.endRecovery()
         if node.hasFirstMembers { try directory.requireMembers(given, found: first, of: options.node.id) }
         if given.ids.count == 1 && node.raft.configuration.members.count > 1 {

@@ -54,7 +54,7 @@ def test_drain_moves_the_leaders_and_keeps_a_quorum(new_cluster):
     assert "it has db1, db2, db3" in cluster.kvctl("machine", "drain", "db4", code=64).stderr
 
     report = cluster.kvctl("--json", "machine", "drain", "db2").json()
-    assert report == {"machine": "db2", "led": 2, "drained": [2, 10002], "tooOld": [], "down": []}
+    assert report == {"machine": "db2", "led": 2, "drained": [2, 10002], "down": []}
     assert machines(cluster)["db2"]["leaders"] == 0
     assert "it led 0" in cluster.kvctl("machine", "drain", "127.0.0.2").stdout
 
@@ -168,5 +168,5 @@ def test_rebalance_leaves_the_leaders_to_the_nodes(new_cluster, switch):
     cluster.start()
     lead_from(cluster, 1)
     until("db1 leads both shards", lambda: column(cluster, "leaders") == [2, 0, 0])
-    assert cluster.kvctl("--json", "shard", "rebalance").json()["newLeaders"] == []
+    assert cluster.kvctl("--json", "shard", "rebalance").json()["moves"] == []
     assert column(cluster, "leaders") == [2, 0, 0]

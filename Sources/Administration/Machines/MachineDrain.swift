@@ -33,7 +33,7 @@ enum MachineDrain {
         var text: String = "machine \(watch.name) leads no shard now (it led \(led)), and every shard has a quorum without it\n"
         if !down.isEmpty { text += "These nodes are down, and are not drained when they start: \(abridged(down))\n" }
         let drained: [Int] = watch.nodes.filter { $0.isDrained == true }.map(\.id)
-        Report(["machine": watch.name, "led": led, "drained": drained, "tooOld": [Int](), "down": down], text: text).print(
+        Report(["machine": watch.name, "led": led, "drained": drained, "down": down], text: text).print(
             values)
         return 0
     }

@@ -81,7 +81,7 @@ enum ShardCommands {
         let warnings: Fields = ShardCheck.warn(before: moves, runner.service, isShown: runner.isShown)
         let fields: Fields = try runner.run(moves, sizes: sizes) + warnings
         // The nodes spread the leaders themselves. The field stays for the scripts that read it.
-        Report(fields + ["newLeaders": [Int]()], text: moves.isEmpty ? "no slots need to move\n" : "").print(values)
+        Report(fields, text: moves.isEmpty ? "no slots need to move\n" : "").print(values)
         return 0
     }
 

@@ -126,7 +126,7 @@ final class CommandAdmission {
     /// Whether this node can't expect to confirm the users soon: its disk is full, it has diverged, or it has long had no leader.
     private var isCutOff: Bool {
         if disk.isStuck || replica.isDiverged || replica.shardFault != nil { return true }
-        return replica.raft.leader == nil
+        return replica.leader == nil
             && replica.leaderlessSince.map { context.now.instant - $0 >= CommandAdmission.cutOffAfter } ?? false
     }
 

@@ -7,8 +7,6 @@ import RESP
 final class IndexCopier {
     private typealias Words = [[UInt8]]
 
-    /// Redis's search module has no error codes, so only these errors are known to pass.
-
     /// Whether the target may have been sent a command that it has not answered.
     private(set) var isWriting: Bool = false
     /// The source's indexes that the target lacks, by the last attempt.

@@ -17,7 +17,6 @@ struct LiveComparison {
     private static let pageKeysMax: Int = 1000
     private static let info: [[UInt8]] = words("INFO", "replication")
     static let listLibraries: [[UInt8]] = words("FUNCTION", "LIST", "WITHCODE")
-    /// The errors of a master that are worth another attempt.
 
     private let live: LiveImport
     private var differences: [String] = []

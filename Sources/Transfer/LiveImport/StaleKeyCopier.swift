@@ -24,7 +24,6 @@ struct StaleKeyCopier {
     private static let largeBytes: Int = 1 << 20
     private static let pauseFactor: UInt64 = 4
     private static let retryPause: Nanoseconds = .milliseconds(250)
-    /// Redis 7.0 refuses any transaction while it is above `maxmemory`, and a master that was just demoted may refuse reads.
 
     /// In the order of their offsets.
     private var copies: ArraySlice<Copy> = []

@@ -84,7 +84,8 @@ package struct ShardStatus: Equatable {
             settingsVersion: settingsVersion, refusedWrites: ShardStatus.refusals[Int(head[2])], isOutOfMemory: head[0] & 4 != 0,
             isBusy: head[0] & 8 != 0, quorumReplicas: Int(head[0] >> 4))
         if role.leads {
-            role.clusterVersion = ClusterVersion(rawValue: reader.integer(UInt8.self) ?? 0)
+            // A leader at the first version with shards ends its status here.
+            role.clusterVersion = reader.integer(UInt8.self).map(ClusterVersion.init) ?? .shards
             let databases: Int = min(Int(reader.integer(UInt8.self) ?? 0), Execution.databases)
             keyCounts = (0..<databases).compactMap { _ in KeyCounts(&reader) }
             if keyCounts.count == databases { onceLoad = OnceLoad(&reader) }
