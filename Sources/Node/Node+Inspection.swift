@@ -108,11 +108,8 @@ extension Node {
     // MARK: clients
 
     /// Marks a new connection's users as confirmed without a read index, so that a scenario controls the turn of its first
-    /// command.
-    /// Not below the floor, where the wait for the login is what keeps clients' commands out of the log.
-    package func confirmUsers(for connection: ConnectionID) {
-        if !components.replication.replica.isBelowFloor { components.clients.table[connection]?.login.confirmed = .max }
-    }
+    /// command. Below the floor, the wait for the login is what keeps clients' commands out of the log.
+    package func confirmUsers(for connection: ConnectionID) { components.clients.table[connection]?.login.confirmed = .max }
 
     /// What CONFIG SET cluster-version does, without a client. The driver must run a turn afterwards.
     package func finalizeUpgrade(into effects: inout NodeEffects) {

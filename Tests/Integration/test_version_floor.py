@@ -180,7 +180,8 @@ def test_live_import_in_older_data_resumes_and_finishes(stored_cluster, new_redi
 
 
 def files_of(directory: Path) -> dict[Path, bytes]:
-    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+    """The stored files. Every process of every release begins the other two anew."""
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file() and path.name not in ("lock", "applying")}
 
 
 def check_hold_is_refused(node: Node, hold: int) -> None:

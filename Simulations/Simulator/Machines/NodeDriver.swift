@@ -191,7 +191,7 @@ final class NodeDriver: Component {
             handle(.clientOpened(id, address: address, local: local, listener: link.listener), machine, node, now)
             // Scenarios and planted faults need a connection's first command to be proposed in the turn in which it arrives.
             let isPlain: Bool = options.faultWeights.isEmpty && !options.isSharded && !options.belongsToProcedure
-            if options.planted != nil || isPlain && !workloads.composed.owns(link) {
+            if node.machine.clusterVersion >= .floor, options.planted != nil || isPlain && !workloads.composed.owns(link) {
                 node.confirmUsers(for: id)
             }
         case .peerDialled(let link, let peer):

@@ -129,7 +129,7 @@ package final class ClusterScenario {
                 else {
                     return true
                 }
-                return raft.leader == leader.id && raft.term == leader.seen.term
+                return raft.leader == leader.id && raft.term == leader.seen.term && machine.node?.machine.isBlank == false
             }
         }
         guard isDone, let leader = simulation.world.leader(), let name = arguments.first else {

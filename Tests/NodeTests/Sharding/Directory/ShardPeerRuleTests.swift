@@ -32,7 +32,7 @@ import Testing
         expectEqual(encodedBytes(status.encode), wire.bytes)
         expectEqual(wire.bytes.withView { ShardStatus($0) }, Optional(status))
         // A leader below the floor must be recognized, also if it reports no version.
-        expectEqual(fifth.bytes.withView { ShardStatus($0) }?.role.clusterVersion.rawValue, 0)
+        expectEqual(fifth.bytes.withView { ShardStatus($0) }?.role.clusterVersion, .fifth)
         expectEqual(encodedBytes(GuestAttach(id: 1, term: Term(2), position: LogIndex(3)).encode), Wire().u64(1, 2, 3).bytes)
         for (flags, followsGap): (UInt8, Bool) in [(1, true), (2, false)] {
             var header: FeedHeader = FeedHeader(attachID: 1, through: LogIndex(2), appliedNumber: 3, appliedMessages: 4)
