@@ -108,7 +108,7 @@ package final class DataDirectory: RecoverySource {
             guard words.count > 5, words[1] == "FLOCK", words[5].hasSuffix(":\(status.st_ino)") else { return nil }
             return Int32(words[4]).map { ($0, words[5]) }
         }
-        func hexadecimal(_ number: UInt) -> String { (number < 16 ? "0" : "") + String(number, radix: 16) }
+        func hexadecimal(_ number: UInt) -> String { String(hexadecimal: number, digits: 2) }
         let device = status.st_dev
         let place = "\(hexadecimal(device >> 8 & 0xFFF)):\(hexadecimal(device & 0xFF | device >> 12 & 0xFFF00)):\(status.st_ino)"
         // On some file systems, stat reports a different device than /proc/locks does.

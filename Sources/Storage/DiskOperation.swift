@@ -6,7 +6,21 @@ package struct FileName: Hashable, Sendable, CustomStringConvertible {
     package init(_ text: String) { self.text = text }
     package var description: String { text }
     /// The name that a driver uses while it creates the file. Recovery removes leftover files with such a name.
-    package var temporary: FileName { FileName(text + ".new") }
+    package var temporary: FileName { FileName(text + FileName.temporarySuffix) }
+    /// The name whose `temporary` this is; nil if it is not a temporary name.
+    package var finished: FileName? {
+        text.hasSuffix(FileName.temporarySuffix) ? FileName(String(text.dropLast(FileName.temporarySuffix.count))) : nil
+    }
+
+    private static let temporarySuffix: String = ".new"
+}
+
+extension String {
+    /// A number in lower-case hexadecimal, padded with zeros to at least `digits` digits.
+    package init(hexadecimal number: some UnsignedInteger, digits: Int) {
+        let text = String(number, radix: 16)
+        self = String(repeating: "0", count: Swift.max(0, digits - text.utf8.count)) + text
+    }
 }
 
 /// One step of disk work. `Storage` emits these operations. `Posix` and the simulated disk execute them **strictly in order**,

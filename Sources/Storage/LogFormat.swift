@@ -33,8 +33,7 @@ enum LogFormat {
 
     /// The file of segment `number`: `log-` and 16 hexadecimal digits.
     static func fileName(segment number: UInt64) -> FileName {
-        let digits = String(number, radix: 16)
-        return FileName(prefix + String(repeating: "0", count: 16 - digits.utf8.count) + digits)
+        FileName(prefix + String(hexadecimal: number, digits: 16))
     }
 
     /// The number in a segment's file name; nil for other files.
@@ -48,11 +47,7 @@ enum LogFormat {
     }
 
     /// Whether `name` is the temporary file of a segment whose creation never finished.
-    static func isUnfinished(_ name: FileName) -> Bool {
-        let suffix = FileName("").temporary.text
-        guard name.text.hasSuffix(suffix) else { return false }
-        return segmentNumber(of: FileName(String(name.text.dropLast(suffix.utf8.count)))) != nil
-    }
+    static func isUnfinished(_ name: FileName) -> Bool { name.finished.flatMap(segmentNumber) != nil }
 }
 
 /// Values derived from the log's salt: the mark that starts every frame, and the checksum seeds. Without the salt, a client

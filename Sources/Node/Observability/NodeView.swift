@@ -98,16 +98,13 @@ final class NodeView {
             String(repeating: "0", count: max(0, count - text.count)) + text.prefix(count)
         }
         let cluster: String = "\(options.clusterID)"
-        let tail: String = padded(String(context.incarnation.rawValue & 0xFFFF_FFFF, radix: 16), to: 8)
+        let tail: String = String(hexadecimal: context.incarnation.rawValue & 0xFFFF_FFFF, digits: 8)
         if options.slots != nil { return "\(cluster.prefix(24))\(name(of: id).suffix(8))\(tail)" }
         return "\(cluster.prefix(28))\(padded("\(id)", to: 4))\(tail)"
     }
 
     /// 40 hexadecimal digits that name a node for Redis Cluster and Sentinel clients; the same in every incarnation.
-    func name(of node: NodeID) -> String {
-        let number = String(node.rawValue, radix: 16)
-        return "\(options.clusterID)" + String(repeating: "0", count: 8 - number.utf8.count) + number
-    }
+    func name(of node: NodeID) -> String { "\(options.clusterID)" + String(hexadecimal: node.rawValue, digits: 8) }
 
     /// The links to the nodes of all shards.
     var peerLinks: [PeerLink] { transport.orderedLinks + (shardLinks?.transport.orderedLinks ?? []) }

@@ -127,8 +127,8 @@ package enum SnapshotFile {
 
     package var name: FileName {
         switch self {
-        case .part(let id): FileName("part-" + SnapshotFile.digits(id))
-        case .manifest(let id): FileName("cut-" + SnapshotFile.digits(id))
+        case .part(let id): FileName("part-" + String(hexadecimal: id.rawValue, digits: 16))
+        case .manifest(let id): FileName("cut-" + String(hexadecimal: id.rawValue, digits: 16))
         }
     }
 
@@ -149,14 +149,6 @@ package enum SnapshotFile {
 
     /// If `name` is the temporary file of an unfinished snapshot file, returns the final name that it would have had.
     static func unfinished(_ name: FileName) -> FileName? {
-        let suffix = FileName("").temporary.text
-        guard name.text.hasSuffix(suffix) else { return nil }
-        let whole = FileName(String(name.text.dropLast(suffix.utf8.count)))
-        return SnapshotFile(whole) == nil ? nil : whole
-    }
-
-    private static func digits(_ id: SnapshotID) -> String {
-        let text = String(id.rawValue, radix: 16)
-        return String(repeating: "0", count: 16 - text.utf8.count) + text
+        name.finished.flatMap(SnapshotFile.init)?.name
     }
 }

@@ -50,7 +50,7 @@ package enum StateFileFormat {
 
     /// The state file of a group at an index: `state-`, 8 hexadecimal digits of the group, `-`, 16 of the index.
     package static func fileName(group: GroupID, index: LogIndex) -> FileName {
-        FileName(prefix + hex(UInt64(group.rawValue), digits: 8) + "-" + hex(index.rawValue, digits: 16))
+        FileName(prefix + String(hexadecimal: group.rawValue, digits: 8) + "-" + String(hexadecimal: index.rawValue, digits: 16))
     }
 
     /// Group and index in the name of a state file; nil for other files.
@@ -64,16 +64,7 @@ package enum StateFileFormat {
     }
 
     /// Whether `name` is the temporary file of a state file that was never finished.
-    package static func isUnfinished(_ name: FileName) -> Bool {
-        let suffix = FileName("").temporary.text
-        guard name.text.hasSuffix(suffix) else { return false }
-        return stateFile(FileName(String(name.text.dropLast(suffix.utf8.count)))) != nil
-    }
-
-    private static func hex(_ value: UInt64, digits: Int) -> String {
-        let text = String(value, radix: 16)
-        return String(repeating: "0", count: max(0, digits - text.utf8.count)) + text
-    }
+    package static func isUnfinished(_ name: FileName) -> Bool { name.finished.flatMap(stateFile) != nil }
 }
 
 /// The first block of a file: its owner and the log position that it covers.

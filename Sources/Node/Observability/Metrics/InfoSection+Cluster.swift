@@ -99,8 +99,7 @@ extension InfoSection {
             .constant("master_failover_state", "no-failover"),
             // The replication id is the cluster id. There is no previous id, and no backlog other than the log.
             .text("master_replid", "Cluster ID, followed by the shard number in 8 hexadecimal digits (0 if unsharded).") {
-                let shard: String = String($0.node.ownShard.rawValue, radix: 16)
-                return "\($0.node.options.clusterID)" + String(repeating: "0", count: 8 - shard.utf8.count) + shard
+                "\($0.node.options.clusterID)" + String(hexadecimal: UInt($0.node.ownShard.rawValue), digits: 8)
             },
             .constant("master_replid2", String(repeating: "0", count: 40)),
             .gauge("master_repl_offset", "Raft commit index.") {
