@@ -123,6 +123,15 @@ import Base
         return body + backBytes(body)
     }
 
+    /// Appends the entry for `element`.
+    package static func append(_ element: PackedElement, to buffer: ByteBuffer) {
+        let body = bodyBytes(element)
+        let total = body + backBytes(body)
+        guard let start = buffer.reserve(total).baseAddress else { return }
+        encode(element, bodyBytes: body, to: start)
+        buffer.commit(total)
+    }
+
     /// Writes the entry for `element`: `body` bytes, then the backward length.
     @inlinable @inline(__always)
     package static func encode(_ element: PackedElement, bodyBytes body: Int, to pointer: UnsafeMutableRawPointer) {

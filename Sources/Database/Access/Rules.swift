@@ -41,19 +41,7 @@ package enum Rules {
     static let bytesMax = 64 << 10
 
     /// The stored form of a password: its SHA-256 in hexadecimal.
-    package static func hash(_ password: ByteView) -> [UInt8] { digits(SHA256.hash(password)) }
-
-    /// Encodes bytes as lower-case hexadecimal digits.
-    package static func digits(_ bytes: [UInt8]) -> [UInt8] {
-        let digits = ByteView("0123456789abcdef")
-        var text: [UInt8] = []
-        text.reserveCapacity(2 * bytes.count)
-        for byte in bytes {
-            text.append(digits[Int(byte >> 4)])
-            text.append(digits[Int(byte & 15)])
-        }
-        return text
-    }
+    package static func hash(_ password: ByteView) -> [UInt8] { hexadecimalDigits(of: SHA256.hash(password)) }
 
     /// Whether `text` is a SHA-256 hash in lower-case hexadecimal.
     package static func isHash(_ text: [UInt8]) -> Bool {

@@ -121,7 +121,7 @@ struct WaiterHeader {
         }
         if flags & WaiterHeader.onceFlag == 0 { return }
         guard let high = reader.integer(UInt64.self), let low = reader.integer(UInt64.self),
-            let id = StoredArguments.read(&reader)
+            let id = reader.word()
         else { return nil }
         once = OnceID(id: id.array, digest: Digest(high: high, low: low), user: user)
     }
@@ -149,12 +149,6 @@ package enum StoredArguments {
     package static func append(_ word: ByteView, to buffer: ByteBuffer) {
         buffer.append(variable: UInt64(word.count))
         buffer.append(word)
-    }
-
-    /// Reads one argument; nil if it is truncated.
-    static func read(_ reader: inout ByteReader) -> ByteView? {
-        guard let length = reader.variable(), length <= UInt64(reader.remaining) else { return nil }
-        return reader.bytes(Int(length))
     }
 
     /// Reads the next arguments, which point into the reader's view. Returns false if they are malformed.

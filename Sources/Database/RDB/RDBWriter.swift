@@ -93,7 +93,7 @@ package struct RDBWriter {
     /// Writes a listpack string of some integers followed by already encoded entries.
     func listpack(front: [Int], elements: ByteView) {
         let entries = ByteBuffer(capacity: 64)
-        for value in front { RDBWriter.append(PackedElement(integer: Int64(value)), to: entries) }
+        for value in front { PackedEntry.append(PackedElement(integer: Int64(value)), to: entries) }
         entries.append(elements)
         var count = front.count
         var offset = 0
@@ -106,20 +106,12 @@ package struct RDBWriter {
         listpack(entries.view, count: count)
     }
 
-    private static func append(_ element: PackedElement, to entries: ByteBuffer) {
-        let body = PackedEntry.bodyBytes(element)
-        let total = body + PackedEntry.backBytes(body)
-        guard let start = entries.reserve(total).baseAddress else { return }
-        PackedEntry.encode(element, bodyBytes: body, to: start)
-        entries.commit(total)
-    }
-
     /// Writes a listpack string of the elements that `body` passes to `append`.
     func listpack(_ body: (_ append: (PackedElement) -> Void) -> Void) {
         let entries = ByteBuffer(capacity: 256)
         var count = 0
         body { element in
-            RDBWriter.append(element, to: entries)
+            PackedEntry.append(element, to: entries)
             count += 1
         }
         listpack(entries.view, count: count)

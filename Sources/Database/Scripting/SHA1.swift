@@ -55,13 +55,7 @@ package enum SHA1 {
     private static func rotate(_ word: UInt32, _ bits: UInt32) -> UInt32 { word << bits | word >> (32 - bits) }
 
     /// Encodes a hash as lower-case hexadecimal digits.
-    package static func digits(of hash: [UInt8]) -> [UInt8] {
-        var digits: [UInt8] = []
-        for byte in hash {
-            for half in [byte >> 4, byte & 15] { digits.append(half < 10 ? 0x30 + half : 0x57 + half) }
-        }
-        return digits
-    }
+    package static func digits(of hash: [UInt8]) -> [UInt8] { hexadecimalDigits(of: hash) }
 
     /// Parses a hash from hexadecimal digits of either case; nil if they are invalid.
     package static func hash(digits: ByteView) -> [UInt8]? {
@@ -79,4 +73,14 @@ package enum SHA1 {
         }
         return hash
     }
+}
+
+/// Encodes bytes as lower-case hexadecimal digits.
+package func hexadecimalDigits(of bytes: [UInt8]) -> [UInt8] {
+    var digits: [UInt8] = []
+    digits.reserveCapacity(2 * bytes.count)
+    for byte in bytes {
+        for half in [byte >> 4, byte & 15] { digits.append(half < 10 ? 0x30 + half : 0x57 + half) }
+    }
+    return digits
 }

@@ -227,9 +227,7 @@ extension StateMachine {
         let parameters = serializedParameters
         output.append(variable: UInt64(parameters.count))
         for (parameter, value) in parameters {
-            let name = ByteView(parameter)
-            output.append(variable: UInt64(name.count))
-            output.append(name)
+            StoredArguments.append(ByteView(parameter), to: output)
             output.append(variable: StateFormat.zigzag(Int64(value)))
         }
     }

@@ -22,6 +22,14 @@ package enum TransactionItem {
         buffer.append(variable: UInt64(commands))
     }
 
+    /// The whole table of commands with these argument counts.
+    package static func table(flags: UInt8 = 0, argumentCounts: [Int]) -> [UInt8] {
+        ByteBuffer.bytes { table in
+            beginTable(flags: flags, commands: argumentCounts.count, to: table)
+            for count in argumentCounts { table.append(variable: UInt64(count)) }
+        }
+    }
+
     /// Reads the argument count of each command in turn.
     package struct Reader {
         let flags: UInt8

@@ -65,27 +65,23 @@ final class DeferredCommands {
         let all: Arguments = request.arguments
         guard let reader = TransactionItem.Reader(all) else { unreachable("a closed transaction is well-formed") }
         check(reader.id == nil, "KV.ONCE repeats no local command")
-        let (one, counts): (Arguments, ByteBuffer) = (Arguments(), ByteBuffer())
+        let one: Arguments = Arguments()
         var (words, calls): ([[UInt8]], [Call]) = ([], [])
-        var (position, database): (Int, Int) = (0, request.item.database)
+        var (counts, database): ([Int], Int) = ([], request.item.database)
         for range in reader.ranges {
             one.take(all.views, from: range.lowerBound, count: range.count)
             let command: Command? = replica.table.command(for: one.views)?.takeUnretainedValue()
             if let command, command.needsClientsNode {
-                calls.append(Call(command: command, words: one.copies, position: position, database: database))
+                calls.append(Call(command: command, words: one.copies, position: counts.count, database: database))
                 continue
             }
             if command?.kind == .select, let number = parseInteger(one[1]), (0..<Int64(Execution.databases)).contains(number) {
                 database = Int(number)
             }
             words += one.copies
-            counts.append(variable: UInt64(range.count))
-            position += 1
+            counts.append(range.count)
         }
-        let table: ByteBuffer = ByteBuffer()
-        TransactionItem.beginTable(flags: all[all.count - 1][0], commands: position, to: table)
-        withExtendedLifetime(counts) { table.append(counts.view) }
-        words.append(withExtendedLifetime(table) { table.view.array })
+        words.append(TransactionItem.table(flags: all[all.count - 1][0], argumentCounts: counts))
         var rest: Request = request
         rest.arguments = Arguments()
         rest.arguments.replace(with: words)

@@ -22,8 +22,8 @@ struct MovedSubscribers {
     init?(_ encoded: ByteView) {
         var reader: ByteReader = ByteReader(encoded)
         while reader.remaining > 0 {
-            guard let flag = reader.integer(UInt8.self), let channel = StoredArguments.read(&reader),
-                let name = StoredArguments.read(&reader), channel.count <= Execution.topicBytesMax,
+            guard let flag = reader.integer(UInt8.self), let channel = reader.word(),
+                let name = reader.word(), channel.count <= Execution.topicBytesMax,
                 name.count <= HistoryLimits.nameBytesMax
             else { return nil }
             positions.append(NamedSubscribers.Position(channel: channel.array, name: name.array, hasGap: flag != 0))

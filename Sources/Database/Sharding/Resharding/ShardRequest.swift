@@ -44,8 +44,7 @@ package enum ShardRequest {
             case .place(let rules, let removed, let shardCount):
                 number = shardCount == nil ? 6 : 12
                 PlacementRules(rules.all.map(\.onWholeKey)).append(to: payload)
-                payload.append(variable: UInt64(removed.count))
-                for pattern in removed { pattern.withView { StoredArguments.append($0, to: payload) } }
+                payload.append(words: removed)
                 if let shardCount { payload.append(byte: UInt8(shardCount)) }
             case .describe(let lost):
                 number = 9

@@ -203,13 +203,7 @@ struct StreamNodeReader {
         return Int(value)
     }
 
-    private func keep(_ element: PackedElement) {
-        let body = PackedEntry.bodyBytes(element)
-        let total = body + PackedEntry.backBytes(body)
-        guard let start = elements.reserve(total).baseAddress else { return }
-        PackedEntry.encode(element, bodyBytes: body, to: start)
-        elements.commit(total)
-    }
+    private func keep(_ element: PackedElement) { PackedEntry.append(element, to: elements) }
 
     /// Copies the next `count` elements to `elements`.
     private mutating func keep(_ count: Int) throws(RDBError) {

@@ -65,13 +65,7 @@ final class StreamBuilder: BuilderState, CollectionBuilder {
         let framed = ByteBuffer(capacity: elements.count + 64)
         framed.append(integer: UInt32(0))
         framed.append(integer: UInt16(65535))
-        for number in counts {
-            let element = PackedElement(integer: Int64(number))
-            let body = PackedEntry.bodyBytes(element)
-            let total = body + PackedEntry.backBytes(body)
-            if let start = framed.reserve(total).baseAddress { PackedEntry.encode(element, bodyBytes: body, to: start) }
-            framed.commit(total)
-        }
+        for number in counts { PackedEntry.append(PackedElement(integer: Int64(number)), to: framed) }
         framed.append(elements)
         framed.append(byte: 0xFF)
         if framed.count > Int(Int32.max) { throw .bad("a stream node is too long") }

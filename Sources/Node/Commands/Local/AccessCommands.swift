@@ -127,6 +127,6 @@ final class PasswordGenerator {
 
     func nextDigits(secret: [UInt8]) -> [UInt8] {
         count += 1
-        return Rules.digits(SHA256.hmac(key: secret, message: Array(String(count).utf8)))
+        return hexadecimalDigits(of: SHA256.hmac(key: secret, message: Array(String(count).utf8)))
     }
 }

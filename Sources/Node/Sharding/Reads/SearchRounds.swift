@@ -65,7 +65,8 @@ final class SearchRounds {
         let sent: [[[UInt8]]] = searches.enumerated().map { position, words in
             words[0].withView { $0.equalsIgnoringCase("ft.search") } ? words + [added?[position] ?? []] : words
         }
-        let words: [[UInt8]] = isBlock ? sent.flatMap { $0 } + [SearchRounds.table(of: sent)] : sent[0]
+        let words: [[UInt8]] =
+            isBlock ? sent.flatMap { $0 } + [TransactionItem.table(argumentCounts: sent.map(\.count))] : sent[0]
         let parts: [ShardRounds.Part] = links.slots.owners.map { ShardRounds.Part(shard: $0, words: words) }
         rounds.ask(parts, .read(.covered), of: command, item: item, for: connection) { [unowned self] answers, connection in
             if ShardRounds.mustRepeat(parts, answers, owners: links.slots.owners) { return finish(.mixed, connection) }
@@ -104,13 +105,6 @@ final class SearchRounds {
             return replica.machine.search.merge(parts, asked: asked)
         }
         return .reply { writer in error.withView { writer.preformatted($0) } }
-    }
-
-    private static func table(of commands: [[[UInt8]]]) -> [UInt8] {
-        let table: ByteBuffer = ByteBuffer()
-        TransactionItem.beginTable(flags: 0, commands: commands.count, to: table)
-        for words in commands { table.append(variable: UInt64(words.count)) }
-        return withExtendedLifetime(table) { table.view.array }
     }
 
     /// The encoded elements of an array.

@@ -106,15 +106,14 @@ final class CommandRun {
 
     /// The arguments of a MULTI block with its commands (`TransactionItem`).
     var transactionWords: [[UInt8]] {
-        let (arguments, table): (Arguments, ByteBuffer) = (Arguments(), ByteBuffer())
-        var words: [[UInt8]] = []
-        TransactionItem.beginTable(flags: 0, commands: count, to: table)
+        let arguments: Arguments = Arguments()
+        var (words, counts): ([[UInt8]], [Int]) = ([], [])
         for position in entries.indices {
             select(position, into: arguments)
             words += arguments.copies
-            table.append(variable: UInt64(arguments.count))
+            counts.append(arguments.count)
         }
-        words.append(withExtendedLifetime(table) { table.view.array })
+        words.append(TransactionItem.table(argumentCounts: counts))
         return words
     }
 

@@ -42,10 +42,7 @@ struct WriteGroup {
             words += added
             if continues { counts[counts.count - 1] += added.count } else { counts.append(added.count) }
         }
-        let table: ByteBuffer = ByteBuffer()
-        TransactionItem.beginTable(flags: 0, commands: counts.count, to: table)
-        for count in counts { table.append(variable: UInt64(count)) }
-        words.append(withExtendedLifetime(table) { table.view.array })
+        words.append(TransactionItem.table(argumentCounts: counts))
         var item: CommandBatch.Item = writes[0].request.item
         item.kind = .transaction
         return StoredRequest(item, words, from: shard)
