@@ -73,15 +73,22 @@ extension Execution {
         var omitsValues: Bool = false
     }
 
-    /// Parses the cursor at argument 2 into a scan position. Returns nil after replying with an error.
-    func scanCursor() -> UInt64? {
-        if let cursor = KeyCommands.parseCursor(arguments[2]) { return scanPosition(ofCursor: cursor) }
-        reply.error("ERR invalid cursor")
-        return nil
+    /// Parses a scan command and looks up its collection. Returns nil after replying with an error, or with the empty scan of an
+    /// absent key, whose options are not checked.
+    func beginScan<Value: CollectionValue>(of type: Value.Type) -> (value: Value, scan: CollectionScan)? {
+        guard let cursor = KeyCommands.parseCursor(arguments[2]).map(scanPosition(ofCursor:)) else {
+            reply.error("ERR invalid cursor")
+            return nil
+        }
+        guard case .value(let value) = found(read(type, at: arguments[1]), { _ in replyEmptyScan() }),
+            let scan = scanOptions(
+                cursor: cursor, allowsNoValues: type == HashValue.self, allowsNoScores: type == SortedSetValue.self)
+        else { return nil }
+        return (value, scan)
     }
 
     /// The options of a scan from argument 3 on. Returns nil after replying with an error.
-    func scanOptions(cursor: UInt64, allowsNoValues: Bool = false, allowsNoScores: Bool = false) -> CollectionScan? {
+    private func scanOptions(cursor: UInt64, allowsNoValues: Bool, allowsNoScores: Bool) -> CollectionScan? {
         var scan = CollectionScan(cursor: cursor)
         var index = 3
         while index < arguments.count {
@@ -125,7 +132,7 @@ extension Execution {
     }
 
     /// Replies to a scan of an absent key.
-    func replyEmptyScan() {
+    private func replyEmptyScan() {
         reply.array(2)
         reply.bulk("0")
         reply.array(0)

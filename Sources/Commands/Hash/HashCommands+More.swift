@@ -149,14 +149,7 @@ extension HashCommands {
     // MARK: scanning
 
     private static func hscan(_ execution: Execution) {
-        guard let cursor = execution.scanCursor() else { return }
-        let hash: HashValue
-        switch execution.read(HashValue.self, at: execution.arguments[1]) {
-        case .wrongType: return
-        case .absent: return execution.replyEmptyScan()
-        case .value(let found): hash = found
-        }
-        guard let scan = execution.scanOptions(cursor: cursor, allowsNoValues: true) else { return }
+        guard let (hash, scan) = execution.beginScan(of: HashValue.self) else { return }
         execution.replyScan { writer in
             var written = 0
             let next = hash.scan(from: scan.cursor, count: scan.count, isAligned: execution.alignsScans, seed: execution.seed) {

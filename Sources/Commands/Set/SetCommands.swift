@@ -202,14 +202,7 @@ enum SetCommands {
     }
 
     private static func sscan(_ execution: Execution) {
-        guard let cursor = execution.scanCursor() else { return }
-        let set: SetValue
-        switch execution.read(SetValue.self, at: execution.arguments[1]) {
-        case .wrongType: return
-        case .absent: return execution.replyEmptyScan()
-        case .value(let found): set = found
-        }
-        guard let scan = execution.scanOptions(cursor: cursor) else { return }
+        guard let (set, scan) = execution.beginScan(of: SetValue.self) else { return }
         execution.replyScan { writer in
             var written = 0
             let next = set.scan(from: scan.cursor, count: scan.count, isAligned: execution.alignsScans, seed: execution.seed) {

@@ -378,14 +378,7 @@ enum SortedSetCommands {
     }
 
     private static func zscan(_ execution: Execution) {
-        guard let cursor = execution.scanCursor() else { return }
-        let value: SortedSetValue
-        switch execution.read(SortedSetValue.self, at: execution.arguments[1]) {
-        case .wrongType: return
-        case .absent: return execution.replyEmptyScan()
-        case .value(let found): value = found
-        }
-        guard let scan = execution.scanOptions(cursor: cursor, allowsNoScores: true) else { return }
+        guard let (value, scan) = execution.beginScan(of: SortedSetValue.self) else { return }
         execution.replyScan { writer in
             var written = 0
             let next = value.scan(
