@@ -24,8 +24,6 @@ import Base
         self.init(order: KeyedLeaf(hasValues: false).page, index: KeyedLeaf(hasValues: true).page, seed: seed)
     }
 
-    @inline(__always) var count: Int { order.count }
-
     /// Maps a score to an integer key with the same sort order. -0 sorts and reads back as 0.
     @inline(__always)
     static func key(_ score: Double) -> UInt64 {

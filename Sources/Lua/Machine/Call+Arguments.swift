@@ -19,11 +19,6 @@ extension Call {
         return number
     }
 
-    /// Like `number(_:)`, with a default for a nil or missing argument.
-    package func number(_ index: Int, default other: Double) throws(Failure) -> Double {
-        self[index].isNil ? other : try number(index)
-    }
-
     /// The argument truncated to an integer; `Int.min` if it is out of range.
     @inline(__always)
     package func integer(_ index: Int) throws(Failure) -> Int {

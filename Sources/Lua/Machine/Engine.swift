@@ -83,12 +83,6 @@ package final class Engine {
     /// The table of global variables. The host may have several, for scripts and for function libraries; `begin` selects one.
     package var globals: Table { machine.state.pointee.globals }
 
-    /// The value of `os.clock` at the start of the next run, in seconds.
-    package var clock: Double {
-        get { machine.state.pointee.clock }
-        set { machine.state.pointee.clock = newValue }
-    }
-
     /// It changes when the run calls `math.random` or `math.randomseed`.
     package var randomState: UInt64 { machine.state.pointee.random.state }
 

@@ -33,8 +33,6 @@ struct MachineState {
     var relay = Value.nil
     /// A Lua function that calls its argument through `pcall` and returns the results.
     var attempt = Value.nil
-    /// The value of `os.clock` at the start of the run, in seconds.
-    var clock = 0.0
     /// The names of metamethods, by `Event`.
     var eventNames: UnsafeMutablePointer<ByteString>
 

@@ -32,7 +32,6 @@ package struct StateFileLoader {
     var file: String { reader.file }
     /// Bytes received so far.
     var received: Int { reader.received }
-    var header: StateFileHeader? { reader.header }
     /// Whether some of a chunk is still to be decoded.
     var isInChunk: Bool { !chunk.isEmpty }
 

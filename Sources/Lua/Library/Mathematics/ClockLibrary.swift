@@ -1,8 +1,8 @@
 extension Library {
     /// `os`, of which Redis exposes only `clock`.
     ///
-    /// It returns the run's start time (`Engine.clock`) plus one second per hundred million instructions. So it is the same on
-    /// every node, and a script that busy-waits on it terminates.
+    /// It returns one second per hundred million instructions of the run. So it is the same on every node, and a script that
+    /// busy-waits on it terminates.
     static let os = Library(
         "os",
         [
@@ -10,7 +10,7 @@ extension Library {
                 "clock",
                 { call throws(Failure) in
                     let instructions = call.heap.state.pointee.limits.instructionsMax - call.heap.instructionsLeft
-                    call.push(call.machine.state.pointee.clock + Double(instructions) / 1e8)
+                    call.push(Double(instructions) / 1e8)
                 }
             )
         ])

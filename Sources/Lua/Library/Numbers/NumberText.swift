@@ -4,9 +4,8 @@ import Base
 package enum NumberText {
     /// The number of significant digits that `tostring` and `..` produce.
     static let precision = 14
-    /// A buffer size that fits `precisionMax` digits with sign, point and exponent.
+    /// A buffer size that fits 99 digits, the largest precision, with sign, point and exponent.
     static let bytesMax = 120
-    static let precisionMax = 99
 
     /// Formats a number as a Lua string, and charges the run for it.
     package static func string(_ number: Double, _ heap: Heap) -> ByteString {

@@ -20,7 +20,7 @@ final class SubscriptionEvents {
         self.subscribers = subscribers
         self.shards = shards
         counts = SubscriberCountSender(context, replica, clients, shards)
-        relays = RelayBarrier(context, replica, clients, shards)
+        relays = RelayBarrier(context, clients, shards)
     }
 
     /// Returns a connection's channels, and lists them as busy.

@@ -19,7 +19,6 @@ final class ShardProfiling {
     private static let reportBytesMax: Int = 8 << 10
 
     private let context: NodeContext
-    private let replica: Replica
     private let links: ShardLinks
     private let clients: ClientTable
     private let log: CommandLog
@@ -27,7 +26,6 @@ final class ShardProfiling {
 
     init(_ context: NodeContext, _ replication: ReplicaComponents, _ clients: ClientTable, _ log: CommandLog) {
         self.context = context
-        replica = replication.replica
         links = replication.shardLinks
         self.clients = clients
         self.log = log

@@ -33,7 +33,6 @@ final class RelayBarrier: NodeComponent {
     }
 
     private let context: NodeContext
-    private let replica: Replica
     private let clients: ClientTable
     private let shards: ShardEndpoints
     /// By shard.
@@ -41,9 +40,8 @@ final class RelayBarrier: NodeComponent {
     /// Oldest first.
     private var probes: [Probe] = []
 
-    init(_ context: NodeContext, _ replica: Replica, _ clients: ClientTable, _ shards: ShardEndpoints) {
+    init(_ context: NodeContext, _ clients: ClientTable, _ shards: ShardEndpoints) {
         self.context = context
-        self.replica = replica
         self.clients = clients
         self.shards = shards
     }
