@@ -25,7 +25,7 @@ enum Completion {
                 return []
             }
         }
-        if !wantsOption { return path[path.count - 1].subcommands.filter { !$0.isHidden }.map { ($0.name, $0.abstract) } }
+        if !wantsOption { return path[path.count - 1].subcommands.map { ($0.name, $0.abstract) } }
         let builtIn = Help.builtIn(path).flatMap { title, help in
             title.split(separator: " ").filter { $0.hasPrefix("--") }.map { (String($0), help) }
         }

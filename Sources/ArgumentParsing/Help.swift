@@ -48,7 +48,7 @@ enum Help {
         let positionals = command.declarations.filter { !$0.isNamed }
         text += section("ARGUMENTS", positionals.map(row))
         text += section("OPTIONS", named(path).reversed().joined().map(row) + builtIn(path))
-        let subcommands = command.subcommands.filter { !$0.isHidden }
+        let subcommands = command.subcommands
         text += section("SUBCOMMANDS", subcommands.map { ($0.name, $0.abstract) })
         if !subcommands.isEmpty {
             let first = path[0].name

@@ -15,7 +15,7 @@ enum ManualPage {
 
     private static func commands<Action>(below path: [ToolCommand<Action>]) -> [String] {
         var lines: [String] = []
-        for command in path[path.count - 1].subcommands where !command.isHidden {
+        for command in path[path.count - 1].subcommands {
             let refused = command.unusedOptions.filter { $0.reason != nil }.map { "--" + $0.name }.joined(separator: ", ")
             let texts = [command.abstract, command.discussion, refused.isEmpty ? "" : "Does not take \(refused)."]
             lines.append(".SS " + escaped(Help.usage(path + [command])))

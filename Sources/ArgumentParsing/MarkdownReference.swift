@@ -13,7 +13,7 @@ enum MarkdownReference {
 
     private static func commands<Action>(below path: [ToolCommand<Action>]) -> [String] {
         var blocks: [String] = []
-        for command in path[path.count - 1].subcommands where !command.isHidden {
+        for command in path[path.count - 1].subcommands {
             let commandPath: [ToolCommand<Action>] = path + [command]
             if command.action != nil { blocks += ["### " + Help.title(commandPath)] + description(of: commandPath) }
             blocks += commands(below: commandPath)

@@ -50,7 +50,7 @@ struct Parsing<Action: Sendable> {
                 } else if let otherwise = current.otherwise {
                     return takeLine(otherwise, from: [word] + words)
                 } else {
-                    let known = current.subcommands.filter { !$0.isHidden }.map { $0.name }
+                    let known = current.subcommands.map { $0.name }
                     throw .usage("Unknown subcommand '\(word)'" + suggestion(for: word, among: known))
                 }
             } else {

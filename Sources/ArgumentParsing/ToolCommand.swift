@@ -40,8 +40,6 @@ package struct ToolCommand<Action: Sendable>: Sendable {
     var action: Action?
     /// The fallback for a word that is not a subcommand. That word and all following ones become the `RestOfLine`.
     var otherwise: (rest: String, action: Action)?
-    /// Whether the command is left out of the help.
-    var isHidden = false
     var installation: Installation?
 
     /// A command with an action.
