@@ -29,8 +29,6 @@ package struct Restoration {
     package let index: LogIndex
     /// The term of that entry. Both are zero if nothing was ever committed.
     package let term: Term
-    /// The log time at that entry.
-    package let time: WallTime
     /// The number of entries that were applied to the part's database.
     package let entriesApplied: Int
     package let guarantee: Guarantee
@@ -75,7 +73,7 @@ package struct Restoration {
         entriesApplied = plan.entries.count
         guarantee = plan.guarantee
         missing = plan.missing
-        (index, term, time) = (machine.appliedIndex, machine.appliedTerm, machine.time)
+        (index, term) = (machine.appliedIndex, machine.appliedTerm)
     }
 
     /// The choice of a part and its entries. It needs no database, so only the chosen one has to be loaded.
