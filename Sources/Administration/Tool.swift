@@ -117,14 +117,14 @@ package enum Tool {
     // Options for the cluster commands.
     static let nodes = Option(
         "nodes", default: ClusterFile.defaults.nodes, help: "Number of nodes in each shard of a new cluster.",
-        problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
+        problem: between(1, 9))
     static let shards: Option<Int> = Option(
         "shards", default: 1, help: "Number of shards of a new cluster.",
         problem: between(1, ShardID.countMax))
     static let restoredNodes = Option<Int>(
         "nodes",
         help: "Number of nodes in each shard. Defaults to the number of voters in the original cluster, or in its shard 0.",
-        problem: { (count: Int) in count < 1 || count > 9 ? "a number from 1 to 9" : nil })
+        problem: between(1, 9))
     static let clientPort = Option(
         "client-port", default: ClusterFile.defaults.clientPort, placeholder: "port",
         help: "Client port of node 1; the other nodes use the following ports.", problem: portProblem)

@@ -6,6 +6,9 @@ import RESP
 /// The monotonic clock.
 package func monotonicNow() -> Instant { SystemClock.instant() }
 
+/// The wall clock, as Unix time.
+package func wallMilliseconds() -> Int64 { SystemClock.wall().milliseconds }
+
 /// Connects to a server, trying every address that its host resolves to.
 ///
 /// - Throws: a failure that names the address and the reason: refused, timed out, unknown host.

@@ -1,4 +1,5 @@
 import ArgumentParsing
+import Base
 import Database
 import Glibc
 
@@ -48,6 +49,18 @@ package struct Failure: Error, Equatable, Sendable {
 /// The `strerror` message for an error number.
 func errorText(_ code: Int32) -> String { String(cString: strerror(code)) }
 
+/// Writes all the bytes. Returns false if that fails, and `errno` has the reason.
+package func writeAll(_ bytes: ByteView, to descriptor: Int32) -> Bool {
+    var offset: Int = 0
+    while offset < bytes.count {
+        let written: Int = write(descriptor, bytes.start + offset, bytes.count - offset)
+        if written < 0 && errno == EINTR { continue }
+        if written <= 0 { return false }
+        offset += written
+    }
+    return true
+}
+
 /// Unbuffered standard output and standard error.
 package enum Console {
     /// Whether standard output is a terminal.
@@ -67,16 +80,7 @@ package enum Console {
 
     package static func error(_ text: String) { _ = write(Array(text.utf8), to: STDERR_FILENO) }
 
-    private static func write(_ bytes: [UInt8], to descriptor: Int32) -> Bool {
-        var rest = bytes[...]
-        while !rest.isEmpty {
-            let written = rest.withUnsafeBytes { Glibc.write(descriptor, $0.baseAddress, $0.count) }
-            if written < 0 && errno == EINTR { continue }
-            if written <= 0 { return false }
-            rest = rest.dropFirst(written)
-        }
-        return true
-    }
+    private static func write(_ bytes: [UInt8], to descriptor: Int32) -> Bool { bytes.withView { writeAll($0, to: descriptor) } }
 
     /// The terminal's width; 80 without a terminal.
     package static var columns: Int {

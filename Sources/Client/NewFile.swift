@@ -79,13 +79,7 @@ package final class NewFile {
 
     /// Appends bytes.
     package func write(_ view: ByteView) throws(Failure) {
-        var offset = 0
-        while offset < view.count {
-            let written = Glibc.write(descriptor, view.start + offset, view.count - offset)
-            if written < 0 && errno == EINTR { continue }
-            guard written > 0 else { throw .system("can't write '\(path)'") }
-            offset += written
-        }
+        guard writeAll(view, to: descriptor) else { throw .system("can't write '\(path)'") }
         bytesWritten += view.count
         if bytesWritten - bytesSynced < NewFile.unsyncedBytesMax { return }
         guard fdatasync(descriptor) == 0 else { throw .system("can't sync '\(path)'") }
@@ -113,10 +107,9 @@ package final class NewFile {
         try publish()
         isFinished = true
         // The new name is durable only after the directory is fsynced.
-        let handle = open(NewFile.directory(of: path), O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-        guard handle >= 0 else { throw .system("can't sync the directory of '\(path)'") }
-        defer { close(handle) }
-        guard fsync(handle) == 0 else { throw .system("can't sync the directory of '\(path)'") }
+        do throws(DiskFailure) { try Directories.sync(NewFile.directory(of: path)) } catch {
+            throw .system("can't sync the directory of '\(path)'", error.code)
+        }
     }
 }
 

@@ -29,13 +29,7 @@ package final class SpoolFile {
     deinit { close(descriptor) }
 
     package func write(_ view: ByteView) throws(Failure) {
-        var offset: Int = 0
-        while offset < view.count {
-            let written: Int = Glibc.write(descriptor, view.start + offset, view.count - offset)
-            if written < 0 && errno == EINTR { continue }
-            guard written > 0 else { throw .system("can't write a temporary file in '\(directory)' (TMPDIR)") }
-            offset += written
-        }
+        guard writeAll(view, to: descriptor) else { throw .system("can't write a temporary file in '\(directory)' (TMPDIR)") }
         byteCount += view.count
     }
 

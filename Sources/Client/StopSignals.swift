@@ -10,7 +10,12 @@ package struct StopSignals: Sendable {
 
     /// Blocks the signals for the rest of the process's life.
     package init() {
-        numbers = [SIGINT, SIGTERM, SIGHUP].filter { coracle_ignores_signal($0) == 0 }
+        self.init([SIGINT, SIGTERM, SIGHUP].filter { coracle_ignores_signal($0) == 0 })
+    }
+
+    /// Blocks these signals, even if the process ignores them.
+    package init(_ numbers: [Int32]) {
+        self.numbers = numbers
         sigemptyset(&signals)
         for number in numbers { sigaddset(&signals, number) }
         sigprocmask(SIG_BLOCK, &signals, nil)

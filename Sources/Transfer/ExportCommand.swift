@@ -22,11 +22,10 @@ package enum ExportCommand {
         // Handle signals, so that the partly written file is deleted.
         let link: MirrorLink = MirrorLink("", connection, timeout: MirrorLink.dataTimeout, stop: StopSignals())
         let started = monotonicNow()
-        var time = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
         let file = try NewFile(request.path, replaces: request.replaces)
         let fields: [(name: String, value: String)] = [
-            ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(time.tv_sec)"), ("coracle-tool", tool),
+            ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(wallMilliseconds() / 1000)"),
+            ("coracle-tool", tool),
         ]
         var run = ExportRun(
             link: link, file: file, writer: RDBFileWriter(auxiliaryFields: fields, version: version),

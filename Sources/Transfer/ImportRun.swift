@@ -68,7 +68,7 @@ struct ImportRun {
     private let outcome: Outcome
     private let pipeline: Pipeline<Step>
     private var database = 0
-    private let nowMilliseconds: Int64 = ImportRun.wallMilliseconds()
+    private let nowMilliseconds: Int64 = wallMilliseconds()
     /// The value whose temporary key may exist.
     private var staged: StagedValue?
     private var rules: PlacementRules = PlacementRules()
@@ -218,7 +218,7 @@ struct ImportRun {
             }
         }
         if let error {
-            let now: Int64 = ImportRun.wallMilliseconds()
+            let now: Int64 = wallMilliseconds()
             if key.attributes.expiryTime ?? .max <= now || value.hasOnlyExpiredFields(at: now) {
                 outcome.report.expired += 1
             } else {
@@ -270,11 +270,5 @@ struct ImportRun {
         try pipeline.drain()
         guard let answer = outcome.answer.take() else { unreachable("a drained pipeline has delivered every reply") }
         return answer
-    }
-
-    private static func wallMilliseconds() -> Int64 {
-        var time: timespec = timespec()
-        clock_gettime(CLOCK_REALTIME, &time)
-        return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
     }
 }

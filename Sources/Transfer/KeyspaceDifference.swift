@@ -14,13 +14,6 @@ package struct KeyspaceDifference: Equatable, Sendable {
         package var version: UInt64
         /// The expiry time, in Unix milliseconds.
         package var deadline: Int64?
-
-        package init(type: String, size: Int, version: UInt64, deadline: Int64? = nil) {
-            self.type = type
-            self.size = size
-            self.version = version
-            self.deadline = deadline
-        }
     }
 
     /// A key that differs. `before` or `after` is nil if the key does not exist on that side.
@@ -29,13 +22,6 @@ package struct KeyspaceDifference: Equatable, Sendable {
         package var name: [UInt8]
         package var before: Value?
         package var after: Value?
-
-        package init(database: Int, name: [UInt8], before: Value?, after: Value?) {
-            self.database = database
-            self.name = name
-            self.before = before
-            self.after = after
-        }
 
         /// Orders keys by database, then by name.
         fileprivate static func precedes(_ a: Key, _ b: Key) -> Bool {
@@ -121,9 +107,6 @@ package struct KeyspaceDifference: Equatable, Sendable {
         changed.add(other.changed, limit: limit)
         equal += other.equal
     }
-
-    /// Whether the states have the same data.
-    package var isEmpty: Bool { added.count + removed.count + changed.count == 0 }
 
     private static func key(_ database: Int, _ old: StoredKey?, _ new: StoredKey?) -> Key {
         let name = (old ?? new)?.key.array ?? []

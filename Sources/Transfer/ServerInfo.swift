@@ -1,3 +1,5 @@
+import Client
+
 /// The fields of a reply to INFO.
 package struct ServerInfo {
     package private(set) var fields: [String: String] = [:]
@@ -15,8 +17,16 @@ package struct ServerInfo {
     package func number(_ name: String) -> Int { ServerInfo.count(fields[name]?[...]) }
 
     /// A number in a field such as `db0:keys=1,expires=0`; 0 if it is missing.
-    package func number(_ part: String, in name: String) -> Int {
-        ServerInfo.count(fields[name]?.split(separator: ",").first { $0.hasPrefix(part + "=") }?.dropFirst(part.count + 1))
+    package func number(_ part: String, in name: String) -> Int { ServerInfo.count(text(part, in: name)) }
+
+    package func text(_ part: String, in name: String) -> Substring? {
+        fields[name]?.split(separator: ",").first { $0.hasPrefix(part + "=") }?.dropFirst(part.count + 1)
+    }
+
+    /// The address in a field such as `slave0:ip=10.0.0.2,port=6379`.
+    package func address(in name: String) -> Address? {
+        guard let host = text("ip", in: name), let port = text("port", in: name).flatMap({ UInt16($0) }) else { return nil }
+        return Address(host: String(host), port: port)
     }
 
     /// Limited, so that sums can't overflow.

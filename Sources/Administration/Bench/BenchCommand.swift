@@ -3,6 +3,7 @@ import Base
 import Client
 import Glibc
 import RESP
+import Transfer
 
 /// `kvctl bench`: benchmarks one server, or two in alternating rounds, and reports throughput and latency.
 struct BenchCommand {
@@ -140,10 +141,9 @@ struct BenchCommand {
             guard let connection = try? Connection(to: address),
                 let text = try? connection.ask(["INFO", "cpu"], deadline: monotonicNow() + .milliseconds(2000)).text
             else { return nil }
-            guard let user = BenchText.field("used_cpu_user", in: text), let system = BenchText.field("used_cpu_sys", in: text)
-            else {
-                return nil
-            }
+            let info: ServerInfo = ServerInfo(text)
+            guard let user = info["used_cpu_user"].flatMap(Double.init), let system = info["used_cpu_sys"].flatMap(Double.init)
+            else { return nil }
             total += (user + system) * 1e6
         }
         return total

@@ -92,12 +92,4 @@ package enum BenchText {
         for cell in cells { text += String(repeating: " ", count: Swift.max(1, 11 - cell.count)) + cell }
         return text + "\n"
     }
-
-    /// The numeric value of a "name:value" field in an INFO reply, or nil if it is absent.
-    package static func field(_ name: String, in info: String) -> Double? {
-        for line in info.split(whereSeparator: { $0.isNewline }) where line.hasPrefix(name + ":") {
-            return Double(line.dropFirst(name.count + 1))
-        }
-        return nil
-    }
 }

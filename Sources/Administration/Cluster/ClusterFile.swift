@@ -69,23 +69,6 @@ package struct ClusterFile: Equatable, Sendable {
         package var sentinelPort: Int?
         package var logLevel: String?
         package var options: [String]?
-
-        package init(
-            nodes: Int? = nil, shards: Int? = nil, clientPort: Int? = nil, peerPort: Int? = nil, httpPort: Int? = nil,
-            clusterPort: Int? = nil,
-            sentinelPort: Int? = nil, logLevel: String? = nil,
-            options: [String]? = nil
-        ) {
-            self.nodes = nodes
-            self.shards = shards
-            self.clientPort = clientPort
-            self.peerPort = peerPort
-            self.httpPort = httpPort
-            self.clusterPort = clusterPort
-            self.sentinelPort = sentinelPort
-            self.logLevel = logLevel
-            self.options = options
-        }
     }
 
     /// The default settings of a new cluster.
@@ -355,20 +338,8 @@ func writeFile(_ path: String, _ bytes: [UInt8]) throws(Failure) {
     let temporary = path + ".tmp"
     let descriptor = open(temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o644)
     if descriptor < 0 { throw .system("can't write '\(path)'") }
-    var rest = bytes[...]
-    while !rest.isEmpty {
-        let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-        if count < 0 && errno == EINTR { continue }
-        if count <= 0 {
-            let code = errno
-            close(descriptor)
-            throw .system("can't write '\(path)'", code)
-        }
-        rest = rest.dropFirst(count)
+    defer { close(descriptor) }
+    guard bytes.withView({ writeAll($0, to: descriptor) }), fsync(descriptor) == 0, rename(temporary, path) == 0 else {
+        throw .system("can't write '\(path)'")
     }
-    let synced = fsync(descriptor) == 0
-    let code = errno
-    close(descriptor)
-    if !synced { throw .system("can't write '\(path)'", code) }
-    if rename(temporary, path) != 0 { throw .system("can't write '\(path)'") }
 }

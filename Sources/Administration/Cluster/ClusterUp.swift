@@ -5,6 +5,7 @@ import Client
 import Database
 import Glibc
 import Health
+import Posix
 
 /// `kvctl cluster up`: creates or restarts a local cluster and waits for a leader. Without `--detach` it runs until Ctrl-C.
 struct ClusterUp {
@@ -48,7 +49,7 @@ struct ClusterUp {
             present.options = request.options ?? present.options
             cluster = present
         } else {
-            stored = try ClusterFile(request, clusterID: try ClusterUp.generateClusterID())
+            stored = try ClusterFile(request, clusterID: ClusterUp.generateClusterID())
             stored.holdVersion = try UpgradeCommand.requestedHold(values)
             cluster = stored
             if let node = cluster.nodes.first(where: { !isAbsent(directory.directory(of: $0)) }) {
@@ -60,17 +61,7 @@ struct ClusterUp {
         }
     }
 
-    static func generateClusterID() throws(Failure) -> ClusterID {
-        ClusterID(high: try randomNumber(), low: try randomNumber())
-    }
-
-    /// A number from the kernel's random source.
-    static func randomNumber() throws(Failure) -> UInt64 {
-        var word: UInt64 = 0
-        let count = withUnsafeMutableBytes(of: &word) { getrandom($0.baseAddress, $0.count, 0) }
-        if count != 8 { throw .system("can't generate a random number") }
-        return word
-    }
+    static func generateClusterID() -> ClusterID { ClusterID(high: SystemClock.entropy(), low: SystemClock.entropy()) }
 
     private mutating func run(_ values: Values) throws(Failure) -> Int32 {
         let server = try ClusterDirectory.serverPath()

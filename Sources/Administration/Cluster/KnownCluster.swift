@@ -3,6 +3,7 @@ import Base
 import Client
 import Database
 import Storage
+import Transfer
 
 /// Discovers a remote cluster. Any node reports the client addresses of the peers it is connected to.
 ///
@@ -70,16 +71,11 @@ extension ClusterFile {
         nodes = [Node(id: node.id, client: node.client, peer: node.client, directory: "")]
         let connection = try Connection(to: node.client)
         let reply = try connection.ask(["INFO", "replication"], deadline: monotonicNow() + .milliseconds(1000))
-        for line in (reply.text ?? "").split(whereSeparator: \.isNewline) where line.hasPrefix("slave") {
-            var fields: [Substring: Substring] = [:]
-            for field in line.drop(while: { $0 != ":" }).dropFirst().split(separator: ",") {
-                let sides = field.split(separator: "=", maxSplits: 1)
-                if sides.count == 2 { fields[sides[0]] = sides[1] }
+        let info: ServerInfo = ServerInfo(reply.text ?? "")
+        for name in info.fields.keys where name.hasPrefix("slave") {
+            guard let id = info.text("node", in: name).flatMap({ Int($0) }), let address = info.address(in: name) else {
+                continue
             }
-            guard let id = fields["node"].flatMap({ Int($0) }), let host = fields["ip"],
-                let port = fields["port"].flatMap({ UInt16($0) })
-            else { continue }
-            let address = Address(host: String(host), port: port)
             nodes.append(Node(id: id, client: address, peer: address, directory: ""))
         }
         // A user may be allowed only one of INFO and KV.MEMBER LIST.

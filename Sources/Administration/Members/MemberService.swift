@@ -87,8 +87,7 @@ struct MemberService {
     /// The same, and the version at which an upgrade is held (0 for none).
     mutating func settings() throws(Failure) -> (clusterID: String, heldVersion: Int64) {
         let connection = try withLeader(allowsFollower: true) { $0.connection }
-        var status = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
-        try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(5000)))
+        let status: NodeStatus = try NodeStatus(on: connection, timeout: .milliseconds(5000))
         guard let id = status.text("cluster-id") else { throw Failure("\(connection.address) did not report its cluster ID") }
         return (id, status.number("held-cluster-version") ?? 0)
     }
@@ -143,9 +142,7 @@ struct MemberService {
         if let localID { try Servers.requireNode(of: localID, connection, deadline: deadline) }
         let reply = try connection.ask(["KV.MEMBER", "LIST"], deadline: deadline)
         guard !reply.isError, let elements = reply.elements else { throw Failure("\(address): \(reply.text ?? "error")") }
-        var members: [ClusterMember] = []
-        for element in elements { members.append(try ClusterMember(element)) }
-        return Leader(connection: connection, members: members)
+        return Leader(connection: connection, members: try elements.map(ClusterMember.init))
     }
 
     // MARK: changes

@@ -4,6 +4,7 @@ import Client
 import Database
 import Glibc
 import RESP
+import Transfer
 
 /// Sends commands to the leaders of a cluster's shards, following leader changes and new shards.
 final class ShardService {
@@ -41,8 +42,6 @@ final class ShardService {
 
     func leaderID(of shard: ShardID) -> Int? { leaders[shard]?.id }
 
-    func leaderStatus(of shard: ShardID) throws(Failure) -> NodeStatus { try Self.status(of: try leader(of: shard), in: cluster) }
-
     // MARK: commands
 
     /// Repeats the command until a leader has answered it, so it must be idempotent.
@@ -74,12 +73,8 @@ final class ShardService {
     }
 
     func send(_ shard: ShardID, bytes words: [[UInt8]]) throws(Failure) -> Reply? {
-        let (connection, command): (Connection, ByteBuffer) = (try leader(of: shard), ByteBuffer())
-        let deadline: Instant = monotonicNow() + ShardService.replyTimeout
-        CommandWriter(command).command(words)
-        let reply: Reply? = (try? connection.send(command, deadline: deadline)).flatMap {
-            try? connection.reply(deadline: deadline)
-        }
+        let connection: Connection = try leader(of: shard)
+        let reply: Reply? = try? connection.ask(words: words, deadline: monotonicNow() + ShardService.replyTimeout)
         if reply == nil { leaders[shard] = nil }
         return reply
     }
@@ -203,8 +198,7 @@ final class ShardService {
 
     /// - Throws: also if another cluster has taken the address.
     private static func status(of connection: Connection, in cluster: ClusterFile) throws(Failure) -> NodeStatus {
-        var status: NodeStatus = NodeStatus(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
-        try status.take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + .milliseconds(1000)))
+        let status: NodeStatus = try NodeStatus(on: connection, timeout: .milliseconds(1000))
         if status.text("cluster-id") != cluster.clusterID { throw Failure("\(connection.address) belongs to another cluster") }
         return status
     }

@@ -81,9 +81,9 @@ final class RestoreTarget {
         var written = 0
         let estimate = stateBytes * nodes.count
         for node in nodes {
-            let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: try ClusterUp.randomNumber())
+            let identity = NodeIdentity(clusterID: clusterID, nodeID: NodeID(UInt32(node.id)), salt: SystemClock.entropy())
             let directory = RestoredDirectory(
-                machine, identity: identity, nodeCount: nodes.count, fileID: try ClusterUp.randomNumber())
+                machine, identity: identity, nodeCount: nodes.count, fileID: SystemClock.entropy())
             let file: WrittenFile = try write(directory, node) { bar.show(bytes: written + $0, of: max(estimate, written + $0)) }
             written += file.bytes
             if node.id == nodes[0].id { account.add(file.account) }

@@ -18,7 +18,7 @@ struct RestoredCluster {
 
     init(_ values: Values) throws(Failure) {
         target = try RestoreTarget(values[Tool.data])
-        id = try ClusterUp.generateClusterID()
+        id = ClusterUp.generateClusterID()
         self.values = values
     }
 

@@ -19,33 +19,11 @@ package struct SnapshotDifference: Sendable {
         package var index: UInt64
         /// Why the snapshot can't be restored; nil if it can.
         package var problem: String?
-
-        package init(
-            path: String, id: String, cluster: String, milliseconds: Int64, outcome: String, isStrict: Bool,
-            nodes: [SnapshotNodeSummary], source: Int, index: UInt64, problem: String? = nil
-        ) {
-            self.path = path
-            self.id = id
-            self.cluster = cluster
-            self.milliseconds = milliseconds
-            self.outcome = outcome
-            self.isStrict = isStrict
-            self.nodes = nodes
-            self.source = source
-            self.index = index
-            self.problem = problem
-        }
     }
 
     package var before: Side
     package var after: Side
     package var data: KeyspaceDifference
-
-    package init(before: Side, after: Side, data: KeyspaceDifference) {
-        self.before = before
-        self.after = after
-        self.data = data
-    }
 
     /// Whether `data` compares the keys of all shards together, because keys have changed their shards.
     var coversAllShards: Bool = false

@@ -13,19 +13,13 @@ package struct SnapshotInfo: Equatable, Sendable {
     package var partBytes = 0
     package var manifestBytes = 0
     package var inFlight = 0
-    /// The nodes with and without a part. Only the initiator reports these, once the snapshot has finished.
-    package var parts: [Int] = []
+    /// The nodes without a part. Only the initiator reports these, once the snapshot has finished.
     package var missing: [Missing] = []
 
     /// A node without a part.
     package struct Missing: Equatable, Sendable {
         package var node: Int
         package var reason: String
-
-        package init(node: Int, reason: String) {
-            self.node = node
-            self.reason = reason
-        }
 
         var fields: Fields { ["node": node, "reason": reason] }
     }
@@ -41,7 +35,6 @@ package struct SnapshotInfo: Equatable, Sendable {
         partBytes = number("part-bytes")
         manifestBytes = number("manifest-bytes")
         inFlight = number("in-flight")
-        parts = (reply.value(named: "parts")?.elements ?? []).compactMap { $0.number(named: "node") }
         missing = (reply.value(named: "missing")?.elements ?? []).compactMap { item in
             item.number(named: "node").map {
                 Missing(node: $0, reason: item.value(named: "reason")?.text ?? "no reason is given")

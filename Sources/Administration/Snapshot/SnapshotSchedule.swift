@@ -7,6 +7,7 @@ import Glibc
 import Node
 import RESP
 import Restoring
+import Transfer
 
 /// `kvctl snapshot schedule DIR`: takes a snapshot immediately and then at every interval, until SIGINT, SIGTERM or SIGHUP.
 ///
@@ -225,10 +226,10 @@ struct SnapshotSchedule {
         // The snapshots move last, so that the next round finishes an interrupted move.
         let archives: [String] = try ArchiveDirectory.all(in: backups.path, of: backups.clusterID).map(\.path)
         let target: String = try BackupDirectory.setAside(archives + paths, in: backups.path)
-        Console.error(
-            "\(UTC.text(milliseconds: wallMilliseconds())) the new snapshot does not continue the earlier ones: the cluster was set "
+        Self.warn(
+            "the new snapshot does not continue the earlier ones: the cluster was set "
                 + "up again with the same ID, or lost committed entries. Moved \(counted(paths.count, "snapshot")) to '\(target)'; "
-                + "restore the earlier data from there\n")
+                + "restore the earlier data from there")
     }
 
     /// The part of a shard that has returned from older disks would hide the newer data in that shard's backups.
@@ -238,7 +239,7 @@ struct SnapshotSchedule {
         let haveRolledBack: [Bool] = Fanout.map(nodes) { node in
             let reply: Reply? = try? Connection(to: node.client).ask(
                 ["INFO", "everything"], deadline: monotonicNow() + .milliseconds(2_000))
-            return reply?.text?.split(whereSeparator: \.isNewline).contains("shard_rolled_back:1") == true
+            return ServerInfo(reply?.text ?? "")["shard_rolled_back"] == "1"
         }
         for (node, hasRolledBack) in zip(nodes, haveRolledBack) where hasRolledBack {
             let shard: ShardID = cluster.shard(ofNode: node.id)
@@ -326,11 +327,4 @@ struct SnapshotSchedule {
         for line in removed { log(line) }
         for problem in problems { log("the log is not being archived: \(problem)") }
     }
-}
-
-/// Unix time in milliseconds.
-func wallMilliseconds() -> Int64 {
-    var time = timespec()
-    clock_gettime(CLOCK_REALTIME, &time)
-    return Int64(time.tv_sec) * 1000 + Int64(time.tv_nsec) / 1_000_000
 }

@@ -113,6 +113,12 @@ package struct NodeStatus: Equatable, Sendable {
         if let failure { throw failure }
     }
 
+    /// Asks the node at the other end of a connection. `id` stays 0.
+    init(on connection: Connection, timeout: Nanoseconds) throws(Failure) {
+        self.init(id: 0, client: connection.address, peer: nil, process: nil, state: .running)
+        try take(try connection.ask(["KV.STATUS"], deadline: monotonicNow() + timeout))
+    }
+
     /// Sends KV.STATUS, and marks the node unreachable if that fails.
     mutating func ask(timeout: Nanoseconds = .milliseconds(1000)) {
         let deadline = monotonicNow() + timeout

@@ -1,6 +1,7 @@
 import Base
 import Client
 import RESP
+import Transfer
 
 /// A node's cumulative counters from INFO, and its reply to KV.TOP.
 package struct NodeCounters {
@@ -53,21 +54,19 @@ package struct NodeCounters {
         func number(_ text: Substring?) -> Double {
             text.flatMap { Double($0) }.flatMap { (0...1e19).contains($0) ? $0 : nil } ?? 0
         }
-        for line in info.split(whereSeparator: \.isNewline) {
-            let name = line.prefix { $0 != ":" }
-            let value = line.dropFirst(name.count + 1)
-            if name == "run_id" { run = String(value) }
-            if name == "used_cpu_sys" || name == "used_cpu_user" { processorSeconds += number(value) }
-            if name == "used_cpu_user_main_thread" { mainThreadSeconds.user = number(value) }
-            if name == "used_cpu_sys_main_thread" { mainThreadSeconds.system = number(value) }
-            if name == "io_threads_active" { hasIOThreads = value == "1" }
+        let info: ServerInfo = ServerInfo(info)
+        func seconds(_ name: String) -> Double { number(info[name]?[...]) }
+        run = info["run_id"] ?? ""
+        processorSeconds = seconds("used_cpu_sys") + seconds("used_cpu_user")
+        mainThreadSeconds = (seconds("used_cpu_user_main_thread"), seconds("used_cpu_sys_main_thread"))
+        hasIOThreads = info["io_threads_active"] == "1"
+        for name in info.fields.keys {
             guard name.hasPrefix("cmdstat_"), !NodeCounters.ownCommands.contains(name.dropFirst(8).prefix { $0 != "|" }) else {
                 continue
             }
-            let fields = value.split(separator: ",")
-            func field(_ start: String) -> Double { number(fields.first { $0.hasPrefix(start) }?.dropFirst(start.count)) }
+            func field(_ part: String) -> Double { number(info.text(part, in: name)) }
             commands[String(name.dropFirst(8))] = Calls(
-                count: field("calls="), microseconds: field("usec="), errors: field("failed_calls=") + field("rejected_calls="))
+                count: field("calls"), microseconds: field("usec"), errors: field("failed_calls") + field("rejected_calls"))
         }
     }
 

@@ -1,4 +1,5 @@
 import Base
+import Client
 import RESP
 
 /// A node's reply to KV.TOP, as rates and means. Missing or invalid numbers count as 0.
@@ -82,8 +83,6 @@ package struct NodeLoad {
     /// Any client chooses these bytes. With the escapes of redis-cli they can't control a terminal, and different keys stay different.
     private static func escaped(_ reply: Reply?) -> String {
         guard case .bulk(let bytes)? = reply else { return "" }
-        let quoted: ByteBuffer = ByteBuffer(capacity: 64)
-        bytes.withView { quoted.append(quoted: $0) }
-        return quoted.view.slice(1, quoted.count - 2).text
+        return String(ReplyText.quoted(bytes).dropFirst().dropLast())
     }
 }

@@ -5,8 +5,6 @@ import RESP
 ///
 /// It drops only indexes that it has seen in the source. Any other may be one that an import left out, or its substitute.
 final class IndexCopier {
-    private typealias Words = [[UInt8]]
-
     /// Whether the target may have been sent a command that it has not answered.
     private(set) var isWriting: Bool = false
     /// The source's indexes that the target lacks, by the last attempt.

@@ -6,8 +6,6 @@ import Search
 
 /// A search index of a server or an RDB file, from which FT.CREATE can be rebuilt (docs/internals/live-import.md#search-indexes).
 package struct IndexDescription: Equatable {
-    typealias Words = [[UInt8]]
-
     struct Field: Equatable {
         /// In the order that Redis requires.
         static let flagNames: [String] = [

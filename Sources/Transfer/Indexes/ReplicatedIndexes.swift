@@ -9,8 +9,6 @@ import Search
 ///
 /// Nothing is stored about those. An importer that resumes reads the cluster's indexes instead.
 final class ReplicatedIndexes {
-    typealias Words = [[UInt8]]
-
     enum Change {
         case create, alter, drop, setAlias, deleteAlias, addSynonyms
 

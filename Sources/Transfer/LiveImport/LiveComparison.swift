@@ -15,8 +15,8 @@ struct LiveComparison {
     /// The page size adapts so that the values of a page have about this size.
     private static let pageBytes: Int = 4 << 20
     private static let pageKeysMax: Int = 1000
-    private static let info: [[UInt8]] = words("INFO", "replication")
-    static let listLibraries: [[UInt8]] = words("FUNCTION", "LIST", "WITHCODE")
+    private static let info: [[UInt8]] = Words("INFO", "replication")
+    static let listLibraries: [[UInt8]] = Words("FUNCTION", "LIST", "WITHCODE")
 
     private let live: LiveImport
     private var differences: [String] = []
@@ -84,8 +84,6 @@ struct LiveComparison {
                 + "Check that nothing else writes to the cluster, and that it doesn't evict keys. To start over, run KV.IMPORT END "
                 + "and FLUSHALL on the cluster.")
     }
-
-    private static func words(_ words: String...) -> [[UInt8]] { words.map { Array($0.utf8) } }
 
     /// Returns false if a master changed or was loaded again, which invalidates the scan.
     private mutating func compareAll() throws(Failure) -> Bool {
@@ -190,9 +188,9 @@ struct LiveComparison {
     private func read(_ commands: [[[UInt8]]], in database: Int, _ link: SourceLink, isAtomic: Bool) throws(Failure)
         -> (theirs: [Reply], ours: [Reply])?
     {
-        let select: [[UInt8]] = LiveComparison.words("SELECT", "\(database)")
+        let select: [[UInt8]] = Words("SELECT", "\(database)")
         var sent: [[[UInt8]]] = commands + [LiveComparison.info]
-        if isAtomic { sent = [LiveComparison.words("MULTI")] + sent + [LiveComparison.words("EXEC")] }
+        if isAtomic { sent = [Words("MULTI")] + sent + [Words("EXEC")] }
         guard let replies = ask(link, [select] + sent) else { return nil }
         if let refusal = replies.first(where: \.isError) {
             if refusal.hasCode(.moved, .clusterDown, .loading, .busy) { return nil }

@@ -43,12 +43,8 @@ struct SourceInfo {
 
     /// The addresses that the attached replicas announce. An importer announces no port, and is left out.
     var replicas: [Address] {
-        (0..<fields.number("connected_slaves")).prefix(fields.fields.count).compactMap { (index: Int) -> Address? in
-            guard let host = self["slave\(index)"].split(separator: ",").first(where: { $0.hasPrefix("ip=") }),
-                let port = UInt16(exactly: fields.number("port", in: "slave\(index)")), port > 0
-            else { return nil }
-            return Address(host: String(host.dropFirst("ip=".count)), port: port)
-        }
+        (0..<fields.number("connected_slaves")).prefix(fields.fields.count).compactMap { fields.address(in: "slave\($0)") }
+            .filter { $0.port > 0 }
     }
 
     /// The attached replicas that announce no port, including those that wait for their RDB file.
@@ -114,19 +110,16 @@ final class RedisSource {
 
     private func clusterMasters(_ connection: Connection) throws(Failure) -> [Master] {
         let reply: Reply = try connection.ask(["CLUSTER", "SLOTS"], deadline: RedisSource.deadline)
-        guard let ranges = reply.elements else {
+        guard let elements = reply.elements else {
             throw Failure("\(connection.address) refused CLUSTER SLOTS: \(reply.text ?? "error")")
         }
         var owners: [Address?] = Array(repeating: nil, count: KeySlot.count)
-        for range in ranges {
-            let parts: [Reply] = range.elements ?? []
-            let nodes: [Address?] = parts.dropFirst(2).map { RedisSource.address($0, seenFrom: connection.address) }
-            guard parts.count >= 3, case .integer(let first) = parts[0], case .integer(let last) = parts[1],
-                let master = nodes[0],
-                first >= 0, first <= last, last < KeySlot.count
-            else { throw Failure("\(connection.address) sent a malformed reply to CLUSTER SLOTS") }
-            for slot in first...last { owners[Int(slot)] = master }
-            for case let node? in nodes where !addresses.contains(node) { addresses.append(node) }
+        for element in elements {
+            guard let range = SlotRange(element, seenFrom: connection.address) else {
+                throw Failure("\(connection.address) sent a malformed reply to CLUSTER SLOTS")
+            }
+            for slot in range.slots { owners[slot] = range.master }
+            for node in [range.master] + range.replicas where !addresses.contains(node) { addresses.append(node) }
         }
         if owners.contains(nil) { throw Failure("\(connection.address) reports hash slots that have no master") }
         // Ask this node first next time, instead of waiting for one that is down.
@@ -136,14 +129,5 @@ final class RedisSource {
             masters.append(Master(shard: SourceShard(slots: owners.map { $0 == owner }), address: owner))
         }
         return masters
-    }
-
-    /// A node of CLUSTER SLOTS. Without a host, it is on the host that was asked.
-    private static func address(_ node: Reply, seenFrom asked: Address) -> Address? {
-        guard let parts = node.elements, parts.count >= 2, case .integer(let number) = parts[1],
-            let port = UInt16(exactly: number)
-        else { return nil }
-        let host: String = parts[0].text ?? ""
-        return Address(host: host.isEmpty ? asked.host : host, port: port)
     }
 }

@@ -148,8 +148,7 @@ struct StaleKeyCopier {
         }
         let writer: CommandWriter = batch.writer(in: database, of: key.withView(layout.shard(of:)))
         if let value {
-            let words: [[UInt8]] = ["RESTORE", "\(value.expiryTime ?? 0)", "ABSTTL", "REPLACE"].map { Array($0.utf8) }
-            writer.command([words[0], key, words[1], value.payload, words[2], words[3]])
+            writer.restore(key, value.payload, expiryTime: value.expiryTime)
         } else {
             writer.command([Array("UNLINK".utf8), key])
         }

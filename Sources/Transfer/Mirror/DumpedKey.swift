@@ -1,5 +1,6 @@
 import Base
 import Database
+import RESP
 import Structures
 
 /// A key as DUMP and PEXPIRETIME return it.
@@ -121,5 +122,12 @@ package struct DumpedKey {
             }
             return sources
         }
+    }
+}
+
+extension CommandWriter {
+    /// Writes a RESTORE that replaces the key.
+    func restore(_ name: [UInt8], _ payload: [UInt8], expiryTime: Int64?) {
+        command(Words("RESTORE") + [name, Array("\(expiryTime ?? 0)".utf8), payload] + Words("ABSTTL", "REPLACE"))
     }
 }

@@ -315,17 +315,17 @@ final class KeyCopier {
             return 1
         }
         guard !target.isCoracle, let (payload, fields) = key.splitFieldTTLs() else {
-            restore(name, key.payload, key.expiryTime, link.writer)
+            link.writer.restore(name, key.payload, expiryTime: key.expiryTime)
             return 1
         }
         if !hasFieldTTLs {
             warnOfFieldTTLs()
-            restore(name, payload, key.expiryTime, link.writer)
+            link.writer.restore(name, payload, expiryTime: key.expiryTime)
             return 1
         }
         // Redis and Valkey have different payloads for field TTLs, but the same command.
         link.writer.command(["MULTI"])
-        restore(name, payload, key.expiryTime, link.writer)
+        link.writer.restore(name, payload, expiryTime: key.expiryTime)
         for field in fields {
             let words: [[UInt8]] = ["HPEXPIREAT", "\(field.expiryTime)", "FIELDS", "1"].map { Array($0.utf8) }
             link.writer.command([words[0], name, words[1], words[2], words[3], field.name])
@@ -337,16 +337,6 @@ final class KeyCopier {
     private func warnOfFieldTTLs() {
         progress.dropsFieldTTLs = true
         progress.warnOnce("\(target.name) can't store the TTLs of hash fields, so those fields are copied without a TTL")
-    }
-
-    private func restore(_ name: [UInt8], _ payload: [UInt8], _ expiryTime: Int64?, _ writer: CommandWriter) {
-        writer.begin(6)
-        writer.argument("RESTORE")
-        name.withView { writer.argument($0) }
-        writer.argument(text: "\(expiryTime ?? 0)")
-        payload.withView { writer.argument($0) }
-        writer.argument("ABSTTL")
-        writer.argument("REPLACE")
     }
 
     private func confirm(_ name: [UInt8], isDeletion: Bool, replies: Int) throws(MirrorError) {

@@ -19,13 +19,6 @@ package struct LargeKeys {
         let readBytes: Int
         let sentBytes: Int
 
-        package init(outcome: QueuePatch.Outcome, valueBytes: Int, readBytes: Int, sentBytes: Int) {
-            self.outcome = outcome
-            self.valueBytes = valueBytes
-            self.readBytes = readBytes
-            self.sentBytes = sentBytes
-        }
-
         /// As with many pending entries, or a search for the ends of a list.
         var isCostly: Bool { readBytes > 2 * LargeKeys.bytesMin + 8 * sentBytes }
     }

@@ -52,7 +52,8 @@ package struct MirrorCommand {
     private let progress: MirrorProgress
     private let indexes: IndexCopier
     private let stop: StopSignals = StopSignals()
-    private let finishSignal: FinishSignal = FinishSignal()
+    /// SIGUSR1 asks the mirror to finish. It is blocked, so it stays pending across reconnections.
+    private let finishSignal: StopSignals = StopSignals([SIGUSR1])
     private var hasConnected: Bool = false
     private var unfinishedResyncs: Int = 0
     /// With two clusters, the one whose step of `connect` is running or has failed.
@@ -236,21 +237,5 @@ package struct MirrorCommand {
         }
         progress.finished(text, session.account, differences: outcome.differences, compared: options.compares)
         return outcome.differences == 0 ? 0 : 1
-    }
-}
-
-/// SIGUSR1, which asks the mirror to finish. It is blocked, so it stays pending across reconnections.
-private struct FinishSignal {
-    init() {
-        var signals = sigset_t()
-        sigemptyset(&signals)
-        sigaddset(&signals, SIGUSR1)
-        sigprocmask(SIG_BLOCK, &signals, nil)
-    }
-
-    var isPending: Bool {
-        var pending = sigset_t()
-        sigpending(&pending)
-        return sigismember(&pending, SIGUSR1) == 1
     }
 }

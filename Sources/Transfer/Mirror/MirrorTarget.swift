@@ -12,7 +12,7 @@ enum MirrorTarget {
                 let message: String = "\(link.name) is not a master"
                 throw side.kind == .redis ? .fatal(message + "; give the address of the master") : .interrupted(message)
             }
-            if let version = info["redis_version"], Int(version.prefix { $0 != "." }) ?? 0 < 7 {
+            if let version = info["redis_version"], !RedisSource.canFollow(version: version) {
                 throw .fatal("\(link.name) has version \(printable(version)), but the export needs 7.0 or newer")
             }
             warnOfEviction(link, info, progress)

@@ -16,14 +16,13 @@ struct RedisSlots: Equatable {
     static func == (a: RedisSlots, b: RedisSlots) -> Bool { a.ids == b.ids && a.owners == b.owners }
 
     init(_ link: MirrorLink) throws(MirrorError) {
-        var ranges: [(slots: ClosedRange<Int>, master: Address, id: String)] = []
-        for range in try link.ask("CLUSTER", "SLOTS").elements ?? [] {
-            let parts: [Reply] = range.elements ?? []
-            guard parts.count >= 3, case .integer(let first) = parts[0], case .integer(let last) = parts[1],
-                first >= 0, first <= last, last < KeySlot.count, let master = RedisSlots.address(parts[2], seenFrom: link.address)
-            else { throw .interrupted("\(link.name) sent a malformed reply to CLUSTER SLOTS") }
-            ranges.append((Int(first)...Int(last), master, parts[2].elements?.dropFirst(2).first?.text ?? "\(master)"))
-            replicas += parts.dropFirst(3).compactMap { RedisSlots.address($0, seenFrom: link.address) }
+        var ranges: [SlotRange] = []
+        for element in try link.ask("CLUSTER", "SLOTS").elements ?? [] {
+            guard let range = SlotRange(element, seenFrom: link.address) else {
+                throw .interrupted("\(link.name) sent a malformed reply to CLUSTER SLOTS")
+            }
+            ranges.append(range)
+            replicas += range.replicas
         }
         for range in ranges.ordered(by: { $0.slots.lowerBound < $1.slots.lowerBound }) {
             let index: Int = ids.firstIndex(of: range.id) ?? ids.count
@@ -34,6 +33,26 @@ struct RedisSlots: Equatable {
             for slot in range.slots { owners[slot] = index }
         }
         if owners.contains(-1) { throw .interrupted("\(link.name) reports hash slots that have no master") }
+    }
+}
+
+/// An element of the reply to CLUSTER SLOTS.
+struct SlotRange {
+    let slots: ClosedRange<Int>
+    let master: Address
+    /// The master's node id.
+    let id: String
+    let replicas: [Address]
+
+    init?(_ element: Reply, seenFrom asked: Address) {
+        let parts: [Reply] = element.elements ?? []
+        guard parts.count >= 3, case .integer(let first) = parts[0], case .integer(let last) = parts[1],
+            first >= 0, first <= last, last < KeySlot.count, let master = SlotRange.address(parts[2], seenFrom: asked)
+        else { return nil }
+        slots = Int(first)...Int(last)
+        self.master = master
+        id = parts[2].elements?.dropFirst(2).first?.text ?? "\(master)"
+        replicas = parts.dropFirst(3).compactMap { SlotRange.address($0, seenFrom: asked) }
     }
 
     /// A node without a host is on the host that was asked.

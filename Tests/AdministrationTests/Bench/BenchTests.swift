@@ -35,12 +35,6 @@ import Client
         expectEqual(RoundStatistics.median([round(1), round(2), round(9)]), round(2))
     }
 
-    @Test func infoFieldsAreParsed() {
-        let text = "# CPU\r\nused_cpu_sys:1.5\r\nused_cpu_sys_children:9\r\nused_cpu_user:2\r\n"
-        #expect(BenchText.field("used_cpu_sys", in: text) == 1.5 && BenchText.field("used_cpu_user", in: text) == 2)
-        #expect(BenchText.field("used_cpu", in: text) == nil)
-    }
-
     @Test func numbersAreGrouped() {
         #expect(grouped(0) == "0" && grouped(999) == "999" && grouped(1000) == "1,000")
         #expect(grouped(1_234_567.8) == "1,234,568" && grouped(-123_456) == "-123,456")

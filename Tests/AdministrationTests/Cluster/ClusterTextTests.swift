@@ -3,9 +3,9 @@ import Glibc
 import RESP
 import Testing
 
-import Administration
 import Client
 
+@testable import Administration
 @testable import TestSupport
 
 @Suite struct AddressTests {

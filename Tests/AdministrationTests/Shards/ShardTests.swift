@@ -3,9 +3,9 @@ import RESP
 import Health
 import Testing
 
-import Administration
 import Client
 
+@testable import Administration
 @testable import TestSupport
 
 @Suite struct ShardTests {

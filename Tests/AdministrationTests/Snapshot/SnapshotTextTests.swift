@@ -2,11 +2,11 @@ import Base
 import RESP
 import Testing
 
-import Administration
 import Client
-import Transfer
 
+@testable import Administration
 @testable import TestSupport
+@testable import Transfer
 
 @Suite struct SnapshotInfoTests {
     private func map(_ fields: [(String, Reply)]) -> Reply {
@@ -26,7 +26,7 @@ import Transfer
                 ])))
         #expect(info.id == "77" && info.state == "partial" && !info.isStrict && info.part == "stored")
         #expect(info.partBytes == 4096 && info.manifestBytes == 8192 && info.inFlight == 5)
-        #expect(info.parts == [2] && info.missing == [.init(node: 3, reason: "never heard of")])
+        #expect(info.missing == [.init(node: 3, reason: "never heard of")])
         expectEqual(SnapshotInfo.text(info.missing), "node 3: never heard of")
     }
 

@@ -1,6 +1,7 @@
 import Base
 import Testing
-import Transfer
+
+@testable import Transfer
 
 @Suite struct LargeKeysTests {
     private func time(_ milliseconds: Int) -> Instant { Instant(nanoseconds: UInt64(milliseconds) * 1_000_000) }

@@ -173,7 +173,7 @@ struct ReplaceCommand {
         }
         let reached = source.map { (origin: $0.origin, index: $0.machine.appliedIndex, time: $0.machine.time) }
         let listings: [ShardListing] = try ShardListing.all(in: try service.ask(lost.healthy[0], ["KV.SHARDS"]))
-        let identity: UInt64 = try ClusterUp.randomNumber() | 1
+        let identity: UInt64 = SystemClock.entropy() | 1
         // No shard has held as many elections as there have been seconds.
         let term: Term = Term(UInt64(clamping: SystemClock.wall().milliseconds / 1000))
         let (machine, account): (StateMachine, KeyAccount) = plan.build(identity: identity, term: term, commands: .standard) {

@@ -34,9 +34,9 @@ struct ReplacementFiles {
         for node in nodes {
             let place: String = directory(of: node)
             if mkdir(place, Directories.privateMode) != 0 { throw .system("can't create the directory '\(place)'") }
-            let identity: NodeIdentity = NodeIdentity(clusterID: clusterID, nodeID: node, salt: try ClusterUp.randomNumber())
+            let identity: NodeIdentity = NodeIdentity(clusterID: clusterID, nodeID: node, salt: SystemClock.entropy())
             let contents: RestoredDirectory = RestoredDirectory(
-                machine, identity: identity, voters: nodes, fileID: try ClusterUp.randomNumber())
+                machine, identity: identity, voters: nodes, fileID: SystemClock.entropy())
             guard let name = contents.stateFile else { unreachable("a replacement has applied an entry") }
             written += try RestoreTarget.write(contents, to: try NewFile("\(place)/\(name)", replaces: false)) {
                 bar.show(bytes: written + $0, of: max(machine.usedMemory * nodes.count, written + $0))

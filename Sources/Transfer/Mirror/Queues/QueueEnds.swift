@@ -65,8 +65,6 @@ extension Words {
     init(_ name: String, _ key: [UInt8], _ rest: String...) {
         self = name.split(separator: " ").map { [UInt8]($0.utf8) } + [key] + rest.map { [UInt8]($0.utf8) }
     }
-
-    init(texts: String...) { self = texts.map { [UInt8]($0.utf8) } }
 }
 
 extension Reply {

@@ -178,19 +178,19 @@ package final class StreamEnds: QueueEnds {
             let old: StreamState.Group = target.groups[name] ?? StreamState.Group()
             if old.lastID == group.lastID && old.entriesRead == group.entriesRead { continue }
             commands.append(
-                Words("XGROUP SETID", key) + [name] + Words(texts: group.lastID.text, "ENTRIESREAD", "\(group.entriesRead)"))
+                Words("XGROUP SETID", key) + [name] + Words(group.lastID.text, "ENTRIESREAD", "\(group.entriesRead)"))
         }
         return commands
     }
 
     /// Those for a group's consumers and pending entries.
     private func commands(from present: StreamState.Group?, to group: StreamState.Group, named name: [UInt8]) -> [Words] {
-        var commands: [Words] = present == nil ? [Words("XGROUP CREATE", key) + [name] + Words(texts: "0")] : []
+        var commands: [Words] = present == nil ? [Words("XGROUP CREATE", key) + [name] + Words("0")] : []
         let old: StreamState.Group = present ?? StreamState.Group()
         commands += group.consumers.subtracting(old.consumers).map { Words("XGROUP CREATECONSUMER", key) + [name, $0] }
         for (id, pending) in group.pending where old.pending[id] != pending {
             let options: Words = Words(
-                texts: "0", id.text, "TIME", "\(pending.deliveryTime)", "RETRYCOUNT", "\(pending.deliveryCount)", "FORCE",
+                "0", id.text, "TIME", "\(pending.deliveryTime)", "RETRYCOUNT", "\(pending.deliveryCount)", "FORCE",
                 "JUSTID")
             commands.append(Words("XCLAIM", key) + [name, pending.consumer] + options)
         }
