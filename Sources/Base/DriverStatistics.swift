@@ -60,8 +60,6 @@ package final class DriverStatistics {
     package var isDiskDirect = false
     /// Times the mode was switched because the disk became slower or faster.
     package var diskModeSwitches: UInt64 = 0
-    /// Typical latency of a 4 KiB durable write, measured at start-up.
-    package var diskProbeNanoseconds: UInt64 = 0
 
     // Process metrics, read from the operating system about once a second.
     /// The resident set size.

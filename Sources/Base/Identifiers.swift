@@ -68,10 +68,8 @@ package struct ClusterID: Hashable, Sendable, CustomStringConvertible {
         self.low = low
     }
     /// 32 hexadecimal digits.
-    @usableFromInline package var description: String { hex(high) + hex(low) }
-    private func hex(_ value: UInt64) -> String {
-        let digits = String(value, radix: 16)
-        return String(repeating: "0", count: 16 - digits.count) + digits
+    @usableFromInline package var description: String {
+        String(hexadecimal: high, digits: 16) + String(hexadecimal: low, digits: 16)
     }
     /// Parses the 32 digits of `description`. Returns nil for any other text.
     package init?(text: String) {

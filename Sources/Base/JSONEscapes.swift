@@ -11,9 +11,7 @@ extension ByteBuffer {
         case 0x0D: append("\\r")
         default:
             append("\\u")
-            for shift in stride(from: 12, through: 0, by: -4) {
-                append(byte: ByteView("0123456789abcdef")[Int(unit >> shift) & 0xF])
-            }
+            for shift in stride(from: 12, through: 0, by: -4) { append(byte: hexadecimalDigit(UInt8(unit >> shift & 0xF))) }
         }
     }
 }

@@ -26,9 +26,7 @@ package final class Compressor {
     deinit { ZSTD_freeCCtx(encoder) }
 
     package static func compress(_ bytes: ByteView) -> [UInt8] {
-        let buffer: ByteBuffer = ByteBuffer()
-        Compressor(byteCount: bytes.count).append(bytes, to: buffer)
-        return withExtendedLifetime(buffer) { buffer.view.array }
+        ByteBuffer.bytes { Compressor(byteCount: bytes.count).append(bytes, to: $0) }
     }
 
     /// Takes the next bytes of the content. The last ones complete the file, and no call may follow.

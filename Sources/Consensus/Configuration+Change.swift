@@ -44,11 +44,7 @@ extension Configuration {
     // MARK: Encoding
 
     /// The payload of a `configuration` entry.
-    package var payload: [UInt8] {
-        let buffer = ByteBuffer(capacity: 512)
-        encode(into: buffer)
-        return buffer.view.array
-    }
+    package var payload: [UInt8] { ByteBuffer.bytes(encode(into:)) }
 
     /// Appends the three sets, each with its count, the newest id, and the members' addresses, each with its length.
     package func encode(into buffer: ByteBuffer) {

@@ -80,7 +80,6 @@ extension ByteBuffer {
         if isLong { append(integer: UInt32(list.count)) } else { append(integer: UInt16(list.count)) }
         for element in list { encode(element, self) }
     }
-    func append(flag: Bool) { append(byte: flag ? 1 : 0) }
 }
 
 extension ByteReader {
@@ -94,10 +93,6 @@ extension ByteReader {
             list.append(element)
         }
         return list
-    }
-    mutating func flag() -> Bool? {
-        guard let byte = integer(UInt8.self), byte <= 1 else { return nil }
-        return byte == 1
     }
     /// A snapshot's id, which is never 0.
     mutating func snapshotID() -> SnapshotID? {

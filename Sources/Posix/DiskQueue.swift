@@ -130,7 +130,6 @@ package final class DiskQueue {
         if (mode == .auto || mode == .async) && probe.isDirect { asyncWriter = AsyncWriter(notifier: reports.descriptor) }
         noteMode()
         statistics.isDiskDirect = probe.isDirect
-        statistics.diskProbeNanoseconds = probe.typical.rawValue
     }
 
     private func noteMode() {

@@ -77,7 +77,7 @@ private struct Digits {
                 if point { break }
                 point = true
             } else {
-                guard let digit = ASCII.hexValue(byte), UInt64(digit) < base else { break }
+                guard let digit = hexadecimalValue(byte), UInt64(digit) < base else { break }
                 seen = true
                 if significant > 0 || digit > 0 { significant += 1 }
                 mantissa = mantissa &* base &+ UInt64(digit)

@@ -19,12 +19,10 @@ extension ByteBuffer {
             case 0x20..<0x7F: append(byte: byte)
             default:
                 append("\\x")
-                append(byte: ByteBuffer.hexadecimal(byte >> 4))
-                append(byte: ByteBuffer.hexadecimal(byte & 15))
+                append(byte: hexadecimalDigit(byte >> 4))
+                append(byte: hexadecimalDigit(byte & 15))
             }
         }
         append(byte: 0x22)
     }
-
-    private static func hexadecimal(_ digit: UInt8) -> UInt8 { digit < 10 ? 0x30 + digit : 0x61 + digit - 10 }
 }

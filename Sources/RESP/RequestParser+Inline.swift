@@ -70,7 +70,7 @@ extension RequestParser {
                     if following == ASCII.singleQuote { position += 1 }
                     output.append(byte: following == ASCII.singleQuote ? following : byte)
                 } else if following == UInt8(ascii: "x"), position + 3 < line.count,
-                    let high = ASCII.hexValue(line[position + 2]), let low = ASCII.hexValue(line[position + 3])
+                    let high = hexadecimalValue(line[position + 2]), let low = hexadecimalValue(line[position + 3])
                 {
                     output.append(byte: high << 4 | low)
                     position += 3

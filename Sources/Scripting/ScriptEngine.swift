@@ -25,7 +25,7 @@ final class ScriptEngine {
             self.unit = unit
             self.header = header
             self.hash = hash
-            digits = SHA1.digits(of: hash)
+            digits = hexadecimalDigits(of: hash)
         }
     }
 

@@ -460,7 +460,7 @@ final class ScriptHost {
         let bytes = ByteBuffer()
         _ = call.appendText(0, to: bytes)
         try call.charge(bytes.count)
-        SHA1.digits(of: SHA1.hash(bytes.view)).withView { call.push($0) }
+        hexadecimalDigits(of: SHA1.hash(bytes.view)).withView { call.push($0) }
     }
 
     /// The first argument as a number. From cluster version 3 on it is read as in Redis: a string is accepted, and a fraction is

@@ -167,7 +167,7 @@ package enum ScriptingCommands {
         let (rejection, reply) = (execution.storeScript(hash, source, isLoaded: true), execution.reply)
         execution.withinSlice {
             if let rejection { return reply.error(text: rejection) }
-            SHA1.digits(of: hash).withView { reply.bulk($0) }
+            hexadecimalDigits(of: hash).withView { reply.bulk($0) }
         }
     }
 

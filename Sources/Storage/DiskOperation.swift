@@ -15,14 +15,6 @@ package struct FileName: Hashable, Sendable, CustomStringConvertible {
     private static let temporarySuffix: String = ".new"
 }
 
-extension String {
-    /// A number in lower-case hexadecimal, padded with zeros to at least `digits` digits.
-    package init(hexadecimal number: some UnsignedInteger, digits: Int) {
-        let text = String(number, radix: 16)
-        self = String(repeating: "0", count: Swift.max(0, digits - text.utf8.count)) + text
-    }
-}
-
 /// One step of disk work. `Storage` emits these operations. `Posix` and the simulated disk execute them **strictly in order**,
 /// each durable before the next begins, and report each by its number. A failure stops the process (docs/design.md, 4.3), unless
 /// the operation is documented as one that may be refused.

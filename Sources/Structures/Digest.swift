@@ -11,6 +11,9 @@ import Base
         self.low = low
     }
 
+    /// 32 hexadecimal digits.
+    package var text: String { String(hexadecimal: high, digits: 16) + String(hexadecimal: low, digits: 16) }
+
     /// Longer byte strings are hashed in chunks of this size, so that it can be done incrementally.
     @inlinable package static var chunkBytes: Int { 1 << 16 }
 

@@ -30,7 +30,9 @@ import Testing
             let words = [ReleasedScriptTests.script, "0"] + name.split(separator: "|").map(String.init)
             // In the release, PFCOUNT's reply depended on what the node had executed before.
             let replies = (name == "pfcount" ? "" : machine.call(["EVAL_RO"] + words)) + machine.call(["EVAL"] + words)
-            return Array(replies.utf8).withView { String(decoding: SHA1.digits(of: SHA1.hash($0)).prefix(8), as: UTF8.self) }
+            return Array(replies.utf8).withView {
+                String(decoding: hexadecimalDigits(of: SHA1.hash($0)).prefix(8), as: UTF8.self)
+            }
         }.joined(separator: " ")
     }
 

@@ -86,7 +86,7 @@ import Testing
         expectEqual(machine.machine.execution.system.count, ScriptCache.evaluatedMax + 1)
         expectEqual(machine.machine.execution.scripting.cache.evaluatedCount, ScriptCache.evaluatedMax)
         let hashes = ["return 0", "return 1", "return 'kept'"].map { text in
-            String(decoding: Array(text.utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
+            String(decoding: Array(text.utf8).withView { hexadecimalDigits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
         machine.expect(
             """
@@ -109,7 +109,7 @@ import Testing
         machines[1].machine.execution.scripting.setRunner(nil)
         for number in 0..<100 { _ = both(["eval", "return 'new \(number)'", "0"]) }
         let hashes = (0..<ScriptCache.evaluatedMax).map { number in
-            String(decoding: Array("return \(number)".utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
+            String(decoding: Array("return \(number)".utf8).withView { hexadecimalDigits(of: SHA1.hash($0)) }, as: UTF8.self)
         }
         let known = both(["script", "exists"] + hashes).split(separator: "\r\n").dropFirst()
         // Loading 50 scripts freed their slots, and the 50 oldest of the others were evicted.

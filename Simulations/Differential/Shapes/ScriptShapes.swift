@@ -135,7 +135,7 @@ enum ScriptShapes {
 
     private static func hash(_ g: Generator) -> Word {
         if g.chance(5) { return g.pick(["0000000000000000000000000000000000000000", "abc", ""]).word }
-        let digits = known(g).withView { SHA1.digits(of: SHA1.hash($0)) }
+        let digits = known(g).withView { hexadecimalDigits(of: SHA1.hash($0)) }
         return g.chance(10) ? digits.map { $0 > 0x60 ? $0 - 0x20 : $0 } : digits
     }
 

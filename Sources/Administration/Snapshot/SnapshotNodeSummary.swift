@@ -36,14 +36,6 @@ package struct SnapshotNodeSummary: Equatable, Sendable {
             role: "\(state.role)",
             term: state.term.rawValue, commit: state.commitIndex.rawValue, applied: state.appliedIndex.rawValue,
             keys: outline.keyCount,
-            digest: SnapshotNodeSummary.text(outline.contentDigest))
-    }
-
-    /// Formats a digest as 32 hexadecimal digits.
-    static func text(_ digest: Digest) -> String {
-        [digest.high, digest.low].map { word in
-            let digits = String(word, radix: 16)
-            return String(repeating: "0", count: 16 - digits.count) + digits
-        }.joined()
+            digest: outline.contentDigest.text)
     }
 }

@@ -79,8 +79,6 @@ enum KeyCommands {
         execution.reply.integer(deleted)
     }
 
-    static func unlink(_ execution: Execution) { del(execution) }
-
     private static func exists(_ execution: Execution) {
         var found = 0
         for index in 1..<execution.arguments.count where execution.lookupUntouched(execution.arguments[index]) != nil {

@@ -188,15 +188,8 @@ extension ServerCommands {
 
     /// Replies with 40 hexadecimal digits, as Redis does; all zero for no data.
     private static func replyDigest(_ execution: Execution, _ digest: Digest) {
-        let text = ByteBuffer(capacity: 64)
-        for word in [digest.high, digest.low, digest.high ^ digest.low] {
-            for shift in stride(from: UInt64(60), through: 0, by: -4) {
-                if text.count == 40 { break }
-                let digit = UInt8(truncatingIfNeeded: word >> shift & 0xF)
-                text.append(byte: digit < 10 ? 0x30 + digit : 0x57 + digit)
-            }
-        }
-        execution.reply.simple(text.view)
+        let text: String = digest.text + String(hexadecimal: (digest.high ^ digest.low) >> 32, digits: 8)
+        Array(text.utf8).withView { execution.reply.simple($0) }
     }
 
     /// Replies with a value of the requested RESP type. Scripts may call it too.

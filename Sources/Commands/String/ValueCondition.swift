@@ -42,7 +42,6 @@ enum ValueCondition {
     static func digest(of entry: StoredKey, _ execution: Execution) -> [UInt8] {
         let text: ByteView = execution.text(of: entry)
         execution.scriptMeter.passed(bytes: text.count)
-        let digits: [UInt8] = Array(String(XXH3.hash(text), radix: 16).utf8)
-        return [UInt8](repeating: UInt8(ascii: "0"), count: digestDigits - digits.count) + digits
+        return Array(String(hexadecimal: XXH3.hash(text), digits: digestDigits).utf8)
     }
 }

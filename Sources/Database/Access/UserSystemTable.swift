@@ -27,8 +27,7 @@ struct UserSystemTable: SystemTable {
     static func value(of user: User) -> ByteBuffer {
         let (value, words) = (ByteBuffer(), user.rules.words)
         value.append(integer: user.id)
-        StoredArguments.append(count: words.count, to: value)
-        for word in words { word.withView { StoredArguments.append($0, to: value) } }
+        value.append(words: words)
         return value
     }
 

@@ -87,12 +87,12 @@ extension Execution {
             client: item.client, item: item.number, database: database, version: item.version, type: blockRequest.type,
             unblocksOnDelete: blockRequest.unblocksOnDelete, keys: blockRequest.keys, once: onceCapture.running, user: item.user
         ).append(to: value)
-        StoredArguments.append(count: commandArguments.count, to: value)
+        value.append(count: commandArguments.count)
         for index in 0..<commandArguments.count {
             if let other = blockRequest.fixed[index] {
-                other.withView { StoredArguments.append($0, to: value) }
+                value.append(word: other)
             } else {
-                StoredArguments.append(commandArguments[index], to: value)
+                value.append(word: commandArguments[index])
             }
         }
         if let rejectionReason = blockingRejectionReason(keys: blockRequest.keys.count, bytes: value.count) {

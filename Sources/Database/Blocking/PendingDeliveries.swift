@@ -30,12 +30,12 @@ extension Execution {
     package func registerDelivery(_ list: ListValue, _ count: Int, _ end: ListValue.End, of key: ByteView) {
         if !needsPendingDelivery { return }
         registerDelivery(commands: 1) { record in
-            StoredArguments.append(count: 2 + count, to: record)
-            StoredArguments.append(ByteView(end == .head ? "lpush" : "rpush"), to: record)
-            StoredArguments.append(key, to: record)
+            record.append(count: 2 + count)
+            record.append(word: ByteView(end == .head ? "lpush" : "rpush"))
+            record.append(word: key)
             // Push in the reverse order of popping.
             let append: (PackedElement) -> Bool = { element in
-                element.withBytes { StoredArguments.append($0, to: record) }
+                element.withBytes { record.append(word: $0) }
                 return true
             }
             if end == .head {
@@ -50,13 +50,13 @@ extension Execution {
     package func registerDelivery(_ set: SortedSetValue, _ count: Int, highest: Bool, of key: ByteView) {
         if !needsPendingDelivery { return }
         registerDelivery(commands: 1) { record in
-            StoredArguments.append(count: 3 + 2 * count, to: record)
-            StoredArguments.append(ByteView("zadd"), to: record)
-            StoredArguments.append(key, to: record)
-            StoredArguments.append(ByteView("nx"), to: record)
+            record.append(count: 3 + 2 * count)
+            record.append(word: ByteView("zadd"))
+            record.append(word: key)
+            record.append(word: ByteView("nx"))
             let append: (PackedElement, Double) -> Bool = { member, score in
-                withText(of: score) { StoredArguments.append($0, to: record) }
-                member.withBytes { StoredArguments.append($0, to: record) }
+                withText(of: score) { record.append(word: $0) }
+                member.withBytes { record.append(word: $0) }
                 return true
             }
             if highest {

@@ -100,7 +100,7 @@ struct WaiterHeader {
         guard let once else { return }
         buffer.append(integer: once.digest.high)
         buffer.append(integer: once.digest.low)
-        once.id.withView { StoredArguments.append($0, to: buffer) }
+        buffer.append(word: once.id)
     }
 
     /// Reads what `append(to:)` wrote; the arguments follow.
@@ -144,13 +144,6 @@ struct WaiterHeader {
 
 /// The encoding of stored arguments: a count, then each argument's length and bytes.
 package enum StoredArguments {
-    package static func append(count: Int, to buffer: ByteBuffer) { buffer.append(variable: UInt64(count)) }
-
-    package static func append(_ word: ByteView, to buffer: ByteBuffer) {
-        buffer.append(variable: UInt64(word.count))
-        buffer.append(word)
-    }
-
     /// Reads the next arguments, which point into the reader's view. Returns false if they are malformed.
     package static func read(_ reader: inout ByteReader, into arguments: Arguments) -> Bool {
         arguments.removeAll(over: reader.view)

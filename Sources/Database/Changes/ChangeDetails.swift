@@ -87,7 +87,7 @@ struct ChangeDetails {
         output.append(prefix)
         output.append(name)
         guard let value else { return output.append(variable: 0) }
-        value.withBytes { StoredArguments.append($0, to: output) }
+        value.withBytes { output.append(word: $0) }
     }
 
     private func omit(bytes: Int, after start: Int? = nil) {
@@ -96,7 +96,7 @@ struct ChangeDetails {
     }
 
     private func append(_ name: StaticString, _ value: ByteView) {
-        StoredArguments.append(ByteView(name), to: output)
-        StoredArguments.append(value, to: output)
+        output.append(word: ByteView(name))
+        output.append(word: value)
     }
 }

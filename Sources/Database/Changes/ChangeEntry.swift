@@ -21,9 +21,9 @@ struct ChangeEntry {
 
     func append(to buffer: ByteBuffer) {
         buffer.append(byte: isLast ? 1 : 0)
-        StoredArguments.append(key, to: buffer)
-        StoredArguments.append(event, to: buffer)
-        StoredArguments.append(details, to: buffer)
+        buffer.append(word: key)
+        buffer.append(word: event)
+        buffer.append(word: details)
     }
 
     static func areWellFormed(_ entries: ByteView) -> Bool {

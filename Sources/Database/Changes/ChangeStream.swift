@@ -24,7 +24,7 @@ package struct ChangeStream: Equatable {
     }
 
     func append(to buffer: ByteBuffer) {
-        name.withView { StoredArguments.append($0, to: buffer) }
+        buffer.append(word: name)
         buffer.append(variable: UInt64(maxLength))
     }
 

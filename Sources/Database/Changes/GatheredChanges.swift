@@ -42,12 +42,12 @@ struct GatheredChanges {
             let body: [UInt8] = ByteBuffer.bytes { buffer in
                 for (position, stream) in streams.enumerated() {
                     stream.append(to: buffer)
-                    StoredArguments.append(entries[shard]?[position].view ?? .empty, to: buffer)
+                    buffer.append(word: entries[shard]?[position].view ?? .empty)
                 }
             }
             let part: [UInt8] = ByteBuffer.bytes { buffer in
                 buffer.append(byte: GatheredChanges.mark)
-                body.withView { StoredArguments.append($0, to: buffer) }
+                buffer.append(word: body)
             }
             all[shard, default: [UInt8](repeating: 0, count: GatheredChanges.growthBytes)].insert(
                 contentsOf: part, at: GatheredChanges.growthBytes)

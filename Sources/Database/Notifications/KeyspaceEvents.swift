@@ -73,7 +73,7 @@ extension Execution {
 
     @usableFromInline @inline(never)
     func appendField(_ name: ByteView) {
-        if configuration.namesFields { StoredArguments.append(name, to: events.fields) }
+        if configuration.namesFields { events.fields.append(word: name) }
     }
 
     /// Call before up to `limit` expired fields are removed, and then raise `hexpired`.
@@ -89,7 +89,7 @@ extension Execution {
                 appendField(name)
                 guard room >= 0, let value = hash.value(of: name, seed: seed) else { return }
                 room -= value.byteCount
-                if room >= 0 { value.withBytes { StoredArguments.append($0, to: events.expiredValues) } }
+                if room >= 0 { value.withBytes { events.expiredValues.append(word: $0) } }
             }
         }
     }

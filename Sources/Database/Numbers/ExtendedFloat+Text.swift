@@ -103,7 +103,7 @@ private struct ScannedNumber {
         while index < text.count {
             if text[index] == UInt8(ascii: "."), !hasPoint {
                 hasPoint = true
-            } else if let digit = ScannedNumber.value(text[index]), digit < base {
+            } else if let digit = hexadecimalValue(text[index]), digit < base {
                 hasDigits = true
                 if digit > 0 || !digits.isEmpty { digits.append(digit) }
                 if hasPoint { fraction += 1 }
@@ -127,14 +127,6 @@ private struct ScannedNumber {
         }
     }
 
-    private static func value(_ byte: UInt8) -> UInt8? {
-        switch lowercased(byte) {
-        case 0x30...0x39: byte - 0x30
-        case 0x61...0x66: lowercased(byte) - 0x61 + 10
-        default: nil
-        }
-    }
-
     /// Parses a signed exponent. It saturates at a value far outside the representable range.
     private static func exponent(_ text: ByteView) -> Int? {
         let isNegative = !text.isEmpty && text[0] == UInt8(ascii: "-")
@@ -142,7 +134,7 @@ private struct ScannedNumber {
         if start == text.count { return nil }
         var value = 0
         for index in start..<text.count {
-            guard let digit = ScannedNumber.value(text[index]), digit < 10 else { return nil }
+            guard let digit = hexadecimalValue(text[index]), digit < 10 else { return nil }
             value = min(value * 10 + Int(digit), 1_000_000)
         }
         return isNegative ? -value : value

@@ -54,33 +54,14 @@ package enum SHA1 {
 
     private static func rotate(_ word: UInt32, _ bits: UInt32) -> UInt32 { word << bits | word >> (32 - bits) }
 
-    /// Encodes a hash as lower-case hexadecimal digits.
-    package static func digits(of hash: [UInt8]) -> [UInt8] { hexadecimalDigits(of: hash) }
-
     /// Parses a hash from hexadecimal digits of either case; nil if they are invalid.
     package static func hash(digits: ByteView) -> [UInt8]? {
         if digits.count != byteCount * 2 { return nil }
         var hash: [UInt8] = []
         for index in 0..<digits.count {
-            let value: UInt8
-            switch digits[index] {
-            case 0x30...0x39: value = digits[index] - 0x30
-            case 0x41...0x46: value = digits[index] - 0x37
-            case 0x61...0x66: value = digits[index] - 0x57
-            default: return nil
-            }
+            guard let value = hexadecimalValue(digits[index]) else { return nil }
             if index % 2 == 0 { hash.append(value << 4) } else { hash[index / 2] |= value }
         }
         return hash
     }
-}
-
-/// Encodes bytes as lower-case hexadecimal digits.
-package func hexadecimalDigits(of bytes: [UInt8]) -> [UInt8] {
-    var digits: [UInt8] = []
-    digits.reserveCapacity(2 * bytes.count)
-    for byte in bytes {
-        for half in [byte >> 4, byte & 15] { digits.append(half < 10 ? 0x30 + half : 0x57 + half) }
-    }
-    return digits
 }

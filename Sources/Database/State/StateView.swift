@@ -461,8 +461,7 @@ package final class StateView {
         } else {
             let bytes = entry.bytes
             digest = appendHead(entry, form: entry.flags.contains(.raw) ? StateForm.raw : StateForm.plain, output)
-            output.append(variable: UInt64(bytes.count))
-            output.append(bytes)
+            output.append(word: bytes)
             digest.append(Digest(bytes, seed: seed))
         }
         keysDone += 1

@@ -227,7 +227,7 @@ extension StateMachine {
         let parameters = serializedParameters
         output.append(variable: UInt64(parameters.count))
         for (parameter, value) in parameters {
-            StoredArguments.append(ByteView(parameter), to: output)
+            output.append(word: ByteView(parameter))
             output.append(variable: StateFormat.zigzag(Int64(value)))
         }
     }

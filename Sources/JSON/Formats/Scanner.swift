@@ -59,10 +59,9 @@ struct Scanner {
     }
 
     mutating func hexDigit() -> UInt32? {
-        let letter: UInt8 = (next | 0x20) &- 0x61
-        if !isAtDigit && letter >= 6 { return nil }
-        defer { offset += 1 }
-        return UInt32(isAtDigit ? next - 0x30 : letter + 10)
+        guard let value = hexadecimalValue(next) else { return nil }
+        offset += 1
+        return UInt32(value)
     }
 
     mutating func hexDigits(_ count: Int) throws(JSONError) -> UInt32 {

@@ -93,18 +93,6 @@ package struct ShardOutline {
 }
 
 extension ByteReader {
-    mutating func flag() -> Bool? { integer(UInt8.self).flatMap { $0 <= 1 ? $0 == 1 : nil } }
-
-    fileprivate mutating func list<Element>(_ element: (inout ByteReader) -> Element?) -> [Element]? {
-        guard let count = variable() else { return nil }
-        var elements: [Element] = []
-        for _ in 0..<count {
-            guard let next = element(&self) else { return nil }
-            elements.append(next)
-        }
-        return elements
-    }
-
     fileprivate mutating func shard() -> ShardID? { variable().flatMap { $0 < ShardID.countMax ? ShardID(Int($0)) : nil } }
 
     /// The limit keeps the sum over all pairs of shards from overflowing.

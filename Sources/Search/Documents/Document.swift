@@ -35,12 +35,12 @@ struct Document {
 
     func sortText(of field: Int) -> ByteView? {
         var reader: ByteReader = content(of: field)
-        return reader.sized()
+        return reader.word()
     }
 
     func values(of field: Int) -> ByteReader {
         var reader: ByteReader = content(of: field)
-        _ = reader.sized()
+        _ = reader.word()
         return reader
     }
 }
@@ -55,7 +55,7 @@ struct Token {
     let stem: ByteView
 
     init?(_ reader: inout ByteReader) {
-        guard let word = reader.sized(), let stem = reader.sized() else { return nil }
+        guard let word = reader.word(), let stem = reader.word() else { return nil }
         self.word = word
         self.stem = stem
     }

@@ -122,7 +122,7 @@ final class DocumentReader {
         if !keepsStrings && isString { return true }
         if isFirst {
             let kept: ByteView = field.isSortable && isString ? text : .empty
-            if field.sortsFolded { CaseFolding.append(sized: kept, to: output) } else { output.append(sized: kept) }
+            if field.sortsFolded { CaseFolding.append(word: kept, to: output) } else { output.append(word: kept) }
         }
         switch field.kind {
         case .tag: appendTags(text, field)
@@ -142,7 +142,7 @@ final class DocumentReader {
     private func appendTags(_ text: ByteView, _ field: Field) {
         func append(_ tag: ByteView) {
             if tag.isEmpty && !field.indexesEmpty { return }
-            if field.isCaseSensitive { output.append(sized: tag) } else { CaseFolding.append(sized: tag, to: output) }
+            if field.isCaseSensitive { output.append(word: tag) } else { CaseFolding.append(word: tag, to: output) }
         }
         func isSpace(_ byte: UInt8) -> Bool { byte == 0x20 || (0x09...0x0D).contains(byte) }
         guard let separator = field.separator else { return append(text) }
@@ -160,8 +160,8 @@ final class DocumentReader {
 
     private func appendWords(_ text: ByteView, _ field: Field, isFirst: Bool) {
         func append(_ word: ByteView, stem: ByteView) {
-            output.append(sized: word)
-            output.append(sized: stem.equals(word) ? .empty : stem)
+            output.append(word: word)
+            output.append(word: stem.equals(word) ? .empty : stem)
         }
         if !field.isIndexed { return }
         if !isFirst { Token.boundary.withView { append(.empty, stem: $0) } }

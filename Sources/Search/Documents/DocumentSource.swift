@@ -46,7 +46,7 @@ package protocol HashFields {
 extension HashFields {
     func value(of field: [UInt8]) -> [UInt8]? {
         var exists: Bool = false
-        let value: [UInt8] = ByteBuffer.collect { exists = append(valueOf: field, to: $0) }
+        let value: [UInt8] = ByteBuffer.bytes { exists = append(valueOf: field, to: $0) }
         return exists ? value : nil
     }
 }

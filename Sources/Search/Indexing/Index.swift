@@ -90,7 +90,7 @@ final class Index {
     /// Takes a key that the definition covers. Returns false if so many notes wait that the index should be built anew.
     func note(_ key: ByteView) -> Bool {
         if case .waiting = build { return true }
-        notes.append(sized: key)
+        notes.append(word: key)
         noteCount += 1
         return notes.count <= max(Index.noteBytesMax, documentBytes)
     }
@@ -107,7 +107,7 @@ final class Index {
     /// Reads one noted key, or the next few of the first scan.
     func catchUp(_ source: some DocumentSource, _ meter: WorkMeter) {
         var pending: ByteReader = ByteReader(notes.view)
-        if let key = pending.sized() {
+        if let key = pending.word() {
             refresh(key, source, meter)
             notes.consume(pending.offset)
             noteCount -= 1

@@ -33,7 +33,7 @@ struct PostingKeys {
     func forEachKey(of kind: Field.Kind, _ values: ByteReader, _ body: (UInt64) -> Void) {
         var values: ByteReader = values
         switch kind {
-        case .tag: while let tag = values.sized() { body(key(tag)) }
+        case .tag: while let tag = values.word() { body(key(tag)) }
         case .text:
             while let token = Token(&values) {
                 body(key(token.word))

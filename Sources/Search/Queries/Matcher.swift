@@ -83,7 +83,7 @@ final class Matcher {
 
     private func hasTag(_ patterns: [Pattern], _ values: ByteReader) -> Bool {
         var values: ByteReader = values
-        while !meter.isExhausted, let tag = values.sized() {
+        while !meter.isExhausted, let tag = values.word() {
             meter.add(patterns.count * (1 + tag.count / 256))
             if patterns.contains(where: { $0.matches(tag, meter) }) { return true }
         }

@@ -129,7 +129,7 @@ extension QueryParser {
             throw SearchError("query vector blob size (\(blob.count)) does not match index's expected size (\(format.blobBytes))")
         }
         var isFinite: Bool = false
-        let vector: [UInt8] = ByteBuffer.collect { output in isFinite = blob.withView { format.append(blob: $0, to: output) } }
+        let vector: [UInt8] = ByteBuffer.bytes { output in isFinite = blob.withView { format.append(blob: $0, to: output) } }
         if !isFinite { throw SearchError("the query vector has an element that is not a finite number") }
         query.probes.append(Query.Probe(field: position, vector: vector))
     }

@@ -95,7 +95,7 @@ package enum MergedParts {
 
 extension ShardPart {
     package var encoded: [UInt8] {
-        ByteBuffer.collect { output in
+        ByteBuffer.bytes { output in
             func append(counts: [Int]) {
                 output.append(count: counts.count)
                 for count in counts { output.append(count: count) }
@@ -117,21 +117,19 @@ extension ShardPart {
                 for row in result.rows { row.append(to: output) }
             case .report(let report):
                 output.append(byte: 3)
-                output.append(sized: report.name)
-                output.append(sized: report.definition)
+                output.append(word: report.name)
+                output.append(word: report.definition)
                 output.append(double: report.progress)
                 append(counts: [
                     report.counts.valid, report.counts.invalid, report.isComplete ? 1 : 0, report.memoryBytes,
                     report.oversizedShards,
                 ])
                 for words in [report.aliases, report.failure] {
-                    output.append(count: words.count)
-                    for word in words { output.append(sized: word) }
+                    output.append(words: words)
                 }
             case .names(let names):
                 output.append(byte: 4)
-                output.append(count: names.count)
-                for name in names { output.append(sized: name) }
+                output.append(words: names)
             }
         }
     }
@@ -163,16 +161,16 @@ extension ShardPart {
                 fingerprint,
                 SearchResult(page: page, nearestCount: counts[3] == 0 ? nil : counts[3] - 1, total: counts[2], rows: rows))
         case 3:
-            guard let name = reader.sized(), let definition = reader.sized(), let progress = reader.double(),
-                let counts = reader.list({ $0.count() }), counts.count == 5, let aliases = reader.list({ $0.sized()?.array }),
-                let failure = reader.list({ $0.sized()?.array })
+            guard let name = reader.word(), let definition = reader.word(), let progress = reader.double(),
+                let counts = reader.list({ $0.count() }), counts.count == 5, let aliases = reader.words(),
+                let failure = reader.words()
             else { return nil }
             return .report(
                 IndexReport(
                     name: name.array, definition: definition.array, counts: DocumentCounts(valid: counts[0], invalid: counts[1]),
                     isComplete: counts[2] == 1, progress: progress, memoryBytes: counts[3], oversizedShards: counts[4],
                     aliases: aliases, failure: failure))
-        case 4: return reader.list { $0.sized()?.array }.map { .names($0) }
+        case 4: return reader.words().map { .names($0) }
         default: return nil
         }
     }
@@ -180,7 +178,7 @@ extension ShardPart {
 
 extension Row {
     fileprivate func append(to output: ByteBuffer) {
-        output.append(sized: key)
+        output.append(word: key)
         output.append(double: score)
         output.append(double: distance)
         switch sortValue {
@@ -190,29 +188,29 @@ extension Row {
             output.append(double: number)
         case .text(let text):
             output.append(byte: 2)
-            output.append(sized: text)
+            output.append(word: text)
         }
         output.append(byte: content == nil ? 0 : 1)
         output.append(count: content?.count ?? 0)
         for value in content ?? [] {
-            output.append(sized: value.name)
+            output.append(word: value.name)
             output.append(byte: value.text == nil ? 0 : 1)
-            output.append(sized: value.text ?? [])
+            output.append(word: value.text ?? [])
         }
     }
 
     fileprivate init?(_ reader: inout ByteReader) {
-        guard let key = reader.sized(), let score = reader.double(), let distance = reader.double() else { return nil }
+        guard let key = reader.word(), let score = reader.double(), let distance = reader.double() else { return nil }
         let sortValue: SortValue? =
             switch reader.integer(UInt8.self) {
             case 0: .missing
             case 1: reader.double().map { .number($0) }
-            case 2: reader.sized().map { .text($0.array) }
+            case 2: reader.word().map { .text($0.array) }
             default: nil
             }
         let isRead: Bool = reader.integer(UInt8.self) == 1
         let content: [Value]? = reader.list { reader in
-            guard let name = reader.sized(), let hasText = reader.integer(UInt8.self), let text = reader.sized() else {
+            guard let name = reader.word(), let hasText = reader.integer(UInt8.self), let text = reader.word() else {
                 return nil
             }
             return Value(name: name.array, text: hasText == 0 ? nil : text.array)

@@ -18,8 +18,8 @@ struct SharedFacts {
     init(_ encoded: [UInt8]) {
         encoded.withView { bytes in
             var reader: ByteReader = ByteReader(bytes)
-            guard let part = reader.sized(), let loading = reader.count().flatMap(Loading.init),
-                let keys = reader.list({ $0.sized()?.array })
+            guard let part = reader.word(), let loading = reader.count().flatMap(Loading.init),
+                let keys = reader.words()
             else { return }
             if case .statistics(let fingerprint, let sums)? = ShardPart(part)?.content { statistics = (fingerprint, sums) }
             (self.loading, self.keys) = (loading, keys)
@@ -27,11 +27,10 @@ struct SharedFacts {
     }
 
     var encoded: [UInt8] {
-        ByteBuffer.collect { output in
-            output.append(sized: statistics.map { ShardPart(content: .statistics($0, $1)).encoded } ?? [])
+        ByteBuffer.bytes { output in
+            output.append(word: statistics.map { ShardPart(content: .statistics($0, $1)).encoded } ?? [])
             output.append(count: loading.rawValue)
-            output.append(count: keys.count)
-            for key in keys { output.append(sized: key) }
+            output.append(words: keys)
         }
     }
 

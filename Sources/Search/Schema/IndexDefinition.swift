@@ -41,7 +41,7 @@ package struct IndexDefinition {
             var reader: ByteReader = ByteReader(bytes)
             var commands: [[[UInt8]]] = []
             while reader.remaining > 0 {
-                guard let arguments = reader.list({ $0.sized()?.array }) else { return [] }
+                guard let arguments = reader.words() else { return [] }
                 commands.append(arguments)
             }
             return commands
@@ -52,9 +52,8 @@ package struct IndexDefinition {
     }
 
     private mutating func store(_ arguments: [[UInt8]]) {
-        encoded += ByteBuffer.collect { buffer in
-            buffer.append(count: arguments.count)
-            for argument in arguments { buffer.append(sized: argument) }
+        encoded += ByteBuffer.bytes { buffer in
+            buffer.append(words: arguments)
         }
     }
 

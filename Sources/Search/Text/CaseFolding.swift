@@ -40,8 +40,8 @@ enum CaseFolding {
         }
 
     /// Appends the folded text after its length.
-    static func append(sized text: ByteView, to output: ByteBuffer) {
-        if !text.isASCII { return output.append(sized: folded(text)) }
+    static func append(word text: ByteView, to output: ByteBuffer) {
+        if !text.isASCII { return output.append(word: folded(text)) }
         output.append(count: text.count)
         let bytes: UnsafeMutableRawBufferPointer = output.reserve(text.count)
         for index in 0..<text.count { bytes[index] = lowercased(text[index]) }

@@ -8,7 +8,7 @@ import Testing
 /// From cluster version 5, scripts that EVAL cached are evicted in the order of their last use.
 @Suite struct ScriptEvictionTests {
     private func hash(_ number: Int) -> String {
-        String(decoding: Array("return(\(number))".utf8).withView { SHA1.digits(of: SHA1.hash($0)) }, as: UTF8.self)
+        String(decoding: Array("return(\(number))".utf8).withView { hexadecimalDigits(of: SHA1.hash($0)) }, as: UTF8.self)
     }
 
     /// The scripts 0 to 3 in the order in which they are evicted, after 0 and 2 were used again.

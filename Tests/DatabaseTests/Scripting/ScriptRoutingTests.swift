@@ -9,7 +9,7 @@ import Testing
 
 /// What a node reads from a script's source and hash before it runs the script.
 @Suite struct ScriptRoutingTests {
-    private func digits(_ text: String) -> String { Array(text.utf8).withView { SHA1.digits(of: SHA1.hash($0)) }.text }
+    private func digits(_ text: String) -> String { Array(text.utf8).withView { hexadecimalDigits(of: SHA1.hash($0)) }.text }
 
     /// The examples of FIPS 180-4, and lengths on both sides of the padding's boundaries.
     @Test func hashesAreSHA1() {
@@ -23,7 +23,7 @@ import Testing
         for (text, hash) in rows {
             expectEqual(digits(text), hash)
             for form in [hash, hash.uppercased()] {
-                expectEqual(Array(form.utf8).withView { SHA1.hash(digits: $0) }.map(SHA1.digits)?.text, hash)
+                expectEqual(Array(form.utf8).withView { SHA1.hash(digits: $0) }.map(hexadecimalDigits)?.text, hash)
             }
         }
         for last in ["", "00", "/", ":", "@", "G", "`", "g"] {

@@ -151,7 +151,7 @@ import Testing
     @Test func sourceIsNotSuppliedToAShardThatIsDown() {
         let sources: ScriptSources = bench.sharding.sources
         sources.remember(ByteView("return"))
-        let digits: [UInt8] = SHA1.digits(of: SHA1.hash(ByteView("return")))
+        let digits: [UInt8] = hexadecimalDigits(of: SHA1.hash(ByteView("return")))
         sources.supply([digits], to: bench.clients.own)
         #expect(sources.isSupplyingOwnShard)
         bench.resume()

@@ -32,7 +32,7 @@ struct ElementWork {
             if room < 0 { return limit.refusalOfLargeElements }
             let source: [UInt8] =
                 resolution.reply.map { [0] + $0 } ?? [1] + resolution.calls.map { UInt8(command.owners[$0.key].rawValue) }
-            sources += ByteBuffer.bytes { buffer in source.withView { StoredArguments.append($0, to: buffer) } }
+            sources += ByteBuffer.bytes { buffer in buffer.append(word: source) }
         }
         return nil
     }
@@ -40,7 +40,7 @@ struct ElementWork {
     /// The beginning of a shard's `TransactionMessage.Kind.commit`.
     func encodedCalls(of shard: ShardID) -> [UInt8] {
         let encoded: [UInt8] = ByteBuffer.bytes { Share.append(calls[shard] ?? [], to: $0) }
-        return ByteBuffer.bytes { buffer in encoded.withView { StoredArguments.append($0, to: buffer) } }
+        return ByteBuffer.bytes { buffer in buffer.append(word: encoded) }
     }
 
     /// The reply of the next element command in `sources`; nil if those are malformed.

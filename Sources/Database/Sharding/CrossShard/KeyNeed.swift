@@ -63,7 +63,7 @@ struct KeyNeed {
 
     func append(to buffer: ByteBuffer) {
         buffer.append([kind.rawValue, UInt8(database)])
-        argument.withView { StoredArguments.append($0, to: buffer) }
+        buffer.append(word: argument)
     }
 
     /// The answer holds until the commit, because the key is locked and its share runs at the same log time.

@@ -115,12 +115,7 @@ extension LockSet {
     }
 
     private static func tags(_ reader: inout ByteReader) -> [UInt64]? {
-        guard let count = reader.variable(), count <= reader.remaining / 8 else { return nil }
-        var tags: [UInt64] = []
-        for _ in 0..<count {
-            guard let tag = reader.integer(UInt64.self), tags.last.map({ $0 < tag }) ?? true else { return nil }
-            tags.append(tag)
-        }
+        guard let tags = reader.list({ $0.integer(UInt64.self) }), zip(tags, tags.dropFirst()).allSatisfy(<) else { return nil }
         return tags
     }
 }

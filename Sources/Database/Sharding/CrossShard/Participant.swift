@@ -223,7 +223,7 @@ final class Participant {
         }
         let payload: ByteBuffer = ByteBuffer(capacity: 64)
         let memory: ShardMemory = share.gatheredKeys.isEmpty ? .available : ShardMemory(execution)
-        memory.encoded(isTyped: share.isTyped).withView { StoredArguments.append($0, to: payload) }
+        payload.append(word: memory.encoded(isTyped: share.isTyped))
         let limit: TransactionLimit = TransactionLimit(execution, announced: share.limit)
         if share.wantsFindings && !appendFindings(of: share, to: payload, bytesMax: limit.bytes, execution) {
             return refuse(share, name, limit.refusalOfLargeElements, execution)
@@ -278,7 +278,7 @@ final class Participant {
             let finding: KeyNeed.Finding = key.withView { need.finding(for: $0, execution) }
             room -= finding.element.count
             if room < 0 { return false }
-            finding.encoded.withView { StoredArguments.append($0, to: buffer) }
+            buffer.append(word: finding.encoded)
         }
         return true
     }

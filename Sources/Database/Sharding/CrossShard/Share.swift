@@ -69,8 +69,7 @@ struct Share {
             buffer.append(byte: flags | (limit?.exponent ?? 0) << 2)
             buffer.append(integer: coverage)
             for list in [gatheredKeys, scripts] {
-                buffer.append(variable: UInt64(list.count))
-                for word in list { word.withView { StoredArguments.append($0, to: buffer) } }
+                buffer.append(words: list)
             }
             if let bytesMax {
                 let fragments: UInt32 = wholeBytesMax == nil ? 0 : Share.fragmentsFlag
@@ -250,16 +249,15 @@ struct Share {
 extension Share.Call {
     init(database: Int, isPart: Bool, words: [[UInt8]], isSilent: Bool = false) {
         let encoded: [UInt8] = ByteBuffer.bytes { buffer in
-            StoredArguments.append(count: words.count, to: buffer)
-            for word in words { word.withView { StoredArguments.append($0, to: buffer) } }
+            buffer.append(words: words)
         }
         self.init(database: database, isPart: isPart, encoded: encoded, isSilent: isSilent)
     }
 
     init(database: Int, isPart: Bool, _ indexes: [Int], of arguments: Arguments) {
         let encoded: [UInt8] = ByteBuffer.bytes { buffer in
-            StoredArguments.append(count: indexes.count, to: buffer)
-            for index in indexes { StoredArguments.append(arguments[index], to: buffer) }
+            buffer.append(count: indexes.count)
+            for index in indexes { buffer.append(word: arguments[index]) }
         }
         self.init(database: database, isPart: isPart, encoded: encoded, isSilent: false)
     }

@@ -113,7 +113,7 @@ final class ShareRun {
 
     private func collectReply() {
         if reply.endLimit() || admitted == nil && (replies?.count ?? 0) + reply.count > bytesMax { replies = nil }
-        if let replies { StoredArguments.append(reply.view, to: replies) }
+        if let replies { replies.append(word: reply.view) }
         reply.removeAll()
     }
 

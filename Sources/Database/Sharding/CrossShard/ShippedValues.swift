@@ -73,7 +73,7 @@ enum ShippedValues {
         -> Bool
     {
         buffer.append(byte: UInt8(database))
-        StoredArguments.append(key, to: buffer)
+        buffer.append(word: key)
         guard let entry else {
             buffer.append(byte: 0)
             return buffer.count <= limit
@@ -91,7 +91,7 @@ enum ShippedValues {
             buffer.append(integer: integer)
         } else {
             if buffer.count + entry.bytes.count > limit { return false }
-            StoredArguments.append(entry.bytes, to: buffer)
+            buffer.append(word: entry.bytes)
         }
         return buffer.count <= limit
     }
@@ -100,12 +100,12 @@ enum ShippedValues {
     static func appendStandIn(_ key: ByteView, for entry: StoredKey, database: Int, isStaged: Bool = false, to buffer: ByteBuffer)
     {
         buffer.append(byte: UInt8(database))
-        StoredArguments.append(key, to: buffer)
+        buffer.append(word: key)
         let expiryBit: UInt8 = entry.hasExpiry ? StateFormat.expiryBit : 0
         let form: UInt8 = isStaged ? stagedForm : StateForm.plain
         buffer.append(byte: StateFormat.entryItem | form << 4 | expiryBit | ValueType.string.rawValue)
         if let expiryTime = entry.expiryTime { buffer.append(integer: expiryTime) }
-        StoredArguments.append(ByteView.empty, to: buffer)
+        buffer.append(word: ByteView.empty)
     }
 
     /// Nil if the bytes are malformed, or have a value that a cluster of this version can't store.

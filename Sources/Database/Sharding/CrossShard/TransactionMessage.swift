@@ -142,24 +142,3 @@ extension InternalCommand {
     /// Whether this is the first argument of its items.
     func isNamed(by argument: ByteView) -> Bool { argument.count == 1 && argument[0] == rawValue }
 }
-
-extension ByteBuffer {
-    /// The bytes that `body` appends to a new buffer. Its first capacity is still a fast size for the allocator.
-    static func bytes(_ body: (ByteBuffer) -> Void) -> [UInt8] {
-        let buffer: ByteBuffer = ByteBuffer(capacity: 960)
-        body(buffer)
-        return withExtendedLifetime(buffer) { buffer.view.array }
-    }
-}
-
-extension ByteReader {
-    /// Reads what `StoredArguments.append(_:to:)` wrote.
-    mutating func word() -> ByteView? { variable().flatMap { bytes(Int(clamping: $0)) } }
-
-    /// Reads a count and that many words.
-    mutating func words() -> [[UInt8]]? {
-        guard let count = variable(), count <= remaining else { return nil }
-        let words: [[UInt8]] = (0..<count).compactMap { _ in word()?.array }
-        return words.count == count ? words : nil
-    }
-}

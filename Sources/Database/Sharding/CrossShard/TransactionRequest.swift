@@ -32,7 +32,7 @@ package struct TransactionRequest {
             header.append(byte: kind.rawValue | (options == nil ? 0 : 1) | (limit?.exponent ?? 0) << 3)
             header.append(integer: connection)
             options?.append(to: header)
-            watched.map { UInt8($0.rawValue) }.withView { StoredArguments.append($0, to: header) }
+            watched.map { UInt8($0.rawValue) }.withView { header.append(word: $0) }
             slots.routes(for: needs.usesAllKeys ? nil : needs.slots).append(to: header)
         }
         return [[InternalCommand.transactionRequested.rawValue], header]

@@ -88,7 +88,7 @@ package struct PlacementRule: Equatable, Sendable {
         }
         let escaped: [String] = bytes.map { byte in
             (0x20...0x7E).contains(byte) && byte != 0x27 && byte != 0x5C
-                ? String(UnicodeScalar(byte)) : "\\x" + (byte < 16 ? "0" : "") + String(byte, radix: 16)
+                ? String(UnicodeScalar(byte)) : "\\x" + String(hexadecimal: byte, digits: 2)
         }
         return "$'\(escaped.joined())'"
     }

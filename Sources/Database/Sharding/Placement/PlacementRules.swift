@@ -194,7 +194,7 @@ package struct PlacementRules: Equatable {
         buffer.append(variable: UInt64(all.count))
         for rule in all {
             let tag: [UInt8] = (rule.matchesWholeKey ? [] : [PlacementRules.brace]) + (rule.tag ?? [])
-            for word in [rule.pattern, tag] { word.withView { StoredArguments.append($0, to: buffer) } }
+            for word in [rule.pattern, tag] { buffer.append(word: word) }
         }
     }
 

@@ -80,7 +80,7 @@ package struct RuleChange: Equatable {
         buffer.append(integer: heldSince)
         buffer.append(byte: UInt8(missingVotes))
         proposed.append(to: buffer)
-        Array(failure.utf8).withView { StoredArguments.append($0, to: buffer) }
+        buffer.append(word: Array(failure.utf8))
     }
 }
 

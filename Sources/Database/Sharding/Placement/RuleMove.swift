@@ -138,7 +138,7 @@ struct RuleMove {
             }
             let payload: [UInt8] = ByteBuffer.bytes { payload in
                 payload.append(integer: moves.transfer.byteCount > 0 ? execution.now.microseconds : 0)
-                placement.sealPayload(execution).withView { StoredArguments.append($0, to: payload) }
+                payload.append(word: placement.sealPayload(execution))
                 subscribers.append(to: payload)
             }
             execution.send(ShardMessage(kind: .rulesSeal, number: placement.change.id, payload: payload), to: target)

@@ -65,11 +65,3 @@ package struct ShardDescription {
         }
     }
 }
-
-extension ByteBuffer {
-    /// Appends what `ByteReader.words` reads.
-    func append(words: [[UInt8]]) {
-        append(variable: UInt64(words.count))
-        for word in words { word.withView { StoredArguments.append($0, to: self) } }
-    }
-}

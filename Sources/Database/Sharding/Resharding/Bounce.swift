@@ -62,7 +62,7 @@ package struct Bounce {
         case .otherReplies: buffer.append(byte: 3)
         case .exceedsAllowance: buffer.append(byte: 4)
         }
-        Array(error.utf8).withView { StoredArguments.append($0, to: buffer) }
+        buffer.append(word: Array(error.utf8))
         item.append(arguments, to: buffer)
     }
 }

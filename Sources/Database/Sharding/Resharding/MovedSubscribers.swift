@@ -34,7 +34,7 @@ struct MovedSubscribers {
         let limit: Int = buffer.count + MovedSubscribers.bytesMax
         for position in positions where buffer.count < limit {
             buffer.append(byte: position.hasGap ? 1 : 0)
-            for field in [position.channel, position.name] { field.withView { StoredArguments.append($0, to: buffer) } }
+            for field in [position.channel, position.name] { buffer.append(word: field) }
         }
     }
 

@@ -44,8 +44,8 @@ struct MovingIDs {
         if ids.isEmpty { return }
         markCoverage("compactIDsMoved")
         chunk.values.append(byte: UInt8(MovingIDs.database))
-        withUnsafeBytes(of: user.littleEndian) { StoredArguments.append(ByteView($0), to: chunk.values) }
+        withUnsafeBytes(of: user.littleEndian) { chunk.values.append(word: ByteView($0)) }
         chunk.values.append(byte: StateFormat.entryItem | StateForm.plain << 4 | ValueType.string.rawValue)
-        ids.withUnsafeBytes { StoredArguments.append(ByteView($0), to: chunk.values) }
+        ids.withUnsafeBytes { chunk.values.append(word: ByteView($0)) }
     }
 }

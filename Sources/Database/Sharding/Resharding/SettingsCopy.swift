@@ -33,7 +33,7 @@ struct SettingsCopy {
     func send(to target: ShardID, isResent: Bool = false) {
         func send(_ part: Part, _ name: ByteView, _ value: [UInt8]) {
             if isResent && (part == .members || part == .placement) { return }
-            let payload: [UInt8] = ByteBuffer.bytes { StoredArguments.append(name, to: $0) } + value
+            let payload: [UInt8] = ByteBuffer.bytes { $0.append(word: name) } + value
             execution.send(
                 ShardMessage(kind: isResent ? .settingResent : .setting, number: part.rawValue, payload: payload), to: target)
         }

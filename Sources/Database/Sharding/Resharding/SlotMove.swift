@@ -99,7 +99,7 @@ package struct SlotMove: Equatable, Sendable {
                 value.append(integer: number)
             }
             slots.append(to: value)
-            lastChangedKey.withView { StoredArguments.append($0, to: value) }
+            value.append(word: lastChangedKey)
             value.append(text: failure)
         }
     }

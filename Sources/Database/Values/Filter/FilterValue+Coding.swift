@@ -12,7 +12,7 @@ extension FilterValue: ValueCoding {
     func encode(with encoder: inout ValueEncoder, into output: ByteBuffer, limit: Int) -> Bool {
         if !exchange(&encoder.hasBegun, with: true) {
             header.encoded.withView { encoded in
-                StoredArguments.append(encoded, to: output)
+                output.append(word: encoded)
                 encoder.digest = Digest(encoded, seed: encoder.seed)
             }
         }

@@ -68,8 +68,8 @@ extension ValueEncoder {
         var done: Int = place.records ?? 0
         producers.forEach(from: done) { record in
             if output.count >= limit { return false }
-            StoredArguments.append(record.producer, to: output)
-            StoredArguments.append(record.name, to: output)
+            output.append(word: record.producer)
+            output.append(word: record.name)
             ValueEncoder.append(record.id, output)
             digest.append(record, seed: seed)
             done += 1

@@ -51,8 +51,7 @@ final class ShardProfiling {
                 output.append(integer: UInt64(position))
             }
             output.append(integer: UInt64(entry.value))
-            StoredArguments.append(count: entry.words.count, to: output)
-            for word in entry.words { word.withView { StoredArguments.append($0, to: output) } }
+            output.append(words: entry.words)
         }
     }
 

@@ -48,8 +48,8 @@ final class SplitRead {
         watched = new.watched
         run.item = new.item
         run.item.kind = .command
-        StoredArguments.append(count: new.arguments.count, to: request)
-        for index in 0..<new.arguments.count { StoredArguments.append(new.arguments[index], to: request) }
+        request.append(count: new.arguments.count)
+        for index in 0..<new.arguments.count { request.append(word: new.arguments[index]) }
     }
 
     /// Empties it. Returns false if it is too large to be kept.
@@ -85,15 +85,15 @@ final class SplitRead {
         for group in groups.groups {
             let position: Int = run.count
             run.append(command, in: group.shard, isRead: true) { output in
-                StoredArguments.append(count: 1 + group.count + shared.count, to: output)
-                StoredArguments.append(arguments[0], to: output)
+                output.append(count: 1 + group.count + shared.count)
+                output.append(word: arguments[0])
                 var index: Int = group.first
                 for _ in 0..<group.count {
-                    StoredArguments.append(arguments[index], to: output)
+                    output.append(word: arguments[index])
                     keyReads[firstKey + index - 1] = position
                     index = groups.next[index]
                 }
-                for index in shared { StoredArguments.append(arguments[index], to: output) }
+                for index in shared { output.append(word: arguments[index]) }
             }
         }
         let hasValues: Bool = if case .splitValues = command.definition.sharding { true } else { false }

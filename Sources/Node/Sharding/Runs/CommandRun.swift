@@ -74,8 +74,8 @@ final class CommandRun {
 
     func append(_ command: Command, _ arguments: Arguments, in shard: ShardID, isRead: Bool, inputBytes: Int = 0) {
         append(command, in: shard, isRead: isRead, inputBytes: inputBytes) { output in
-            StoredArguments.append(count: arguments.count, to: output)
-            for index in 0..<arguments.count { StoredArguments.append(arguments[index], to: output) }
+            output.append(count: arguments.count)
+            for index in 0..<arguments.count { output.append(word: arguments[index]) }
         }
     }
 

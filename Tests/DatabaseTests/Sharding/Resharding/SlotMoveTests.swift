@@ -68,7 +68,7 @@ import Testing
         let (all, sent) = (ByteBuffer(), ByteBuffer())
         while all.count < 2 * MovedSubscribers.bytesMax {
             all.append(byte: 0)
-            for count in [1_000, 100] { [UInt8](repeating: 97, count: count).withView { StoredArguments.append($0, to: all) } }
+            for count in [1_000, 100] { [UInt8](repeating: 97, count: count).withView { all.append(word: $0) } }
         }
         try #require(MovedSubscribers(all.view)).append(to: sent)
         #expect((0..<1_104).contains(sent.count - MovedSubscribers.bytesMax))

@@ -15,7 +15,7 @@ import Testing
     private func bounce(wasBlocked: Bool) -> [UInt8] {
         ByteBuffer.bytes {
             $0.append(byte: wasBlocked ? 1 : 0)
-            StoredArguments.append(ByteView.empty, to: $0)
+            $0.append(word: ByteView.empty)
             CommandBatch.appendItem(.command, database: 0, connection: 1, arguments: bench.command("BLPOP a 0").1, to: $0)
         }
     }

@@ -14,7 +14,7 @@ struct PreparedCommit {
 
     var encoded: [UInt8] {
         ByteBuffer.bytes { buffer in
-            replies.withView { StoredArguments.append($0, to: buffer) }
+            buffer.append(word: replies)
             buffer.append(words: changes.ordered { $0.key < $1.key }.map { [UInt8($0.key.rawValue)] + $0.value })
             buffer.append(
                 words: messages.flatMap { (one: Message) -> [[UInt8]] in [[one.isEvent ? 1 : 0] + one.channel, one.text] })

@@ -181,8 +181,8 @@ final class EditJournal: ValueJournal {
         let (node, words): (StreamNode, Range<Int>) = (entries.node(near: id), first..<arguments.count)
         guard hasSent(node), admits(bytes: words.reduce(0) { $0 + arguments[$1].count }) else { return }
         let stored: [UInt8] = ByteBuffer.bytes { stored in
-            StoredArguments.append(count: words.count, to: stored)
-            for index in words { StoredArguments.append(arguments[index], to: stored) }
+            stored.append(count: words.count)
+            for index in words { stored.append(word: arguments[index]) }
         }
         stored.withView { record(ValueEdit(.entry, id: id, node.base == id ? 1 : 0, bytes: $0)) }
     }

@@ -208,7 +208,7 @@ struct EditedKey {
     /// Appends this head, the edits that `body` appends, and their end.
     func append(to output: ByteBuffer, of entry: StoredKey, _ body: () -> Void) {
         output.append(byte: UInt8(database))
-        StoredArguments.append(key, to: output)
+        output.append(word: key)
         output.append(byte: type.rawValue)
         output.append(byte: form)
         output.append(variable: expiryTime.map { UInt64(max($0, 0)) + 1 } ?? 0)
