@@ -26,7 +26,8 @@ package struct Release: Equatable, Sendable {
     package static let holdableVersions: ClosedRange<Int> =
         Int(ClusterVersion.floor.rawValue)...Int(ClusterVersion.newest.rawValue)
     /// What to do with a cluster that is below the floor.
-    static let upgradeAdvice: String = "go through release \(Version.previous), or stop all nodes and upgrade them together"
+    package static let upgradeAdvice: String =
+        "go through release \(Version.previous), or stop all nodes and upgrade them together"
 
     /// Why the hold can't be kept in a cluster of that version; nil if it can, or if the cluster is past it.
     package func holdProblem(at version: ClusterVersion) -> String? {

@@ -257,9 +257,8 @@ def test_local_cluster_takes_its_hold_from_the_variable_and_says_when_it_is_too_
     cluster.kvctl(*start, env={"KVD_HOLD_VERSION": str(PREVIOUS)})
     until("the cluster has its version", lambda: figures(cluster, "cluster_version") == {PREVIOUS})
     cluster.down()
-    cluster.kvctl(*start, env={"KVD_HOLD_VERSION": str(PREVIOUS - 1)})
+    assert "Remove a leftover one" in cluster.kvctl(*start, env={"KVD_HOLD_VERSION": str(PREVIOUS - 1)}, code=64).stderr
     assert cluster.file["holdVersion"] == PREVIOUS, "a leftover of the last upgrade does not end the hold"
-    cluster.down()
     assert "not held" not in cluster.kvctl(*start, "--hold-version", PREVIOUS).output
     cluster.kvctl("upgrade", "finalize")
     cluster.down()

@@ -9,7 +9,7 @@ enum UpgradeCommand {
     static let holdVersion: Option<Int> = Option(
         "hold-version", placeholder: "n",
         help: "Keep the cluster at this cluster version until 'kvctl upgrade finalize'. It is stored in cluster.json.",
-        problem: Tool.between(Release.holdableVersions.lowerBound, Release.holdableVersions.upperBound))
+        problem: requirement(ofHold:))
 
     static let command: ToolCommand<Tool.Action> = ToolCommand(
         "upgrade", abstract: "Finishes an upgrade that was held with --hold-version.",
@@ -32,11 +32,18 @@ enum UpgradeCommand {
     /// The nodes of a local cluster don't get the `KVD_` variables, but ignoring this one could not be undone.
     static func holdInEnvironment() throws(Failure) -> Int? {
         guard let text = getenv("KVD_HOLD_VERSION").map({ String(cString: $0) }), !text.isEmpty else { return nil }
+        if let requirement = requirement(ofHold: Int(text) ?? 0) { throw .usage("KVD_HOLD_VERSION must be \(requirement)") }
+        return Int(text)
+    }
+
+    /// What a hold must be; nil if this one is valid.
+    private static func requirement(ofHold version: Int) -> String? {
         let range: ClosedRange<Int> = Release.holdableVersions
-        guard let version = Int(text), range.contains(version) else {
-            throw .usage("KVD_HOLD_VERSION must be a cluster version from \(range.lowerBound) to \(range.upperBound)")
-        }
-        return version
+        if range.contains(version) { return nil }
+        let advice: String =
+            ". Remove a leftover one; for a cluster that is still at version \(version), \(Release.upgradeAdvice)"
+        return "a cluster version from \(range.lowerBound) to \(range.upperBound)"
+            + (1..<range.lowerBound ~= version ? advice : "")
     }
 
     static func finalize(_ values: Values) throws(Failure) -> Int32 {
