@@ -20,11 +20,11 @@ extension RunOptions {
 }
 
 extension Client {
+    static let stoppedScript: String = "redis.pcall(unpack(ARGV)) return string.rep('x', 2^30)"
     /// Occasionally, a script that executes a generated command and then exceeds the longest string. Rare branches stop scripts
     /// in the other runs, but a real release takes none.
     func drawStoppedScript() -> [[UInt8]]? {
         guard random.chance(1, in: 8) else { return nil }
-        let source: String = "redis.pcall(unpack(ARGV)) return string.rep('x', 2^30)"
-        return ["EVAL", source, "0"].map { Array($0.utf8) } + generator.draw()
+        return ["EVAL", Client.stoppedScript, "0"].map { Array($0.utf8) } + generator.draw()
     }
 }

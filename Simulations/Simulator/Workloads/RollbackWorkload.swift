@@ -49,7 +49,8 @@ final class RollbackWorkload: Component {
 
     /// Whether an error is that of a script which has asked for its long string.
     static func isAskedFor(_ error: String, by requests: OpenRequests) -> Bool {
-        error.has("a Lua string may take") && requests.commands.contains { $0.contains(Array("stop".utf8)) }
+        let marks: [[UInt8]] = [Array("stop".utf8), Array(Client.stoppedScript.utf8)]
+        return error.has("a Lua string may take") && requests.commands.contains { $0.contains(where: marks.contains) }
     }
 
     func sendBatch(_ client: Client, to buffer: ByteBuffer) {
