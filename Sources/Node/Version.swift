@@ -33,7 +33,8 @@ package struct Release: Equatable, Sendable {
     package func holdProblem(at version: ClusterVersion) -> String? {
         guard let held = heldVersion, held < .floor, version <= held else { return nil }
         return
-            "--hold-version \(held) is below cluster version \(ClusterVersion.floor), the oldest at which this release serves: "
+            "--hold-version \(held) is below cluster version \(ClusterVersion.floor), the oldest at which this release serves. "
+            + "Remove a leftover one. Finalize a held upgrade with the kvctl of \(Version.previous). From an older release, "
             + "\(Release.upgradeAdvice), without that option"
     }
 

@@ -1,3 +1,4 @@
+import Database
 import Posix
 import Server
 import Storage
@@ -14,6 +15,7 @@ extension Startup {
             if let problem = credentials.problems.first { throw Options.Problem(message: problem) }
             let node = options.node
             let hasData = try DataDirectory.inspect(path: options.dataPath, clusterID: node.clusterID, nodeID: node.id)
+            if !hasData { try requireHold(at: .first) }
             let cluster: String =
                 node.members.count == 1 ? "a single-node cluster" : MemberList(node.members.map(\.id)).description
             print(

@@ -159,7 +159,7 @@ struct Startup {
         return serve
     }
 
-    private func requireHold(at version: ClusterVersion) throws(Options.Problem) {
+    func requireHold(at version: ClusterVersion) throws(Options.Problem) {
         if let problem = options.node.release.holdProblem(at: version) { throw Options.Problem(message: problem) }
     }
 

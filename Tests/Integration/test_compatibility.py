@@ -16,7 +16,7 @@ from harness import BIN, ROOT, private_namespaces, run
 
 SHARED = ROOT.parent / "shared"
 # Released names that were removed on purpose. The changelog lists each.
-REMOVED_NAMES = ("config huge-pages ", "option kvd --huge-pages ")
+REMOVED_NAMES = ("config huge-pages ", "option kvd --huge-pages ", "option kvctl cluster up --hold-version 6")
 
 
 @pytest.fixture(params=ARCHIVES + SHARDED_ARCHIVES, ids=lambda path: path.name)

@@ -57,9 +57,9 @@ def crc32c(data):
     return crc ^ 0xFFFFFFFF
 
 
-def hello_of_another_cluster(version):
+def hello(version, cluster_id):
     """From node 2 to node 1, in the layout of `PeerHello` and `PeerFrame`."""
-    payload = b"CRCL" + struct.pack("<I2Q2IQ", version, 77, 77, 2, 1, 1)
+    payload = b"CRCL" + struct.pack("<I2Q2IQ", version, *divmod(cluster_id, 1 << 64), 2, 1, 1)
     if version >= 4:
         # Nothing is known of the receiver. The release has one cluster version and no name.
         payload += struct.pack("<40xBQB", 1, 0, 0)
@@ -69,9 +69,10 @@ def hello_of_another_cluster(version):
 
 def test_a_hello_of_another_cluster_or_version_is_refused_with_a_reason(cluster):
     node = cluster[1]
-    for version, parts in [(4, ["cluster id", "another cluster"]), (3, ["protocol version 3"])]:
+    own = int(node.info()["cluster_id"], 16)
+    for version, cluster_id, parts in [(4, 77, ["cluster id", "another cluster"]), (3, own, ["go through release 0.7.0"])]:
         peer = Connection((node.ip, node.peer_port))
-        peer.socket.sendall(hello_of_another_cluster(version))
+        peer.socket.sendall(hello(version, cluster_id))
         peer.read_to_end()
         wait_for_line(node, "refused the peer", *parts)
     cluster.check_serving()

@@ -197,6 +197,12 @@ def test_hold_below_the_floor_is_refused_before_anything_is_written(stored_clust
     check_hold_is_refused(stored_cluster(RELEASED / f"{name}.tar.xz")[1], hold)
 
 
+def test_check_refuses_a_hold_below_the_floor_for_a_new_node(new_cluster):
+    node = new_cluster()[1]
+    assert node.start("--hold-version", FLOOR - 1, "--check").wait() > 0
+    assert ADVICE in node.process.output()
+
+
 def test_hold_below_the_floor_is_refused_for_a_new_node(new_cluster):
     node = new_cluster(nodes=1)[1]
     node.data.mkdir()

@@ -28,7 +28,8 @@ extension Visit {
         let hasReason: Bool = mayRefuse || machine.isStopping || node.isRefusingCommands || world.options.changesMembers
         let mayBeStalled: Bool = uptime >= 5 && response.body.hasPrefix("not ready: it is stalled")
         let isBusy: Bool = node.machine.isScriptSuspended && response.body.hasPrefix("not ready: it is running a long script")
-        require(response.status == 503 && (hasReason || mayBeStalled || isBusy), "the response is \(response)")
+        let isBelowFloor: Bool = node.machine.clusterVersion < .floor && response.body.contains("has not reached cluster version")
+        require(response.status == 503 && (hasReason || mayBeStalled || isBusy || isBelowFloor), "the response is \(response)")
     }
 
     func takeReadiness() {

@@ -82,7 +82,7 @@ final class Visit {
         let id: ConnectionID = ConnectionID(number: Inspector.firstConnection + UInt64(record.wires.count), on: machine.id)
         let local: String = local ?? "\(addressing(machine.id).localHost):\(Addressing.boundPort(listener))"
         handle(.clientOpened(id, address: "inspector:\(record.wires.count)", local: local, listener: listener))
-        if node.machine.clusterVersion >= .floor { node.confirmUsers(for: id) }
+        node.confirmUsers(for: id)
         guard let wire = record.wires[id] else { unreachable("an opened connection is recorded") }
         opened.append(wire)
         return wire

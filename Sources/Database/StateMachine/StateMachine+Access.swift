@@ -23,6 +23,13 @@ extension StateMachine {
     package var importState: ImportState { execution.importState }
     package var isImporting: Bool { execution.isImporting }
 
+    /// Tells the `Workload` about a client's command that may have several keys, or without `command` about its MULTI block.
+    package func noteKeys(of command: Command?, _ arguments: Arguments, at time: WallTime) {
+        let execution: Execution = execution
+        guard let command else { return execution.local.workload.note(transaction: arguments, at: time, execution) }
+        execution.local.workload.note(command, arguments, at: time, execution)
+    }
+
     package var memory: MemoryView { MemoryView(execution: execution) }
     package var sharding: ShardingView { ShardingView(execution: execution) }
     package var clients: ClientsView { ClientsView(execution: execution) }
@@ -72,12 +79,6 @@ package struct ShardingView {
     package func keyCountsBySlot() -> [UInt32] { execution.slotCounts(of: execution.keyspaces[0]).counts }
     package func message(_ number: UInt64, to target: ShardID) -> ByteView { execution.message(number, to: target) }
     package func suggestedRule(at time: WallTime) -> String? { execution.local.workload.suggestedRule(at: time, execution) }
-
-    /// Tells the `Workload` about a client's command that may have several keys, or without `command` about its MULTI block.
-    package func noteKeys(of command: Command?, _ arguments: Arguments, at time: WallTime) {
-        guard let command else { return execution.local.workload.note(transaction: arguments, at: time, execution) }
-        execution.local.workload.note(command, arguments, at: time, execution)
-    }
 
     /// Combines the replies of all shards to one command.
     package func merge(_ replies: [[UInt8]], to command: Command, random: UInt64, into writer: ReplyWriter) {

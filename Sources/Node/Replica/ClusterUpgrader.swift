@@ -44,7 +44,8 @@ final class ClusterUpgrader {
                 + "version \(replica.clusterVersion): start the newer release again"
         }
         // A node without data can't tell whether the option is a leftover. A peer of this release has checked that when it started.
-        return replica.machine.isBlank || release.newest > .floor ? nil : release.holdProblem(at: replica.clusterVersion)
+        return replica.machine.isBlank || release.newest > .floor
+            ? nil : release.holdProblem(at: replica.clusterVersion).map { "a member's \($0)" }
     }
 
     func raiseVersionIfSupported() {

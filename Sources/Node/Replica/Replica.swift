@@ -141,13 +141,13 @@ final class Replica: NodeComponent {
     /// Tells the node's `Workload` about a client's command that may have several keys.
     @inline(never)
     func noteKeys(of command: Command, _ arguments: Arguments) {
-        machine.sharding.noteKeys(of: command, arguments, at: context.now.wall)
+        machine.noteKeys(of: command, arguments, at: context.now.wall)
     }
 
     @inline(never)
     func noteMixedPipeline(reads: Int) { machine.local.workload.mixedReadCount &+= reads }
 
-    func noteKeys(ofTransaction arguments: Arguments) { machine.sharding.noteKeys(of: nil, arguments, at: context.now.wall) }
+    func noteKeys(ofTransaction arguments: Arguments) { machine.noteKeys(of: nil, arguments, at: context.now.wall) }
 
     // MARK: the state machine
 
@@ -195,7 +195,8 @@ final class Replica: NodeComponent {
         if version <= release.newest {
             context.log(.notice, "the cluster has version \(version)")
             if let held = release.heldVersion, held < version {
-                context.log(.notice, "--hold-version \(held) has no effect at this version; you can remove it")
+                let advice: String = version < release.newest ? "set it to \(version) for a way back" : "you can remove it"
+                context.log(.notice, "--hold-version \(held) has no effect at this version; \(advice)")
             } else if release.heldVersion == release.newest, version < release.newest {
                 context.log(
                     .warning,
