@@ -60,7 +60,9 @@ struct FrameFuzz: FuzzTarget {
         case .hello:
             guard let hello = PeerHello(payload: frame.payload) else { return nil }
             hello.encodeFrame(into: reencoded)
-            let known = reencoded.view.dropFirst(PeerFrame.headerBytes)
+            // Of an older protocol, only the 40 bytes that all versions share are read.
+            let whole: ByteView = reencoded.view.dropFirst(PeerFrame.headerBytes)
+            let known: ByteView = hello.version < PeerHello.protocolVersion ? whole.slice(0, 40) : whole
             return frame.payload.count >= known.count && frame.payload.slice(0, known.count).equals(known)
                 ? nil : "a hello re-encodes to different bytes"
         case .raft:
