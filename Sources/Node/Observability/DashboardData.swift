@@ -24,7 +24,7 @@ struct DashboardData {
             [
                 ("cluster", .text("\(node.options.clusterID)")), ("node", .number(Int64(node.id.rawValue))),
                 ("release", .text(Version.coracle)), ("version", .number(Int64(node.replica.clusterVersion.rawValue))),
-                ("leader", .number(Int64((node.replica.leader ?? NodeID(0)).rawValue))),
+                ("leader", .number(Int64((node.replica.knownLeader ?? NodeID(0)).rawValue))),
                 ("term", .number(Int64(clamping: raft.term.rawValue))),
                 ("committed", .number(Int64(clamping: raft.commitIndex.rawValue))),
                 ("voters", .number(Int64(raft.configuration.voters.count))), ("atHand", .number(Int64(node.connectedVoterCount))),
