@@ -122,6 +122,7 @@ final class ShardedWorkload: Component {
         if options.availabilityCheck == .failovers, world.isRefusal(reply),
             !reply.isError(World.discardedTransaction), !reply.description.contains(World.upgradeError),
             !reply.description.contains("CROSSSLOT the "),
+            client.openRequests.map({ RollbackWorkload.isAskedFor(reply.description, by: $0) }) != true,
             case .server(let index, let generation, _) = client.link?.ends[1], machines[index].generation == generation,
             !machines[index].isStopping
         {
