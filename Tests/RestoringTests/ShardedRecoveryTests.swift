@@ -168,35 +168,30 @@ import Testing
             })
     }
 
-    @Test func lostRequestIsReported() throws {
+    /// Checks a cut in which shard 1 has taken a request, holds no share, and has sent at most this answer.
+    private func verify(answer: TransactionMessage.Kind?) throws -> (id: UInt64, problems: [String]) {
         let cluster = try start()
         cluster.paused = [1, 2]
         _ = cluster.call("MSET b 1 c 1")
         let states = try recover(stopped(cluster))
-        let transaction = try #require(states[0].shard?.transactions.coordinator.store.all.first)
+        let id = try #require(states[0].shard?.transactions.coordinator.store.all.first).id
         let box = try #require(states[0].shard?.outboxes[ShardID(1)])
+        let home = try #require(ShardOutline(states[0])).transactions
         let other = try #require(ShardOutline(states[1])).transactions
-        let result = TransactionVerification(
-            home: try #require(ShardOutline(states[0])).transactions,
-            participant: .init(
-                id: other.id, coordinated: other.coordinated, shares: other.shares, sent: other.sent, received: [box.last, 0, 0]))
-        expectEqual(result.problems, ["transaction \(transaction.id) of shard 0 waits for a vote that shard 1 will never send"])
+        let sent: [ShardOutline.Sent] = answer.map { [(home.id, home.received[1] + 1, id, $0)] } ?? []
+        let participant = ShardOutline.Transactions(
+            id: other.id, coordinated: other.coordinated, shares: other.shares, sent: other.sent + sent,
+            received: [box.last, 0, 0])
+        return (id, TransactionVerification(home: home, participant: participant).problems)
+    }
+
+    @Test func lostRequestIsReported() throws {
+        let (id, problems) = try verify(answer: nil)
+        expectEqual(problems, ["transaction \(id) of shard 0 waits for a vote that shard 1 will never send"])
     }
 
     @Test(arguments: [.busy, .lostWatch, .refused, .refusedForNow, .moved] as [TransactionMessage.Kind])
-    func aRefusalUnderWayIsAVote(kind: TransactionMessage.Kind) throws {
-        let cluster = try start()
-        cluster.paused = [1, 2]
-        _ = cluster.call("MSET b 1 c 1")
-        let states = try recover(stopped(cluster))
-        let transaction = try #require(states[0].shard?.transactions.coordinator.store.all.first)
-        let box = try #require(states[0].shard?.outboxes[ShardID(1)])
-        let home = try #require(ShardOutline(states[0])).transactions
-        let refusing = ShardOutline.Transactions(
-            id: ShardID(1), coordinated: [], shares: [],
-            sent: [(to: home.id, number: home.received[1] + 1, id: transaction.id, kind: kind)], received: [box.last, 0, 0])
-        expectEqual(TransactionVerification(home: home, participant: refusing).problems, [])
-    }
+    func aRefusalUnderWayIsAVote(kind: TransactionMessage.Kind) throws { try expectEqual(verify(answer: kind).problems, []) }
 
     // MARK: causal time
 
