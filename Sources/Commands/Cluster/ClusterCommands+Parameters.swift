@@ -53,6 +53,11 @@ extension ClusterCommands {
                 return execution.reply.error(text: "ERR '\(name.text)' is not a parameter of the cluster")
             }
         }
+        // They would apply to the messages and subscriptions that wait for the commit, and a cleared history can't be restored.
+        if execution.isTentative && (volatileChannels != nil || resumeNames != nil || values.history != execution.historyLimits) {
+            return execution.restrict(
+                "ERR a change of pub/sub parameters can't be undone; put it at the end of the transaction")
+        }
         if let volatileChannels, let rejection = execution.setVolatileChannels(volatileChannels) {
             return execution.reply.error(text: rejection)
         }

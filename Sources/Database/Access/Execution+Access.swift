@@ -107,14 +107,17 @@ extension Execution {
             record.lastUserID = user.id
             setShardRecord(record)
         }
-        deliveries.accessChanged()
+        reportAccessChange()
     }
+
+    /// Has the nodes close the connections that have lost their rights, after these got what was sent to them before.
+    func reportAccessChange() { whenFinal { [unowned self] in deliveries.accessChanged() } }
 
     /// Deletes a user.
     package func removeUser(_ name: [UInt8]) {
         name.withView { _ = removeSystemKey(.user, $0) }
         access.users.remove(name)
-        deliveries.accessChanged()
+        reportAccessChange()
     }
 
     /// Sets `requirepass` from its hash; empty for no password.

@@ -55,6 +55,9 @@ extension Execution {
         }
         let sent: OnceID = onceID(id, of: inner, commandArguments)
         if repeatReply(of: sent, reply) { return }
+        if isTentative && waiting(with: sent).contains(where: \.isTentativelyUnblocked) {
+            return restrict("ERR KV.ONCE must come before this transaction's CLIENT UNBLOCK of a client with its id")
+        }
         if let error = refusal(ofNew: sent) {
             refuse(error, reply)
             return
@@ -170,7 +173,7 @@ extension Execution {
     func replyToDuplicates(with once: OnceID) { replyToDuplicates(with: once, onceCapture.reply, onceCapture.form) }
 
     func replyToDuplicates(with once: OnceID, _ reply: ByteView, _ form: OnceForm) {
-        for waiter in waiters.waiting(with: once.id, user: scope(of: once)) {
+        for waiter in waiting(with: once) {
             deliveries.reply(to: waiter.client, version: waiter.version) {
                 write(reply, form, to: $0)
                 return 0
@@ -178,6 +181,8 @@ extension Execution {
             removeWaiter(waiter)
         }
     }
+
+    func waiting(with once: OnceID) -> [Waiter] { waiters.waiting(with: once.id, user: scope(of: once)) }
 
     /// Replies for an id that was already used. Returns false if the id is new, or if the same command is still blocked.
     func repeatReply(of once: OnceID, _ reply: ReplyWriter) -> Bool {

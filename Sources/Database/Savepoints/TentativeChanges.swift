@@ -59,8 +59,11 @@ extension Execution {
     package func unblock(_ client: ClientReference, _ reply: @escaping (ReplyWriter) -> Void) -> Bool {
         guard let waiter = waiters.waiter(of: client), !waiter.isTentativelyUnblocked else { return false }
         if isTentative {
-            waiter.isTentativelyUnblocked = true
-            savepoint.addTentative(bytes: 0, revert: { waiter.isTentativelyUnblocked = false }, commit: {})
+            // One reply answers all waiters with a KV.ONCE id.
+            if let once = waiter.once, onceCapture.deferred.find(once.id)?.0.user == once.user { return false }
+            let answered: [Waiter] = waiter.once.map(waiting(with:)) ?? [waiter]
+            for one in answered { one.isTentativelyUnblocked = true }
+            savepoint.addTentative(bytes: 0, revert: { for one in answered { one.isTentativelyUnblocked = false } }, commit: {})
         }
         whenFinal { [unowned self] in
             // An earlier step may have answered it, because it has the same KV.ONCE id.

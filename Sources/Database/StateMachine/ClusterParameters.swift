@@ -180,7 +180,7 @@ extension Execution {
     /// Sets the parameters and applies the side effects of the change. Ignores `values.budget`, which only the leader's internal
     /// commands set.
     package func setParameters(_ values: ClusterParameter.Values) {
-        if access.parameters != values.access { deliveries.accessChanged() }
+        if access.parameters != values.access { reportAccessChange() }
         access.parameters = values.access
         configuration.setLimits(values)
         setHistoryLimits(values.history)

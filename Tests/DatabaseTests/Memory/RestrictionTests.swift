@@ -102,6 +102,38 @@ import Testing
         expectLines([driver.exec("publish d 1", "kv.subscribe c", "publish c 1", "eval return(0) 0")], "*4|…")
     }
 
+    @Test(arguments: ["volatile-channels c", "pubsub-history-messages 0", "pubsub-resume-names *"])
+    func pubSubParametersChangeOnlyAfterTheCommit(change: String) {
+        driver.run("publish c 0")
+        expectLines([driver.exec("publish c 1", "kv.set-parameter \(change)", "eval return(0) 0")], "-EXECABORT…at the end…")
+        expectLines([driver.run("kv.subscribe c", client: 2)], "…|:1")
+        expectEqual(driver.exec("publish c 1", "eval return(0) 0", "kv.set-parameter \(change)"), "*3|:1|:0|+OK")
+    }
+
+    @Test(arguments: [
+        ["client unblock 2", "client unblock 3 error"],
+        ["rpush none x", "kv.once id blpop none 0", "client unblock 3"],
+        ["publish c 1", "client unblock 2 error", "acl setuser u on", "publish c 2"],
+    ])
+    func aSavepointKeepsTheOrderOfRepliesToOtherClients(commands: [String]) {
+        func outcome(_ last: String) -> [String] {
+            let driver = LogDriver()
+            driver.run("kv.once id blpop none 0", client: 2)
+            driver.run("kv.once id blpop none 0", client: 3)
+            driver.run("subscribe c", client: 4)
+            _ = driver.takeDeliveries()
+            return [driver.exec(commands + [last])] + driver.takeDeliveries()
+        }
+        #expect(outcome("eval return(0) 0") == outcome("exists nothing"))
+    }
+
+    @Test func anUnblockedClientsIDGetsNoData() {
+        driver.run("kv.once id blpop none 0", client: 2)
+        expectLines(
+            [driver.exec("rpush none x", "client unblock 2", "kv.once id blpop none 0", "eval return(0) 0")],
+            "-EXECABORT…must come before…")
+    }
+
     @Test func aSavepointChangesNoReplyOrMessageOfATransaction() {
         let commands = [
             "publish c 1", "subscribe c c d", "publish c 2", "client unblock 2 error", "client unblock 2", "psubscribe *",
