@@ -57,7 +57,8 @@ package struct FindingKind: Equatable, Sendable {
         .linkDown, .nodeRefused, .nodeLagging,
         .clientLimit, .clientsPaused, .requestsRefused, .replicaDiverged, .memoryLow, .onceWindowShort, .scriptRefused,
         .indexOversized,
-        .diskLow, .storageProblem, .moveStuck, .changesLost, .changesDelayed, .importActive, .certificateExpiring, .backupFailed,
+        .diskLow, .storageProblem, .moveStuck, .changesLost, .changesDelayed, .importActive, .certificateExpiring,
+        .historyReplaced, .backupFailed,
         .archiveStopped,
         .remoteCopyBehind, .remoteNotTrimmed, .causalTimeAhead, .holdMissing, .notVisible, .upgradeHeld, .noBackup, .fewVoters,
         .quorumOnOneMachine, .openAccess,
@@ -152,7 +153,7 @@ package struct FindingKind: Equatable, Sendable {
         "once-window-short", .warning, impact: "A late retry of a KV.ONCE command executes it again.",
         advice: "Add RAM or shards, or use KV.ONCE for fewer commands. If clients retry sooner, lower once-window-seconds.")
     package static let scriptRefused: FindingKind = FindingKind(
-        "script-refused", .warning, impact: "The script fails each time, possibly after some of its writes.",
+        "script-refused", .warning, impact: "The script fails each time.",
         advice: "Change the script, or run the command shown by 'kvctl health'. "
             + "The finding ends with a change of the rules, or after an hour."
     )
@@ -183,6 +184,9 @@ package struct FindingKind: Equatable, Sendable {
     package static let certificateExpiring: FindingKind = FindingKind(
         "certificate-expiring", .warning, impact: "New TLS connections will fail within two weeks.",
         advice: "Renew the certificate.")
+    package static let historyReplaced = FindingKind(
+        "history-replaced", .warning, impact: "The cluster started again empty, or from older disks. Writes may be lost.",
+        advice: "Run 'kvctl snapshot verify' on the backup directory. Restore the earlier backups, or move them out of it.")
     package static let backupFailed: FindingKind = FindingKind(
         "backup-failed", .warning, impact: "A restore would lose more writes than planned.",
         advice: "Read the log of 'kvctl snapshot schedule'.")

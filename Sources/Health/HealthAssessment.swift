@@ -346,6 +346,9 @@ package struct HealthAssessment: Sendable {
 
     private mutating func assessBackups(_ backup: NodeReport.Backup, now: Int) {
         if backup.intervalSeconds == 0 { return add(.noBackup, nil, [], "no backup schedule reports to this cluster") }
+        if backup.hasReplacedHistory {
+            add(.historyReplaced, nil, [], "this cluster has replaced an earlier one in its backup directory, and lacks its data")
+        }
         let age: Int = (now - (backup.snapshotAt > 0 ? backup.snapshotAt : backup.firstReportAt)) / 1000
         let last: String =
             backup.snapshotAt > 0 ? "the last verified backup is \(Self.duration(age)) old" : "there is no verified backup yet"

@@ -149,6 +149,8 @@ package struct NodeReport: Equatable, Sendable {
         /// The remote has the backups up to this time; 0 before the first copy.
         package var copiedAt: Int = 0
         package var copyFailure: String = ""
+        /// The backups have data of an earlier history, which this cluster lacks.
+        package var hasReplacedHistory: Bool = false
 
         /// `copyFailure` begins with this if copying works, and only retention fails.
         package static let deletionPrefix: String = "old backups can't be deleted from the remote: "
@@ -175,7 +177,8 @@ package struct NodeReport: Equatable, Sendable {
     private typealias Field<Value> = (name: String, path: WritableKeyPath<NodeReport, Value> & Sendable)
 
     private static let flags: [Field<Bool>] = [
-        ("oom", \.refusesForMemory), ("diskfull", \.refusesForDisk), ("disk-low", \.isDiskLow), ("conflict", \.hasDigestConflict),
+        ("history-replaced", \.backup.hasReplacedHistory), ("oom", \.refusesForMemory), ("diskfull", \.refusesForDisk),
+        ("disk-low", \.isDiskLow), ("conflict", \.hasDigestConflict),
         ("evicts", \.evicts), ("old-locks", \.hasOldLocks), ("import", \.isImporting), ("abandoned", \.isImportAbandoned),
         ("changes-lost", \.hasLostChanges),
     ]

@@ -50,12 +50,13 @@ package struct ExportCommand {
         connection.stop = export.stop
         connection.silenceMax = MirrorLink.dataTimeout
         // A user who may not list them gets no note.
-        let indexes = OmittedIndexes(
-            names: request.database ?? 0 == 0 ? try connection.ask(["FT._LIST"]).elements?.compactMap(\.text) ?? [] : [])
+        let omitted = OmittedDefinitions(
+            changeRules: ServerInfo(try connection.ask(["INFO", "coracle"]).text ?? "").number("change_streams"),
+            indexes: request.database ?? 0 == 0 ? try connection.ask(["FT._LIST"]).elements?.compactMap(\.text) ?? [] : [])
         let parts: [Part] = try connection.askForShards() == nil ? [export.download(from: connection)] : shards(export.stop)
         try export.write(parts, version: version, tool: tool)
         export.bar.clear()
-        export.report(indexes, seconds: Double((monotonicNow() - started).rawValue) / 1e9).print(asJSON: request.isJSON)
+        export.report(omitted, seconds: Double((monotonicNow() - started).rawValue) / 1e9).print(asJSON: request.isJSON)
         return 0
     }
 
@@ -215,7 +216,7 @@ package struct ExportCommand {
         }
     }
 
-    private func report(_ indexes: OmittedIndexes, seconds: Double) -> Report {
+    private func report(_ omitted: OmittedDefinitions, seconds: Double) -> Report {
         var text: String =
             "exported \(grouped(Double(written.keys))) keys to '\(file.path)' (\(grouped(Double(file.bytesWritten))) bytes, "
             + "RDB version \(version)) in \(fixed(seconds, 1)) s\n\(account.text)\n"
@@ -242,6 +243,6 @@ package struct ExportCommand {
             "bloomFilters": bloomFilters, "databases": databases.ordered(), "bytes": file.bytesWritten,
             "seconds": decimal(seconds, 3),
         ]
-        return Report(fields + indexes.fields + account.fields, text: text + indexes.text)
+        return Report(fields + omitted.fields + account.fields, text: text + omitted.text)
     }
 }

@@ -8,7 +8,7 @@ package struct StateExport {
     package let account: KeyAccount
     package var keys: Int { account.written }
     package let libraries: Int
-    package let indexes: OmittedIndexes
+    package let omitted: OmittedDefinitions
 
     /// Publishes the file only after reading it back and decoding every value.
     ///
@@ -22,8 +22,9 @@ package struct StateExport {
             ("redis-ver", RedisVersion.text), ("redis-bits", "64"), ("ctime", "\(machine.time.milliseconds / 1000)"),
             ("coracle-tool", tool),
         ]
-        indexes = OmittedIndexes(
-            names: machine.search.catalog.all(.index).map { String(decoding: $0.name, as: UTF8.self) })
+        omitted = OmittedDefinitions(
+            changeRules: machine.changeStreams.ruleCount,
+            indexes: machine.search.catalog.all(.index).map { String(decoding: $0.name, as: UTF8.self) })
         let format = RDBViewFormat(of: machine, auxiliaryFields: fields, keepsFieldExpiries: keepsFieldTTLs)
         guard let view = machine.openView(as: format) else { unreachable("a restored state has no open views") }
         let keys: Int = (0..<Execution.databases).reduce(0) { $0 + machine.keyCount($1) }

@@ -233,6 +233,7 @@ import Testing
 
     @Test func backups() {
         check("healthy no-backup") { $0.set([1], \.backup, NodeReport.Backup()) }
+        check("degraded history-replaced") { $0.set([1], \.backup.hasReplacedHistory, true) }
         check("degraded backup-failed") { $0.set([1], \.backup.failure, "it failed verification") }
         check("critical backup-overdue") { $0.set([1], \.backup.snapshotAt, Self.now - 3 * 3_600_000) }
         check("critical backup-overdue") { $0.set([1], \.backup.snapshotAt, 0) }

@@ -66,6 +66,19 @@ class Backups:
             copy.kvctl("snapshot", "restore", "--nodes", 1, *options, self.path)
             return copy.up()[1].ask(*command.split())
 
+    def ask_each_history(self, command):
+        """The replies of the histories that `restore --until latest` lists instead of restoring one."""
+        own, replies = self.path, []
+        listing = self.restore("--until", "latest", code=1).split("HISTORY")[1]
+        for row in listing.splitlines()[1:]:
+            self.path = row.split()[0]
+            replies.append(self.ask_restored(command, "--until", "latest"))
+        self.path = own
+        return replies
+
+    def findings(self):
+        return self.cluster.kvctl("--json", "health", code=None).stdout
+
     def restart_without_data(self):
         """The cluster keeps its id. Afterwards it has only the key `new`."""
         self.cluster.kill()
@@ -205,12 +218,63 @@ def test_cluster_that_lost_its_data_does_not_continue_the_archive(backups):
     backups.restart_without_data()
     backups.write(*["INCR count"] * 20)
     backups.start_schedule()
-    backups.schedule.wait_for("does not continue the archive")
+    backups.schedule.wait_for("does not continue the earlier ones").wait_for("verified", 2)
     backups.mark("newer")
-    assert backups.ask_restored("MGET old new newer", "--until", "latest") == [None, "1", "1"]
+    assert "history-replaced" in backups.findings()
     backups.stop_schedule()
-    [backups.path] = backups.path.glob(".replaced-*")
-    assert backups.ask_restored("MGET old new newer", "--until", "latest") == ["1", None, None]
+    assert backups.ask_each_history("MGET old new newer") == [["1", None, None], [None, "1", "1"]]
+
+    [earlier] = backups.path.glob(".replaced-*")
+    shutil.rmtree(earlier)
+    backups.start_schedule()
+    assert "history-replaced" not in backups.findings()
+    backups.stop_schedule()
+    assert backups.ask_restored("MGET old new", "--until", "latest") == [None, "1"]
+
+
+@pytest.mark.parametrize("options", [[], ["--no-archive"]], ids=["archive", "no_archive"])
+def test_history_id_reveals_a_restart_that_the_log_does_not(new_cluster, options):
+    backups = Backups(new_cluster(nodes=1, options=["--segment-bytes", "1mb", "--state-file-log-bytes", "1mb"]).start())
+    node = backups.cluster[1]
+    while int(node.status()["raft_term"]) > 1 << 15:
+        backups.restart_without_data()
+    backups.write("SET old 1")
+    backups.start_schedule(*options)
+    backups.stop_schedule()
+    [old] = backups.path.glob("2*")
+    while int(node.status()["raft_term"]) <= 1 << 15:
+        backups.restart_without_data()
+    backups.write(*["SET filler " + "x" * 20_000] * 400, "SAVE")
+    backups.start_schedule("--keep", 1, *options, every="1s")
+    backups.schedule.wait_for("verified", 3)
+    backups.stop_schedule()
+    assert [path.name for path in backups.path.glob(".replaced-*/2*")] == [old.name]
+    if not options:
+        assert backups.ask_each_history("EXISTS old") == [1, 0]
+
+
+def test_only_a_restored_cluster_continues_the_backups_of_another(backups, new_cluster):
+    backups.start_schedule()
+    backups.mark("old")
+    backups.stop_schedule()
+    parent = backups.cluster[1].info()["history_id"].split("-")[0]
+    with Cluster(backups.cluster.directory / "child", nodes=1) as child:
+        child.kvctl("snapshot", "restore", "--nodes", 1, *child.port_options, "--until", "latest", backups.path)
+        backups.cluster, first = child.up(), backups.cluster
+        assert child[1].info()["history_id"].split("-")[1] == parent
+        backups.start_schedule()
+        backups.mark("child")
+        backups.stop_schedule()
+        assert "history-replaced" not in backups.findings()
+    backups.cluster = first
+    assert backups.ask_restored("EXISTS old child", "--until", "latest") == 2
+
+    backups.cluster = new_cluster(nodes=1).start()
+    backups.start_schedule()
+    backups.mark("heartbeat")
+    backups.stop_schedule()
+    assert "history-replaced" in backups.findings()
+    assert sorted(backups.ask_each_history("EXISTS old child")) == [0, 1, 2]
 
 
 @pytest.mark.parametrize(
@@ -232,9 +296,7 @@ def test_retention_keeps_snapshots_from_before_a_data_loss(backups, options, old
     assert [path.name for path in kept.glob("2*")] == [old.name]
     assert len(list(backups.path.glob("2*"))) == 1
     if not options:
-        assert backups.ask_restored("EXISTS old", "--until", "latest") == 0
-        backups.path = kept
-        assert backups.ask_restored("EXISTS old", "--until", "latest") == 1
+        assert backups.ask_each_history("EXISTS old") == [1, 0]
 
 
 def test_no_archive_takes_only_snapshots(backups):

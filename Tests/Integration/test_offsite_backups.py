@@ -224,30 +224,12 @@ def test_history_that_has_outgrown_the_lost_one_needs_a_choice(backups, tmp_path
     assert [series["keys"] for series in restore_latest(backups, remote, code=1)["series"]] == [2, 3 + keeps_data]
 
 
-def test_local_restore_refuses_the_empty_history_of_a_rebuilt_cluster(backups):
-    backups.start_schedule()
-    backups.mark("old")
-    backups.stop_schedule()
-    backups.restart_without_data()
-    backups.write(*["DEL new"] * 20)
-    backups.start_schedule()
-    backups.stop_schedule()
-    [earlier] = backups.path.glob(".replaced-*")
-    assert f"pass {earlier}" in backups.restore("--until", "latest", code=1)
-    [backups.path] = backups.path.glob("0-log-*")
-    assert ": 0 keys\n" in backups.restore("--until", "latest")
-
-
-def findings(backups):
-    return backups.cluster.kvctl("--json", "health", code=None).stdout
-
-
 def test_local_backups_continue_without_rclone(backups, object_store, tmp_path, monkeypatch):
     (tmp_path / "bin").mkdir()
     monkeypatch.setenv("PATH", str(tmp_path / "bin"))
     backups.start_schedule("--remote", object_store.remote)
     backups.mark("key")
-    until("the finding names rclone", lambda: "can't run rclone" in findings(backups))
+    until("the finding names rclone", lambda: "can't run rclone" in backups.findings())
     (tmp_path / "bin/rclone").symlink_to(object_store.rclone)
     until("the finding ends", lambda: not is_behind(backups))
     backups.stop_schedule()
@@ -265,10 +247,10 @@ def test_remote_that_denies_deletions_is_a_finding(backups, object_store, tmp_pa
     program.chmod(0o755)
     monkeypatch.setenv("PATH", str(program.parent), prepend=os.pathsep)
     backups.start_schedule("--remote", object_store.remote, "--keep", 1, every="3s")
-    until("it is a finding", lambda: "remote-not-trimmed" in findings(backups))
-    assert "AccessDenied" in findings(backups) and "remote-copy-behind" not in findings(backups)
+    until("it is a finding", lambda: "remote-not-trimmed" in backups.findings())
+    assert "AccessDenied" in backups.findings() and "remote-copy-behind" not in backups.findings()
     denial.unlink()
-    until("the finding ends", lambda: "remote-not-trimmed" not in findings(backups), seconds=120, every=0.5)
+    until("the finding ends", lambda: "remote-not-trimmed" not in backups.findings(), seconds=120, every=0.5)
     backups.stop_schedule()
 
 

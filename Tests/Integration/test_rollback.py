@@ -5,6 +5,7 @@ import itertools
 import json
 import random
 import re
+import shutil
 import signal
 import threading
 
@@ -122,6 +123,23 @@ def follow(tmp_path, cleanup):
         return cleanup.enter_context(Export(*words, log=next(logs))).wait_for_resync(1)
 
     return start
+
+
+@pytest.mark.parametrize("shards", [1, 2])
+def test_export_stops_when_the_cluster_starts_again_empty(new_cluster, new_redis, follow, shards):
+    redis = new_redis()
+    cluster = new_cluster(nodes=1, shards=shards).start()
+    cluster[1].ask("MSET", "a", 1, "b", 2, "c", 3)
+    export = follow(cluster[1], redis)
+    cluster.kill()
+    cluster.start()
+    export.wait_for_resync(2)
+    cluster.kill()
+    for node in cluster:
+        shutil.rmtree(node.data)
+    cluster.start()
+    assert export.wait(120) == 1 and "started again empty" in export.output()
+    assert redis.ask("DBSIZE") == 3
 
 
 def export_once(source, target, *options, code=0):

@@ -221,6 +221,17 @@ def roll_back(cluster, schedule, nodes):
         node.start()
 
 
+def test_latest_point_is_a_snapshot_if_the_archives_end_before_it(new_cluster, cleanup, tmp_path):
+    cluster = new_cluster(nodes=1, shards=len(SHARDS)).start()
+    schedule = Schedule(cluster, tmp_path, cleanup)
+    mark(cluster, schedule, "old")
+    schedule.stop()
+    cluster[1].ask("MSET", *(word for key in KEYS for word in (key, "new")))
+    Schedule(cluster, tmp_path, cleanup, "--every", "1h", "--no-archive").stop()
+    with schedule.restored(len(SHARDS), "--until", "latest") as copy:
+        assert copy.up()[1].ask("MGET", *KEYS) == ["new"] * len(KEYS)
+
+
 def test_rolled_back_shard_leaves_the_backups_together(new_cluster, cleanup, tmp_path):
     cluster = new_cluster(nodes=1, shards=len(SHARDS)).start()
     schedule = Schedule(cluster, tmp_path, cleanup, "--every", "2s")
@@ -240,7 +251,7 @@ def test_rolled_back_cluster_moves_all_backups_together(new_cluster, cleanup, tm
     mark(cluster, schedule, "other")
     schedule.stop()
     [earlier] = schedule.path.glob(".replaced-*")
-    for path, value in ((earlier, "newer"), (schedule.path, "other")):
+    for path, value in ((earlier, "newer"), (min(schedule.path.glob("0-log-*")), "other")):
         schedule.source = [path]
         with schedule.restored(len(SHARDS), "--until", "latest") as copy:
             assert copy.up()[1].ask("MGET", *KEYS) == [value] * len(KEYS)

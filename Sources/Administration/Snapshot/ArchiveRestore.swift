@@ -61,7 +61,8 @@ struct ArchiveRestore {
     private var fork: ForkedHistory?
 
     static func run(_ path: String, _ values: Values, to point: PointInTimeRecovery.Target) throws(Failure) -> Int32 {
-        guard let backup = try ClusterBackup.chosen(at: path) else {
+        guard let backup = try ClusterBackup.chosen(at: path, isForLatest: values[ifGiven: until] != nil && point == .endOfLog)
+        else {
             _ = try directoryEntries(path)
             throw Failure(
                 "'\(path)' has no log archive. With --until, --until-index or --skip-index, pass the directory that was given to 'kvctl snapshot "
@@ -69,6 +70,10 @@ struct ArchiveRestore {
         }
         let skipping: SkippedEntries? = try SkippedEntries.given(values)
         if skipping != nil && backup.isSharded { throw SkippedEntries.refusalOfShards(in: path) }
+        if point == .endOfLog, let snapshot = try backup.snapshotAheadOfLogs() {
+            Console.error("the log archive ends before '\(snapshot.path)', so that snapshot is the latest point\n")
+            return try SnapshotRestore.restore(snapshot.path, values)
+        }
         // An older release ended the archive when the cluster became sharded, and left only the one log. And after the last shard
         // was removed, the latest state is simply the end of shard 0's log.
         let needsCut: Bool = backup.archives.contains { $0.shard != .first } && (point != .endOfLog || backup.shards.count > 1)
@@ -81,7 +86,6 @@ struct ArchiveRestore {
                 cut = earlier
                 continue
             }
-            try restore.mentionOtherHistories(at: path, refuses: point == .endOfLog && restore.cluster.keys == 0)
             try restore.cluster.finish()
             restore.report.print(values)
             return 0
@@ -111,13 +115,6 @@ struct ArchiveRestore {
                 "the archive of shard \(ends[0].shard) ends at \(CommandText.text(first)), so the other shards' writes up to "
                     + "\(CommandText.text(last)) are left out. To keep them, use 'kvctl shard replace \(ends[0].shard)' instead\n"
             )
-        }
-        if let newest = backup.snapshots.first(where: { $0.shards.count == $0.shardCount }),
-            newest.parts.allSatisfy({ $0.base.time.microseconds - first.microseconds > spreadMax })
-        {
-            Console.error(
-                "the log archive ends at \(CommandText.text(first)), but '\(newest.path)' is newer. To keep its writes, restore it "
-                    + "without --until\n")
         }
         // Only a later entry proves that an archive is complete.
         return WallTime(microseconds: first.microseconds - 1)
@@ -174,19 +171,6 @@ struct ArchiveRestore {
             return WallTime(microseconds: requested.microseconds - 1)
         }
         throw failure(problem + ". Choose an earlier point")
-    }
-
-    /// The newest history in a backup directory may be that of a cluster which was rebuilt empty, in order to be restored.
-    private func mentionOtherHistories(at path: String, refuses: Bool) throws(Failure) {
-        // Naming an archive is a choice.
-        if path.split(separator: "/").last.flatMap({ ArchiveDirectory.Name.parsed(String($0)) }) != nil { return }
-        let setAside: String? = try backup.mentionSetAside()
-        let clusters: [ClusterBackup] = try ClusterBackup.all(at: path).filter { $0.clusterID != backup.clusterID }
-        let others: [String] = [setAside].compactMap { $0 } + clusters.compactMap(\.archives.first?.path)
-        guard refuses, !others.isEmpty, let own = backup.archives.first else { return }
-        throw Failure(
-            "nothing was restored, because the newest history in '\(path)' has no keys. For an earlier one, pass "
-                + "\(others.map { shellWord($0) }.joined(separator: " or ")). For the empty one, pass \(shellWord(own.path))")
     }
 
     // MARK: output

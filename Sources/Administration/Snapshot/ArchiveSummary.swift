@@ -26,7 +26,7 @@ struct ArchiveSummary {
         var problems: [String] = []
         var text: String = ""
         for backup in backups {
-            if !isJSON { _ = try backup.mentionSetAside() }
+            if !isJSON { try backup.mentionSetAside() }
             var own: [ArchiveSummary] = []
             for directory in backup.archives { own.append(try ArchiveSummary(directory, in: backup, showsProgress: !isJSON)) }
             let absent: [ShardID] = backup.shards.filter { shard in !backup.archives.contains { $0.shard == shard } }

@@ -130,22 +130,6 @@ final class ArchiveWriter {
         try write(ArchiveFile(first: index)) { output throws(Failure) in try output.write(header.view) }
     }
 
-    /// Moves the archive and its snapshots into a backup directory of their own, where retention leaves them alone. Returns that
-    /// directory. The writer can't be used afterwards.
-    func setAside() throws(Failure) -> String {
-        try close()
-        // The archive moves last, so that the next run finishes an interrupted move.
-        let snapshots: [ScheduledSnapshot] = try ScheduledSnapshot.all(in: backups, of: format.clusterID)
-        return try BackupDirectory.setAside(
-            snapshots.filter { $0.base(of: name.shard).map(isFromNewCluster) != true }.map(\.path) + [path], in: backups)
-    }
-
-    /// Whether a snapshot is later than the archive's last entry, although its index is not.
-    private func isFromNewCluster(_ base: ArchiveRecovery.Base) -> Bool {
-        guard let last, let time = last.time else { return false }
-        return base.index <= last.index && base.time > time
-    }
-
     func append(_ entries: [Entry]) throws(Failure) {
         check(entries.first?.index == next && !entries.isEmpty, "entries are archived in order")
         let buffer: ByteBuffer = ByteBuffer()

@@ -103,6 +103,8 @@ final class BackupDirectory {
     {
         guard let current = snapshot(newest) else { return [] }
         let earlier: [ScheduledSnapshot] = try ScheduledSnapshot.all(in: path, of: clusterID).filter { $0.id != current.id }
+        if let index = earlier.firstIndex(where: { !current.mayContinue($0) }) { return earlier[index...].reversed() }
+        // A cluster that has returned from older disks has the same history ID, and old backups have none.
         // A replaced shard has a new log and a second archive, while the others continue.
         let archives: [ArchiveDirectory] = try ArchiveDirectory.all(in: path, of: clusterID)
         var shards: Set<ShardID> = current.shards.filter { shard in archives.count(where: { $0.shard == shard }) < 2 }
@@ -119,6 +121,15 @@ final class BackupDirectory {
         return []
     }
 
+    /// Whether the directory has backups with data that the cluster of this snapshot has lost, or never had. Nil if the cluster
+    /// can't store that.
+    func hasReplacedHistory(before newest: BackupName) throws(Failure) -> Bool? {
+        guard let history = snapshot(newest)?.history, history.isNamed else { return nil }
+        if try !Self.setAside(in: path, of: clusterID).isEmpty { return true }
+        let clusters: [ClusterID] = try names().compactMap { try? SnapshotDirectory(path(of: $0)).clusterID }
+        return history.beganEmpty && clusters.contains { $0 != clusterID }
+    }
+
     /// Call before backing up an unsharded node. A cluster never becomes unsharded again, and a shard 0 that has lost its data needs
     /// these backups where they are.
     static func requireOneShard(in backups: String, of clusterID: ClusterID, node: Int) throws(Failure) {
@@ -128,16 +139,16 @@ final class BackupDirectory {
                 + "stop its nodes and run 'kvctl shard replace 0'. If this is a new cluster, use a new backup directory")
     }
 
-    /// The newest directory of `setAside` that has a snapshot of the cluster.
-    static func lastSetAside(in backups: String, of clusterID: ClusterID) throws(Failure) -> String? {
-        try directoryEntries(backups).filter { $0.hasPrefix(".replaced-") }.sorted().map { "\(backups)/\($0)" }.last {
+    /// The directories of `moveAside` that have a snapshot of the cluster, oldest first.
+    static func setAside(in backups: String, of clusterID: ClusterID) throws(Failure) -> [String] {
+        try directoryEntries(backups).filter { $0.hasPrefix(".replaced-") }.sorted().map { "\(backups)/\($0)" }.filter {
             (try? ScheduledSnapshot.all(in: $0, of: clusterID))?.isEmpty == false
         }
     }
 
     /// Moves snapshots and archives, in order, into a backup directory of their own, where retention leaves them alone. Returns
     /// that directory.
-    static func setAside(_ paths: [String], in backups: String) throws(Failure) -> String {
+    static func moveAside(_ paths: [String], in backups: String) throws(Failure) -> String {
         try BackupSeries.end(in: backups)
         let target: String = "\(backups)/.replaced-\(UTC.name(milliseconds: wallMilliseconds()))"
         if mkdir(target, 0o700) != 0 && errno != EEXIST { throw .system("can't create the directory '\(target)'") }

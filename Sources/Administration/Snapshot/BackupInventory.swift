@@ -10,7 +10,6 @@ struct BackupInventory {
     private let clusterID: ClusterID
     /// The names in each of the cluster's snapshots and archives.
     private var known: [String: Set<String>] = [:]
-    private var lastSetAside: String?
     private var nextCheck: Instant = monotonicNow()
 
     init(_ backups: BackupDirectory) {
@@ -30,11 +29,8 @@ struct BackupInventory {
         let earlier: [String: Set<String>] = exchange(&known, with: current)
         // A large directory is listed less often.
         nextCheck = began + max(Self.interval, Nanoseconds(50 * (monotonicNow() - began).rawValue))
-        // An archiver moves files when the cluster starts again empty, and renames its archive when the cluster becomes sharded.
-        let names: [String] = entries(of: path)
-        let setAside: String? = names.last { $0.hasPrefix(".replaced-") }
-        if exchange(&lastSetAside, with: setAside) != setAside && setAside != nil { return nil }
-        let isSharded: Bool = names.compactMap(ArchiveDirectory.Name.parsed).contains {
+        // The archiver renames its archive when the cluster becomes sharded.
+        let isSharded: Bool = entries(of: path).compactMap(ArchiveDirectory.Name.parsed).contains {
             $0.clusterID == clusterID && $0.identity != 0
         }
         let lost: [String] = earlier.filter { !isSharded || ArchiveDirectory.Name.parsed($0.key)?.identity != 0 }.flatMap {

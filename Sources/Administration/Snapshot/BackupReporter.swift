@@ -23,6 +23,7 @@ final class BackupReporter {
         let interval: Interval
         var snapshot: SnapshotID = .none
         var failure: String = ""
+        var hasReplacedHistory: Bool?
         var archives: [ArchiveStatus] = []
         let remote: RemoteStatus?
         var sentRemote: RemoteCopier.Status?
@@ -41,7 +42,9 @@ final class BackupReporter {
 
         mutating func send(to shards: [ShardID]) {
             let (lag, archiveFailure): (Int64, String) = archive
-            let words: [String] = ["REPORT", "\(interval.seconds)", "\(snapshot.rawValue)", failure, "\(lag)", archiveFailure]
+            let words: [String] =
+                ["REPORT", "\(interval.seconds)", "\(snapshot.rawValue)", failure, "\(lag)", archiveFailure]
+                + (hasReplacedHistory.map { [$0 ? "1" : "0"] } ?? [])
             sentArchiveFailure = archiveFailure
             nextReportAt = monotonicNow() + BackupReporter.reportInterval
             let problems: [Problem?] = Fanout.map(shards) { [cluster] in BackupReporter.send(words, to: $0, of: cluster) }
@@ -134,6 +137,9 @@ final class BackupReporter {
             if state.nextReportAt == .never { state.send(to: cluster.shards) }
         }
     }
+
+    /// Sets what the next reports say. Nil leaves the cluster's record as it is.
+    func noteReplacement(_ isReplaced: Bool?) { shared.state.withLock { $0.hasReplacedHistory = isReplaced } }
 
     /// Reports the result of an attempt to every shard.
     func report(to cluster: ClusterFile, verified snapshot: SnapshotID? = nil, failure: String = "") {

@@ -2,6 +2,7 @@ import ArgumentParsing
 import Base
 import Client
 import Database
+import DistributedSnapshot
 import Node
 import Restoring
 import Storage
@@ -46,24 +47,69 @@ struct ClusterBackup {
     }
 
     /// Like `all`, but of several clusters it chooses the one with the newest snapshot, and says so.
-    static func chosen(at path: String) throws(Failure) -> ClusterBackup? {
+    ///
+    /// - Parameter isForLatest: the caller wants the latest data. The newest history may be that of a cluster which has lost them, so
+    ///   this fails if there are others than those that it was restored from.
+    static func chosen(at path: String, isForLatest: Bool = false) throws(Failure) -> ClusterBackup? {
         let backups: [ClusterBackup] = try all(at: path)
         guard let newest = backups.max(by: { $0.snapshots.first?.id.rawValue ?? 0 < $1.snapshots.first?.id.rawValue ?? 0 }) else {
             return nil
         }
-        let others: [String] = backups.filter { $0.clusterID != newest.clusterID }.compactMap(\.archives.first?.path)
+        // Naming an archive is a choice.
+        if path.split(separator: "/").last.flatMap({ ArchiveDirectory.Name.parsed(String($0)) }) != nil { return newest }
+        let others: [ClusterBackup] = backups.filter { $0.clusterID != newest.clusterID }
+        if isForLatest { try newest.requireNoUnrelatedHistory(among: others) } else { try newest.mentionSetAside() }
         if others.isEmpty { return newest }
         Console.error(
-            "using the archive of cluster \(newest.clusterID), which has the newest snapshot. For another cluster, pass "
-                + "its archive as the directory: \(others.map { shellWord($0) }.joined(separator: " or "))\n")
+            "using the archive of cluster \(newest.clusterID), which has the newest snapshot. For another cluster, pass its archive as "
+                + "the directory: \(others.map { shellWord($0.archives[0].path) }.joined(separator: " or "))\n")
         return newest
     }
 
-    /// Warns if the schedule has moved an earlier history out of this directory, and returns where it is.
-    func mentionSetAside() throws(Failure) -> String? {
-        guard let earlier = try BackupDirectory.lastSetAside(in: path, of: clusterID) else { return nil }
+    private var history: HistoryID { snapshots.first?.history ?? .unnamed }
+
+    private func requireNoUnrelatedHistory(among others: [ClusterBackup]) throws(Failure) {
+        if let newest = snapshots.first, let old = snapshots.first(where: { !newest.mayContinue($0) }) {
+            throw Failure(
+                "'\(path)' mixes two histories: the cluster started again empty after '\(old.path)'. Name one snapshot, or move the "
+                    + "snapshots of one history out of the directory")
+        }
+        var unrelated: [ClusterBackup] = others.filter { !$0.snapshots.isEmpty }
+        var child: HistoryID = history
+        while let index = unrelated.firstIndex(where: { $0.history.isNamed && $0.history.value == child.parent }) {
+            child = unrelated.remove(at: index).history
+        }
+        let earlier: [ClusterBackup] = try BackupDirectory.setAside(in: path, of: clusterID).map { (path) throws(Failure) in
+            try ClusterBackup(path, of: clusterID)
+        }
+        if unrelated.isEmpty && earlier.isEmpty { return }
+        let rows: [Fields] =
+            earlier.map { $0.row(named: $0.archives.isEmpty ? $0.snapshots[0].path : $0.path) }
+            + (unrelated + [self]).map { $0.row(named: $0.archives[0].path) }
+        throw Failure(
+            "'\(path)' has unrelated histories: the cluster lost data, started again empty, or is another one. Choose one, and run "
+                + "the command again with its path:\n" + TextTable(rows).text.dropLast())
+    }
+
+    private func row(named name: String) -> Fields {
+        let times: [WallTime?] = [snapshots.last, snapshots.first].map { $0?.parts[0].header.time }
+        let bytes: UInt64? = snapshots.first.flatMap { try? SnapshotDirectory($0.path).manifest }.map { manifest in
+            manifest.shards.reduce(0) { sum, shard in
+                sum + (manifest.parts.first { manifest.shard(of: $0.nodeIncarnation.node) == shard }?.summary.stateBytes ?? 0)
+            }
+        }
+        return [
+            "path": Column("HISTORY", name, text: shellWord(name)),
+            "firstTime": Column("FIRST SNAPSHOT", times[0], text: times[0].map(CommandText.text)),
+            "lastTime": Column("LAST SNAPSHOT", times[1], text: times[1].map(CommandText.text)),
+            "bytes": Column("SIZE", bytes, text: bytes.map { byteSize(Int64(clamping: $0)) }),
+        ]
+    }
+
+    /// Warns if the schedule has moved an earlier history out of this directory.
+    func mentionSetAside() throws(Failure) {
+        guard let earlier = try BackupDirectory.setAside(in: path, of: clusterID).last else { return }
         Console.error("warning: the cluster has lost data, or started again empty. Its earlier backups are in '\(earlier)'\n")
-        return earlier
     }
 
     /// Whether the cluster had several shards at some time.
@@ -106,6 +152,17 @@ struct ClusterBackup {
             ends.append((shard, time))
         }
         return ends
+    }
+
+    /// The newest snapshot of all shards, if some shard's archive ends before it. One log alone can be replayed to wherever it ends.
+    func snapshotAheadOfLogs() throws(Failure) -> ScheduledSnapshot? {
+        guard let snapshot = snapshots.first(where: { (try? SnapshotDirectory($0.path).manifest.outcome) == .complete }),
+            snapshot.shardCount > 1, snapshot.shardCount == shards.count, let recorded = snapshot.parts.map(\.base.time).max()
+        else { return nil }
+        for shard in snapshot.shards {
+            guard let end = try archives(of: shard).last?.endTime(), end > recorded else { return snapshot }
+        }
+        return nil
     }
 
     /// The last causal time before the entry after `index` in a shard's log.

@@ -99,7 +99,7 @@ private final class ArchiveLoop {
     private static let shortLogGrace: Nanoseconds = .milliseconds(30_000)
     /// A single shard that has lost entries learns that from the others within this time, and then refuses to serve its log.
     private static let rollbackGrace: Nanoseconds = .milliseconds(5_000)
-    private static let diverged: Failure = Failure("the shard's log does not continue the archive: it has lost committed entries")
+    private static let diverged: Failure = Failure("the log does not continue the archive: it has lost committed entries")
     private static let newLogEnd: LogIndex = LogIndex(10_000)
 
     private let source: LogSource
@@ -110,6 +110,8 @@ private final class ArchiveLoop {
     private var writer: ArchiveWriter?
     /// Whether the archive's last entry was compared with the cluster's since the last failure.
     private var isCompared: Bool = false
+    /// Those of the directory's snapshots, and the one that is being archived.
+    private var histories: [HistoryID]
     private var shortSince: Instant?
     private var differentSince: Instant?
     private var failingSince: Instant?
@@ -122,6 +124,7 @@ private final class ArchiveLoop {
         isJSON: Bool
     ) {
         source = LogSource(cluster, shard: shard)
+        histories = shard == .first ? (try? ScheduledSnapshot.all(in: backups, of: clusterID))?.compactMap(\.history) ?? [] : []
         shardCount = cluster.settledShards.count
         self.clusterID = clusterID
         self.backups = backups
@@ -182,6 +185,7 @@ private final class ArchiveLoop {
                 throw Failure("node \(position.node) has not joined the sharded cluster yet")
             }
             if identity == 0 { try BackupDirectory.requireOneShard(in: backups, of: clusterID, node: position.node) }
+            try requireSameHistory(position)
             writer = try ArchiveWriter(.init(clusterID: clusterID, shard: source.shard, identity: identity), in: backups)
             shared.status.withLock { $0.identity = identity }
             if let next = writer?.next { inform("archiving the log in '\(writer?.path ?? "")', resuming at entry \(next)") }
@@ -209,11 +213,11 @@ private final class ArchiveLoop {
         }
         if !isCompared, let last = writer.last {
             let page: LogSource.Page = try checked(source.page(from: last.index), writer)
-            if isDifferentHistory(page, last: last) { return try replaceArchive(writer) }
+            if isDifferentLog(page, last: last) { return try reportDivergence(writer) }
             if page.entries.isEmpty && page.firstIndex <= last.index { return false }
         }
         let page: LogSource.Page = try checked(source.page(from: next), writer)
-        if isShort(page, of: next.previous) { return try replaceArchive(writer) }
+        if isShort(page, of: next.previous) { return try reportDivergence(writer) }
         isCompared = page.commitIndex >= next.previous
         if isCompared { shared.status.withLock { $0.divergedAt = nil } }
         if let last = page.entries.last {
@@ -233,6 +237,7 @@ private final class ArchiveLoop {
 
     /// Rejects a reply from a shard with another identity. If that is the shard's current one, the next attempt opens its archive.
     private func checked(_ page: LogSource.Page, _ writer: ArchiveWriter) throws(Failure) -> LogSource.Page {
+        try requireSameHistory(page)
         let isLeader: Bool = page.leader == page.node
         if isLeader && page.identity != 0 && page.shardCount != shardCount {
             shardCount = page.shardCount
@@ -258,9 +263,9 @@ private final class ArchiveLoop {
         shared.status.withLock { $0.needsSnapshot = true }
     }
 
-    // MARK: a cluster that was set up again with the same ID
+    // MARK: a cluster that has lost committed entries
 
-    private func isDifferentHistory(_ page: LogSource.Page, last: Entry) -> Bool {
+    private func isDifferentLog(_ page: LogSource.Page, last: Entry) -> Bool {
         page.entries.first.map { $0 != last } ?? isShort(page, of: last.index)
     }
 
@@ -269,27 +274,28 @@ private final class ArchiveLoop {
         return shortSince.map { monotonicNow() - $0 > Self.shortLogGrace } ?? false
     }
 
-    private func replaceArchive(_ writer: ArchiveWriter) throws(Failure) -> Bool {
+    private func requireSameHistory(_ page: LogSource.Page) throws(Failure) {
+        // A node that resyncs has none yet. Another shard's new log gets an archive of its own.
+        guard source.shard == .first, page.history.isNamed else { return }
+        guard histories.allSatisfy(page.history.mayContinue) else { throw divergence(since: monotonicNow()) }
+        histories = [page.history]
+    }
+
+    private func reportDivergence(_ writer: ArchiveWriter) throws(Failure) -> Bool {
         let since: Instant = differentSince ?? monotonicNow()
         differentSince = since
-        if writer.name.identity != 0 {
-            if monotonicNow() - since < Self.rollbackGrace { return false }
-            // The other shards' archives need the same snapshots, so only the schedule may move them, and all together.
-            shared.status.withLock { status in
-                if status.divergedAt == nil { status.needsSnapshot = true }
-                status.divergedAt = since
-            }
-            throw Self.diverged
+        if writer.name.identity != 0 && monotonicNow() - since < Self.rollbackGrace { return false }
+        throw divergence(since: since)
+    }
+
+    /// Asks for a snapshot. Once that is verified, the schedule sets the earlier snapshots and all archives aside.
+    private func divergence(since: Instant) -> Failure {
+        shared.status.withLock { status in
+            if status.divergedAt != nil { return }
+            status.needsSnapshot = true
+            status.divergedAt = since
         }
-        let path: String = try writer.setAside()
-        self.writer = nil
-        differentSince = nil
-        shortSince = nil
-        warn(
-            "the cluster's log does not continue the archive: the cluster was set up again with the same ID, or lost committed "
-                + "entries. Moved the archive and its snapshots to '\(path)'; restore the earlier data from there. Starting a new archive"
-        )
-        return true
+        return Self.diverged
     }
 
     // MARK: output

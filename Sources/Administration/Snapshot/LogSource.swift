@@ -21,6 +21,7 @@ final class LogSource {
         /// `ShardRecord.identity`; 0 in an unsharded cluster.
         let identity: UInt64
         let shardCount: Int
+        let history: HistoryID
     }
 
     private static let connectTimeout: Nanoseconds = .milliseconds(1_000)
@@ -118,6 +119,6 @@ final class LogSource {
             node: node.id, firstIndex: LogIndex(numbers[0]), commitIndex: LogIndex(numbers[1]),
             appliedIndex: LogIndex(numbers[2]), leader: Int(numbers[3]), entries: entries,
             identity: fields.dropFirst(5).first?.text.flatMap { UInt64($0, radix: 16) } ?? 0,
-            shardCount: Int(clamping: numbers.dropFirst(4).first ?? 1))
+            shardCount: Int(clamping: numbers.dropFirst(4).first ?? 1), history: HistoryID(text: fields.dropFirst(7).first?.text))
     }
 }

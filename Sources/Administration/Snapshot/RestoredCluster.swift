@@ -2,6 +2,7 @@ import ArgumentParsing
 import Base
 import Client
 import Database
+import Posix
 import Restoring
 import Transfer
 
@@ -34,6 +35,7 @@ struct RestoredCluster {
         let cluster: ClusterFile = if let layout { layout } else { try ClusterFile(request, clusterID: id) }
         layout = cluster
         verification.add(machine)
+        machine.beginRestoredHistory(random: SystemClock.entropy())
         let size: Int = try target.writeShard(
             machine, of: cluster, clusterID: id, stateBytes: stateBytes, isQuiet: values[Tool.json])
         bytes += size

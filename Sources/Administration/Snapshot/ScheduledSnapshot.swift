@@ -55,6 +55,12 @@ struct ScheduledSnapshot {
     /// The most advanced position in a shard's log; nil without a part of that shard.
     func base(of shard: ShardID) -> ArchiveRecovery.Base? { parts(of: shard).first?.base }
 
+    /// That of shard 0; nil without a part of it.
+    var history: HistoryID? { parts(of: .first).first?.header.history }
+
+    /// False if its `HistoryID` shows that the cluster started again empty after `earlier`.
+    func mayContinue(_ earlier: ScheduledSnapshot) -> Bool { earlier.history.flatMap { history?.mayContinue($0) } ?? true }
+
     /// The shards that have a part.
     var shards: Set<ShardID> { shardCount > 1 ? Set(parts.map(\.header.nodeID.shard)) : [.first] }
 

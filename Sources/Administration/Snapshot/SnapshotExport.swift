@@ -40,7 +40,7 @@ enum SnapshotExport {
         let isJSON: Bool = values[Tool.json]
         let output: NewFile = try NewFile(values[file], replaces: values[replace])
         let source: Source
-        if let backup = try ClusterBackup.chosen(at: values[Tool.snapshotDirectory]) {
+        if let backup = try ClusterBackup.chosen(at: values[Tool.snapshotDirectory], isForLatest: true) {
             source = try newestState(in: backup, values)
         } else {
             source = try state(in: try SnapshotDirectory(values[Tool.snapshotDirectory]), values)
@@ -58,7 +58,7 @@ enum SnapshotExport {
         var text: String = "exported \(counted(export.keys, "key")) and "
         text += "\(counted(export.libraries, "function library", "function libraries")) to '\(output.path)' "
         text += "(\(byteSize(Int64(output.bytesWritten))), RDB version \(export.version))\n"
-        text += export.account.text + "\n" + export.indexes.text
+        text += export.account.text + "\n" + export.omitted.text
         if dropped { text += "the TTLs of hash fields were dropped\n" }
         if values[dropFieldTTLs] && source.machine.rdbVersion > RDBFormat.versionWithFieldExpiries {
             text += "streams lost their idempotent ids, and released entries got a consumer with an empty name\n"
@@ -73,7 +73,7 @@ enum SnapshotExport {
         if !source.missing.isEmpty {
             text += "writes may be missing, because the snapshot lacks \(counted(source.missing.count, "part"))\n"
         }
-        Report(fields + export.indexes.fields + export.account.fields, text: text).print(values)
+        Report(fields + export.omitted.fields + export.account.fields, text: text).print(values)
         return 0
     }
 

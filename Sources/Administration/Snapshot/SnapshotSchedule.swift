@@ -187,6 +187,7 @@ struct SnapshotSchedule {
             // The whole cluster can only be restored to a time before a shard was lost, which needs every shard's log of that time.
             if lostShards.isEmpty { notes += backups.trimArchives(keep: retention.last, current: archivers?.identities ?? [:]) }
             reporter.watch(cluster, archives: archivers?.statusReaders ?? [])
+            reporter.noteReplacement(try backups.hasReplacedHistory(before: name))
             try planUploads()
             if let lost = lostShards.first {
                 let failure: String = "shard \(lost) has no quorum of parts"
@@ -214,18 +215,13 @@ struct SnapshotSchedule {
     ///
     /// - Parameter hasDiverged: a shard's log contradicts its archive, although the shards fit together.
     private mutating func setAsideEarlierHistory(before newest: BackupName, hasDiverged: Bool) throws(Failure) {
-        func earlier() throws(Failure) -> [ScheduledSnapshot] {
-            try backups.snapshots(notContinuedBy: newest) { !hasDiverged && isInLog($0) }
-        }
-        if try earlier().isEmpty { return }
-        // An archiver may be moving the same files.
+        let paths: [String] = try backups.snapshots(notContinuedBy: newest) { !hasDiverged && isInLog($0) }.map(\.path)
+        if paths.isEmpty && !hasDiverged { return }
         archivers?.stop()
         defer { restartArchivers() }
-        let paths: [String] = try earlier().map(\.path)
-        if paths.isEmpty { return }
         // The snapshots move last, so that the next round finishes an interrupted move.
         let archives: [String] = try ArchiveDirectory.all(in: backups.path, of: backups.clusterID).map(\.path)
-        let target: String = try BackupDirectory.setAside(archives + paths, in: backups.path)
+        let target: String = try BackupDirectory.moveAside(archives + paths, in: backups.path)
         Self.warn(
             "the new snapshot does not continue the earlier ones: the cluster was set "
                 + "up again with the same ID, or lost committed entries. Moved \(counted(paths.count, "snapshot")) to '\(target)'; "

@@ -117,6 +117,8 @@ package enum InternalCommand: UInt8, Sendable {
     case transfersRefused = 240
     /// Whether the shard is low on disk space (1 or 0), and so refuses other shards' entries for change streams. Since cluster version 9.
     case diskLevel = 241
+    /// Gives the shard a `HistoryID`, unless it has one. Arguments: the value and the parent. Since cluster version 9.
+    case historyNamed = 242
     /// KV.SHARD (`ShardRequest`). A client waits for its reply.
     case shardRequest = 200
     /// A message about slots or shards (`ShardMessage`).
@@ -248,6 +250,7 @@ extension StateMachine {
             if clusterVersion >= .largeCommandLimits { fragments.drop(NodeID(UInt32(truncatingIfNeeded: numbers[0]))) }
         case .shardCreated: createShard(numbers)
         case .historyReported: checkHistory(numbers)
+        case .historyNamed: nameHistory(numbers)
         case .transfersRefused: shard?.transactions.refuseTransfers(execution)
         case .diskLevel: if numbers.count == 1 { execution.setLowOnDisk(numbers[0] == 1) }
         // The identity keeps an acknowledgement of a replaced shard from removing the messages for its successor.

@@ -100,6 +100,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case rehearsal = 65
     /// The patterns of `ResumeNames`.
     case resumeNames = 66
+    /// The `HistoryID`.
+    case historyID = 67
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

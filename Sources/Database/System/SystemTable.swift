@@ -99,7 +99,7 @@ enum SystemTables {
         HeldChangesSystemTable.self,
         LowDiskSystemTable.self,
         RehearsalSystemTable.self,
-        ResumeNameSystemTable.self,
+        ResumeNameSystemTable.self, HistoryIDSystemTable.self,
     ]
 
     /// The table of a kind.

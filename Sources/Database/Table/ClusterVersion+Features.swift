@@ -200,4 +200,6 @@ extension ClusterVersion {
     @inlinable package static var readOnlyImport: Self { ninth }
     /// A node applies the changes in its ACL or password file when it starts (`UserChange`).
     @inlinable package static var changedUserFiles: Self { ninth }
+    /// Each shard has a `HistoryID`, and the backup schedule reports a replaced history.
+    @inlinable package static var historyIDs: Self { ninth }
 }

@@ -15,6 +15,7 @@ final class ClusterUpgrader {
     private let proposer: Proposer
     private let otherShards: ShardLinks
     private var proposed: (version: ClusterVersion, term: Term) = (.first, .zero)
+    private var namedInTerm: Term = .zero
     private var hasWarned: Bool = false
 
     init(_ context: NodeContext, _ transport: PeerTransport, _ replica: Replica, _ proposer: Proposer, otherShards: ShardLinks) {
@@ -56,11 +57,25 @@ final class ClusterUpgrader {
             context.log(.warning, "the cluster is not sharded, and --shards only applies to a new one; use 'kvctl shard add'")
         }
         if replica.isBelowFloor && dropHeldPeers() { return }
+        // The empty replacement of a shard has its version already.
+        if namedInTerm != raft.term { nameHistory(at: machine.clusterVersion, parent: HistoryID.unnamedParent) }
         let version: ClusterVersion = supportedVersion
         if version <= machine.clusterVersion || proposed.term == raft.term && proposed.version >= version { return }
         if machine.isBlank { return found(at: version) }
-        proposed = (version, raft.term)
+        rise(to: version)
+    }
+
+    private func rise(to version: ClusterVersion) {
+        proposed = (version, replica.raft.term)
         proposer.propose(.clusterVersion, UInt64(version.rawValue))
+        nameHistory(at: version, parent: HistoryID.unnamedParent)
+    }
+
+    private func nameHistory(at version: ClusterVersion, parent: UInt64) {
+        if version < .historyIDs || replica.machine.historyID.isNamed { return }
+        namedInTerm = replica.raft.term
+        let id = HistoryID(random: context.random.next(), parent: parent)
+        proposer.propose(.historyNamed, id.value, id.parent)
     }
 
     /// The newest version that the members and the holds allow.
@@ -76,7 +91,7 @@ final class ClusterUpgrader {
         return newest
     }
 
-    /// Proposes the first entry of a cluster or shard, with its version and protected mode.
+    /// Proposes the first entry of a cluster or shard, with its version, protected mode and history ID.
     private func found(at version: ClusterVersion) {
         let (shard, isProtected): (UInt64, UInt64) = (
             UInt64(context.id.shard.rawValue), context.options.access.protectsNewCluster ? 1 : 0
@@ -91,6 +106,7 @@ final class ClusterUpgrader {
         }
         proposed = (version, replica.raft.term)
         proposer.propose(.clusterVersion, [UInt64(version.rawValue)] + (context.options.slots == nil ? [isProtected] : []))
+        nameHistory(at: version, parent: HistoryID.noParent)
     }
 
     /// Closes the links that this node has accepted before it had the data, if the rise to the floor would break their hold.
@@ -127,9 +143,8 @@ final class ClusterUpgrader {
                 + "upgrade it first"
         }
         if proposed == (version, raft.term) { return nil }
-        proposed = (version, raft.term)
         context.log(.notice, "finalizing the upgrade to cluster version \(version)")
-        proposer.propose(.clusterVersion, [UInt64(version.rawValue)])
+        rise(to: version)
         context.isTurnWanted = true
         return nil
     }

@@ -7,7 +7,8 @@ import Storage
 /// KV.SNAPSHOT LOG index: serves committed entries to `kvctl snapshot schedule`, from Raft's cache or from the WAL.
 ///
 /// The reply is an array: the first index that the log still has, the commit index, the applied index, the leader (0 if none is
-/// known), and `EntryRecords` from `index` on. A shard adds its identity in hexadecimal, and the number of shards.
+/// known), and `EntryRecords` from `index` on. Then come the shard's identity in hexadecimal (0 without shards), the
+/// number of shards, and the `HistoryID`.
 /// The node keeps no state for a reader, so a slow reader never delays compaction.
 final class LogExporter: NodeComponent {
     /// The limits of one reply. It has at least one entry, even a larger one.
@@ -88,13 +89,13 @@ final class LogExporter: NodeComponent {
         EntryRecords.append(entries.prefix(count), to: records)
         let writer: ReplyWriter = connection.writer
         let record: ShardRecord? = replica.machine.shard?.record
-        writer.array(record == nil ? 5 : 7)
+        writer.array(8)
         for index in [raft.log.baseIndex.next, raft.commitIndex, raft.appliedIndex] { writer.integer(Int(index.rawValue)) }
         writer.integer(Int(replica.leader?.rawValue ?? 0))
         withExtendedLifetime(records) { writer.bulk(records.view) }
-        guard let record else { return }
-        writer.bulk(text: String(record.identity, radix: 16))
-        writer.integer(record.slots.shardCount)
+        writer.bulk(text: String(record?.identity ?? 0, radix: 16))
+        writer.integer(record?.slots.shardCount ?? 1)
+        writer.bulk(text: replica.machine.historyID.text)
     }
 
     func diskRead(_ operation: UInt64, _ bytes: ByteView) -> Bool {

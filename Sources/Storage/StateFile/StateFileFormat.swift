@@ -87,6 +87,8 @@ package struct StateFileHeader: Equatable, Sendable {
     package var snapshot: UInt64
     /// The membership at that entry.
     package var configuration: Configuration
+    /// Only in the files of a distributed snapshot.
+    package var history: HistoryID = .unnamed
 
     package init(
         kind: StateFileKind = .state, clusterID: ClusterID, nodeID: NodeID, group: GroupID, fileID: UInt64, index: LogIndex,
@@ -103,6 +105,8 @@ package struct StateFileHeader: Equatable, Sendable {
         self.snapshot = snapshot
         self.configuration = configuration
     }
+
+    private static let historyOffset: Int = StateFileFormat.headerBytes - 4 - HistoryID.byteCount
 
     /// The seed of each chunk's checksum.
     var checksumSeed: UInt32 { UInt32(truncatingIfNeeded: fileID ^ fileID >> 32) }
@@ -124,8 +128,9 @@ package struct StateFileHeader: Equatable, Sendable {
         buffer.append(integer: snapshot)
         configuration.encode(into: buffer)
         let written = buffer.count - start
-        check(written <= StateFileFormat.headerBytes - 4, "a header fits in its block")
-        buffer.append(zeros: StateFileFormat.headerBytes - 4 - written)
+        check(written <= StateFileHeader.historyOffset, "a header fits in its block")
+        buffer.append(zeros: StateFileHeader.historyOffset - written)
+        history.append(to: buffer)
         buffer.append(integer: CRC32C.checksum(buffer.view.dropFirst(start)))
     }
 
@@ -165,6 +170,7 @@ package struct StateFileHeader: Equatable, Sendable {
             fileID: view.integer(at: 40, as: UInt64.self), index: LogIndex(index), term: Term(term),
             time: WallTime(microseconds: view.integer(at: 64, as: Int64.self)), snapshot: view.integer(at: 72, as: UInt64.self),
             configuration: configuration)
+        history = HistoryID(bytes: view.dropFirst(StateFileHeader.historyOffset))
     }
 }
 

@@ -14,6 +14,8 @@ final class CoracleEnd {
     private let stop: StopSignals
     /// Set by the first connection. Later ones accept no other cluster.
     private(set) var clusterID: String?
+    /// As a source: those of the shards that the last feed followed.
+    private var histories: [Int: HistoryID] = [:]
     /// Counts the interruptions, so that each attempt starts with other nodes.
     private var attempts: Int = 0
     /// Nodes that had unanswered writes when their connection was given up.
@@ -118,6 +120,8 @@ final class CoracleEnd {
             links.append(try track(shard: number, on: (number == own ? [node] : []) + candidates(among: members), feed))
             numbers.insert(number)
         }
+        // A removed shard's number may be used again.
+        histories = histories.filter { numbers.contains($0.key) }
         feed.follow(links, source: .coracle(shards: numbers))
         return feed
     }
@@ -138,10 +142,24 @@ final class CoracleEnd {
 
     private func track(shard: Int, on candidates: [Address], _ feed: ChangeFeed) throws(MirrorError) -> MirrorLink {
         try link(toShard: shard, on: candidates) { (link: MirrorLink) throws(MirrorError) in
+            try requireSameHistory(of: shard, link)
             feed.listen(to: link)
             try link.ask("HELLO", "3")
             try link.ask("CLIENT", "TRACKING", "ON", "BCAST", "GROUPS")
         }
+    }
+
+    /// Copying a source that has started again empty would delete the target's keys, which may be the only ones left.
+    private func requireSameHistory(of shard: Int, _ link: MirrorLink) throws(MirrorError) {
+        // After this read, the node's state is current.
+        try link.ask("DBSIZE")
+        let history = HistoryID(text: try link.info("coracle")["history_id"])
+        if let earlier = histories[shard], !history.mayContinue(earlier) {
+            throw .fatal(
+                "\(link.name) has lost its data and started again empty, so the copy has stopped. The target keeps its keys; "
+                    + "they may be the latest that exist")
+        }
+        histories[shard] = history
     }
 
     // MARK: a node of each shard

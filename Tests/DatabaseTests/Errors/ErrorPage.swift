@@ -76,7 +76,7 @@ enum ErrorPage {
 
         ## Redis errors that Coracle never sends
 
-        Every node accepts writes, and a moving slot has one owner at a time, so there is no `ASK`, `READONLY`, `MASTERDOWN` or `NOREPLICAS`.
+        Every node accepts writes, and a moving slot has one owner at a time, so there is no `ASK`, `MASTERDOWN` or `NOREPLICAS`.
         An unsharded cluster sends neither `MOVED` nor `CROSSSLOT`. There is no `MISCONF` either: a node exits if a write to its log fails.
 
         """

@@ -38,7 +38,7 @@ struct ReplacementSource {
             let entries: Int = Int(state.machine.appliedIndex.rawValue - state.header.index.rawValue)
             machine = state.machine
             origin = "'\(state.snapshot.path)' and \(counted(entries, "archived entry", "archived entries"))"
-            earlierBackups = try BackupDirectory.lastSetAside(in: paths[0], of: clusterID)
+            earlierBackups = try BackupDirectory.setAside(in: paths[0], of: clusterID).last
         }
     }
 

@@ -26,7 +26,7 @@ enum BackupSeries {
     static func continueOrBegin(in backups: String, of clusterID: ClusterID) throws(Failure) -> String {
         if let name = try current(in: backups), name.hasSuffix("\(clusterID)") { return name }
         let now: Int64 = wallMilliseconds()
-        let mark: String = try BackupDirectory.lastSetAside(in: backups, of: clusterID) == nil ? "" : lossMark
+        let mark: String = try BackupDirectory.setAside(in: backups, of: clusterID).isEmpty ? "" : lossMark
         let name: String = "\(prefix)\(UTC.name(milliseconds: now))-\(String(now).suffix(3))\(mark)-\(clusterID)"
         try end(in: backups)
         let file: NewFile = try NewFile(path(in: backups), replaces: false)

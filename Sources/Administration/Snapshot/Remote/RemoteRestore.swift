@@ -84,10 +84,10 @@ struct RemoteRestore {
             // A shard may have been down for many snapshots.
             if let snapshot, snapshot.shards.count < snapshot.shardCount, !remaining.isEmpty { continue }
             do throws(Failure) {
-                guard start == .endOfLog, !name.isPartial, let snapshot, try isAheadOfLog(snapshot) else {
+                guard start == .endOfLog, !name.isPartial, let snapshot, try ClusterBackup.all(at: path).isEmpty else {
                     return try ArchiveRestore.run(path, values, to: point)
                 }
-                Console.error("the remote has no complete log after '\(name.text)', so that snapshot is the latest point\n")
+                Console.error("the remote has no log after '\(name.text)', so that snapshot is the latest point\n")
                 return try SnapshotRestore.restore(snapshot.path, values)
             } catch {
                 failures += 1
@@ -104,16 +104,5 @@ struct RemoteRestore {
     private func isAfterLog(_ point: PointInTimeRecovery.Target) -> Bool {
         guard case .time(let time) = point, let ends = try? ClusterBackup.all(at: path).first?.ends() else { return false }
         return ends.contains { $0.time <= time }
-    }
-
-    private func isAheadOfLog(_ snapshot: ScheduledSnapshot) throws(Failure) -> Bool {
-        guard let backup = try ClusterBackup.all(at: path).first else { return true }
-        // One log can be replayed to its end, wherever that is.
-        if snapshot.shardCount == 1 { return false }
-        let recorded: WallTime? = snapshot.parts.map(\.base.time).max()
-        for shard in snapshot.shards {
-            guard let end = try backup.archives(of: shard).last?.endTime(), end > recorded ?? end else { return true }
-        }
-        return false
     }
 }

@@ -60,12 +60,14 @@ struct SeriesChoice {
         for (earlier, one) in candidates {
             for (later, other) in candidates where earlier.name < later.name {
                 if one.clusterID != other.clusterID { return "they are of different clusters" }
-                if one.contradicts(other) || BackupSeries.followsDataLoss(later.name) {
+                if !other.history.mayContinue(one.history) || one.contradicts(other) || BackupSeries.followsDataLoss(later.name) {
                     return "the cluster lost data, or started again empty, before '\(later.name)'"
                 }
             }
         }
-        // A cluster that started again empty may have outgrown the old log. But it did not exist yet when the old one ended.
+        if candidates.allSatisfy(\.survey.history.isNamed) { return nil }
+        // Without history IDs, a cluster that started again empty may have outgrown the old log. But it did not exist yet when the old
+        // one ended.
         let best: Candidate = candidates[0]
         guard let end = candidates.dropFirst().map({ $0.survey.positions.last?.time ?? $0.survey.end }).min(),
             end < best.survey.begin

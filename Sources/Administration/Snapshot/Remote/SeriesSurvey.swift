@@ -7,6 +7,8 @@ import Restoring
 /// Where a series on the remote begins and ends. Finding that out downloads a few parts and log files, but no state file.
 struct SeriesSurvey {
     let clusterID: ClusterID
+    /// Of its newest snapshot.
+    let history: HistoryID
     /// When its oldest snapshot was taken.
     let begin: WallTime
     /// The latest time that all its shards reach.
@@ -35,6 +37,7 @@ struct SeriesSurvey {
             if ends[shard].map({ ($0.time, $0.index) < (end.time, end.index) }) ?? true { ends[shard] = end }
         }
         self.clusterID = clusterID
+        history = newest.history ?? .unnamed
         begin = series.begin
         end = ends.map { $0?.time ?? WallTime(microseconds: 0) }.min() ?? begin
         positions = [oldest?.base(of: .first), newest.base(of: .first), ends[0]].compactMap { $0 }

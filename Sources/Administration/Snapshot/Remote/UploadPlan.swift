@@ -18,10 +18,10 @@ struct UploadPlan: Sendable {
     /// By the name of the directory.
     let archives: [String: ShardID]
 
-    /// Nil without a snapshot.
+    /// Nil without a snapshot, and while those of an earlier history have yet to be set aside.
     init?(_ directory: BackupDirectory, _ retention: Retention) throws(Failure) {
         let backup: ClusterBackup = try ClusterBackup(directory.path, of: directory.clusterID)
-        if backup.snapshots.isEmpty { return nil }
+        guard let newest = backup.snapshots.first, backup.snapshots.allSatisfy(newest.mayContinue) else { return nil }
         backups = backup.path
         series = try BackupSeries.continueOrBegin(in: backup.path, of: backup.clusterID)
         self.retention = retention

@@ -13,6 +13,7 @@ struct BackupReportCommands: LocalCommandFamily {
         if local == .snapshotRemote { return reportRemoteCopy() }
         var report: BackupRecord.Report = BackupRecord.Report(cluster: context.options.clusterID.low)
         if local == .snapshotReport {
+            if arguments.count > 8 { return replyError("ERR syntax error") }
             guard let interval = parseInteger(arguments[2]), (1...Self.intervalSecondsMax).contains(interval),
                 let snapshot = parseUnsigned(arguments[3]), let lag = parseInteger(arguments[5]), lag >= -1
             else {
@@ -25,6 +26,9 @@ struct BackupReportCommands: LocalCommandFamily {
             report.failure = arguments[4].array
             report.archiveLagMilliseconds = lag < 0 ? nil : UInt64(lag)
             report.archiveFailure = arguments[6].array
+            if arguments.count == 8 && node.replica.clusterVersion >= .historyIDs {
+                report.hasReplacedHistory = parseInteger(arguments[7]) == 1
+            }
         }
         propose(report.words)
     }

@@ -222,6 +222,7 @@ extension NodeView {
         backup.snapshot = record.snapshot == 0 ? "" : "\(SnapshotID(record.snapshot))"
         backup.snapshotAt = Int(clamping: SnapshotID(record.snapshot).milliseconds)
         backup.failure = String(decoding: record.failure, as: UTF8.self)
+        backup.hasReplacedHistory = record.hasReplacedHistory
         backup.archivedAt = Int(clamping: record.archivedAt)
         backup.archiveFailure = String(decoding: record.archiveFailure, as: UTF8.self)
         return backup

@@ -127,6 +127,10 @@ extension InfoSection {
                 $0.node.options.leaders.movesLeaders ? 1 : 0
             },
             .text("cluster_id", "Cluster ID, in hexadecimal.") { "\($0.node.options.clusterID)" },
+            .text(
+                "history_id",
+                "The random ID of this shard's data, a hyphen, and the ID of the data that it was restored from: 0 if it began empty, 1 if it is older than such IDs."
+            ) { $0.machine.historyID.text },
             .gauge(
                 "cluster_version", "Active cluster version: the highest that all nodes of this shard support, unless it is held."
             ) {

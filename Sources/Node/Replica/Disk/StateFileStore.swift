@@ -173,11 +173,12 @@ final class StateFileStore {
     func header(index: LogIndex, term: Term, time: WallTime, configuration: Configuration, snapshot: UInt64? = nil)
         -> StateFileHeader
     {
-        StateFileHeader(
+        var header = StateFileHeader(
             kind: snapshot == nil ? .state : .snapshotPart, clusterID: context.options.clusterID, nodeID: context.id,
             group: replica.id, fileID: max(1, context.random.next()), index: index, term: term, time: time,
-            snapshot: snapshot ?? 0,
-            configuration: configuration)
+            snapshot: snapshot ?? 0, configuration: configuration)
+        if snapshot != nil { header.history = replica.machine.historyID }
+        return header
     }
 
     /// Starts a file, which satisfies all requests so far.
