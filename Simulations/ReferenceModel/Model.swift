@@ -41,6 +41,10 @@ package struct Model: Sendable {
     var outputs: [(client: ClientID, output: Output)] = []
     /// Set by what only the log may do, even if all keys end up as they were.
     private var hasSideEffect: Bool = false
+    /// Until this time, CLIENT PAUSE keeps expired keys from being removed.
+    private var pauseEnd: Int = 0
+
+    package var isPaused: Bool { data.now < pauseEnd }
 
     package init() {}
 
@@ -95,7 +99,7 @@ package struct Model: Sendable {
         }
         timeOutWaiters()
         expireClaimTimers()
-        data.removeExpired()
+        if !isPaused { data.removeExpired() }
         settle()
         pubSub.history.endEntry(at: data.now)
         defer { outputs = [] }
@@ -207,11 +211,18 @@ package struct Model: Sendable {
         case 21: if blocking.waiters.contains(where: { $0.client == client(0) }) { bounced.insert(client(0)) }
         case 32 where arguments.count == 2 || bounced.contains(client(0)): watches.break(client(0))
         case 32: watches.remove { $0 == client(0) }
+        case 117: takeClientOrder(arguments[0])
         case 203: bounced.remove(client(0))
         case 79: scripts.cache(arguments[0].text)
         case 97: endIncarnations(of: arguments[0].number, before: .max)
         default: break
         }
+    }
+
+    /// The action is at offset 20. A pause's length follows it.
+    private mutating func takeClientOrder(_ order: [UInt8]) {
+        if order[20] == 2 { pauseEnd = max(pauseEnd, data.now + Int(Array(order[21..<29]).number)) }
+        if order[20] == 3 { pauseEnd = 0 }
     }
 
     /// A connection was closed or reset.

@@ -92,6 +92,10 @@ struct FrameFuzz: FuzzTarget {
             guard let probe = LogProbe(frame.payload) else { return nil }
             probe.encode(into: reencoded)
             return reencoded.view.equals(frame.payload) ? nil : "a log probe re-encodes to different bytes"
+        case .orderConfirmation:
+            OrderConfirmation(frame.payload)?.encode(into: reencoded)
+            return frame.payload.slice(0, reencoded.count).equals(reencoded.view)
+                ? nil : "a confirmation re-encodes to different bytes"
         case .leaderWish:
             LeaderWish(frame.payload)?.encode(into: reencoded)
             return frame.payload.slice(0, reencoded.count).equals(reencoded.view)

@@ -142,7 +142,7 @@ package struct FindingKind: Equatable, Sendable {
         advice: "Find leaked connections with CLIENT LIST and close them with CLIENT KILL, or raise max-clients.")
     package static let clientsPaused: FindingKind = FindingKind(
         "clients-paused", .warning, impact: "Writes, or all commands, of the node's clients wait.",
-        advice: "Wait, or send CLIENT UNPAUSE to that node.")
+        advice: "Wait, or send CLIENT UNPAUSE to one of these nodes.")
     package static let requestsRefused: FindingKind = FindingKind(
         "requests-refused", .warning, impact: "Clients keep getting errors, or lose their connections.",
         advice: "Resolve its cause. If none is known, read the errors that the clients get, and INFO errorstats.")

@@ -81,7 +81,7 @@ final class NodeComponents {
         visitor.visit(replication.scripts)
         visitor.visit(clients.subscribers)
         visitor.visit(clients.replicaWaits)
-        visitor.visit(clients.pauseBarrier)
+        visitor.visit(clients.orders)
         visitor.visit(clients.users)
         visitor.visit(clients.authenticator)
         visitor.visit(scheduler)

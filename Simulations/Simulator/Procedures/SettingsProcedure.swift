@@ -85,10 +85,10 @@ final class SettingsProcedure: Procedure {
         }
     }
 
-    /// From the reply to CLIENT PAUSE until its end, the node's clients change nothing, also in other shards.
+    /// From the reply to CLIENT PAUSE until its end, no node's clients change anything, in any shard.
     private func pauseWrites() throws(Violation) {
-        let (machine, counter): (Machine, String) = (anyMember, anyKey("paused"))
-        let (writer, pauser): (Client, Client) = (try connect(to: machine), try connect(to: machine))
+        let counter: String = anyKey("paused")
+        let (writer, pauser): (Client, Client) = (try connect(to: anyMember), try connect(to: anyMember))
         write(["INCR \(counter)"], to: writer)
         _ = try simulation.advance(by: Nanoseconds(random.next(below: 3 * options.delay.upperBound.rawValue))) { false }
         try converse(pauser, ["CLIENT PAUSE 20000 WRITE": "OK"])

@@ -73,7 +73,7 @@ enum SnapshotFrames {
                 .stateFileRequest, .shardHistory, .addressLookup, .snapshotProgress, .slowCommand, .linkProbe,
                 .stateFilePiece, .busyKeepalive, .challenge, .proof, .shardStatus, .guestAttach, .guestFeed, .guestReads,
                 .guestReplies, .scriptKill, .scriptKillOutcome, .slotMap, .healthRequest, .healthReport, .keyInterests,
-                .keyChanges, .settingsQuery, .leaderWish:
+                .keyChanges, .settingsQuery, .leaderWish, .orderConfirmation:
                 return "\(frame.type), \(view.count) bytes"
             }
         }

@@ -48,7 +48,8 @@ enum ConnectionCommands {
                 CommandDefinition(
                     "kill", "(ip:port | (\(filters.joined(separator: " | ")))...)",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "2.4.0",
-                    complexity: "O(N) for N connections of the node", summary: "Closes matching connections on this node."),
+                    complexity: "O(N) for N connections of each node",
+                    summary: "Closes matching connections on all nodes; with ID, ADDR or LADDR, on this node."),
                 CommandDefinition(
                     "list", "[\(filters.joined(separator: "] ["))]",
                     arity: -2, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "2.4.0",
@@ -66,7 +67,7 @@ enum ConnectionCommands {
                 CommandDefinition(
                     "pause", "timeout:i [WRITE | ALL]",
                     arity: -3, [.admin, .noScript, .loading, .stale], [.connection], group: .connection, since: "3.0.0",
-                    complexity: "O(1)", summary: "Pauses all commands, or only writes, of this node's clients."),
+                    complexity: "O(1)", summary: "Pauses all commands, or only writes, of the clients of all nodes."),
                 CommandDefinition(
                     "reply", "(ON | OFF | SKIP)",
                     arity: 3, [.noScript, .loading, .stale], [.connection], group: .connection, since: "3.2.0",

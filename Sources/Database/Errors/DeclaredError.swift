@@ -8,7 +8,7 @@ package enum DeclaredError: CaseIterable, Sendable {
     case generic, wrongType, crossSlot, execAbort, noScript, notBusy, unkillable, unblocked
     case noGroup, busyGroup, busyKey, invalidObject, testFailed, noProtocol
     case malformedRequest, tooManyClients, scriptRestricted, scriptFailed, importFailed, reusedID, replyNotStored,
-        unconfirmedChange, upgradeNeeded
+        unconfirmedChange, unconfirmedPause, upgradeNeeded
 
     package enum Executed: Sendable {
         case no, yes
@@ -279,8 +279,15 @@ package enum DeclaredError: CaseIterable, Sendable {
         case .unconfirmedChange:
             Facts(
                 .generic, "the change is committed, but these shards have not confirmed it...", executed: .yes,
-                cause: "The user, function, script or parameter was changed. The named shards follow when they are available.",
+                cause:
+                    "The user, function, script or parameter was changed, or CLIENT KILL or UNPAUSE has begun. The named shards follow when they are available.",
                 advice: "Don't retry.")
+        case .unconfirmedPause:
+            Facts(
+                .generic, "the pause has begun, but these nodes have not confirmed it...", executed: .yes,
+                cause:
+                    "CLIENT PAUSE holds the clients of the other nodes. The named ones are down, cut off or have unfinished writes.",
+                advice: "If they are stopped, no write takes effect. Otherwise retry, or send CLIENT UNPAUSE.")
         case .upgradeNeeded:
             Facts(
                 .generic, "this command can be used when all nodes run a release that has it...", executed: .no,

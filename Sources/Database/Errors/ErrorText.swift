@@ -229,6 +229,13 @@ package enum ErrorText {
                 + "KV.ONCE id; nothing was executed. Use a pipeline without MULTI")
     }
 
+    package static func unconfirmedPause(by nodes: [NodeID]) -> String {
+        text(
+            .unconfirmedPause,
+            "the pause has begun, but these nodes have not confirmed it: "
+                + "\(nodes.map { "\($0)" }.joined(separator: ", ")); if they are running, their clients may still write")
+    }
+
     package static func unconfirmedChange(by shards: [ShardID]) -> String {
         text(
             .unconfirmedChange,

@@ -29,6 +29,8 @@ import Structures
     private(set) var isExpirySuspended: Bool = false
     /// Whether keys that readers no longer see may stay for long.
     private(set) var keepsExpiredKeys: Bool = false
+    /// Whether an `OrderedPause` keeps user keys and hash fields from being removed.
+    private(set) var isPaused: Bool = false
     /// The patterns of channels whose messages bypass the log.
     private(set) var volatilePatterns: [[UInt8]] = []
     /// The master names under which Sentinel clients find the cluster.
@@ -74,7 +76,12 @@ import Structures
     mutating func setImporting(_ isActive: Bool) {
         isImporting = isActive
         isExpirySuspended = isActive && version < .readOnlyImport
-        keepsExpiredKeys = !removesExpiredKeys || isActive && !isExpirySuspended
+        keepsExpiredKeys = !removesExpiredKeys || isPaused || isActive && !isExpirySuspended
+    }
+
+    mutating func setPaused(_ isActive: Bool) {
+        isPaused = isActive
+        setImporting(isImporting)
     }
     mutating func setExpirySuspended(_ isSuspended: Bool) { isExpirySuspended = isSuspended }
     mutating func setVolatilePatterns(_ patterns: [[UInt8]]) { volatilePatterns = patterns }

@@ -34,7 +34,7 @@ package struct EvictionPool {
 
     /// How many keys the policy may evict.
     package static func evictableCount(in execution: Execution) -> Int {
-        if !execution.memory.evicts || execution.isImporting { return 0 }
+        if !execution.memory.evicts || execution.isImporting || execution.configuration.isPaused { return 0 }
         return (0..<Execution.databases).reduce(0) { $0 + evictableCount(execution.keyspaces[$1], execution.memory.policy) }
     }
 

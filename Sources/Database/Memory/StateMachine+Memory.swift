@@ -27,7 +27,8 @@ extension StateMachine {
     /// Applies `InternalCommand.evict`.
     func applyEvictions() {
         guard arguments.count == 3, arguments[1].count == 8, isCurrent(term: arguments[1].integer(at: 0, as: UInt64.self)),
-            arguments[2].count % EvictedKey.byteCount == 0, execution.memory.evicts, !execution.access.refusesWrites
+            arguments[2].count % EvictedKey.byteCount == 0, execution.memory.evicts, !execution.access.refusesWrites,
+            !execution.configuration.isPaused
         else { return }
         // Keys that have expired since the leader chose these go in their place.
         let charged: Int = execution.budget.charged

@@ -40,7 +40,7 @@ extension StateMachine {
         // Other internal commands get no reply, and may trim or remove the feed while it is being written.
         let isAnswered: Bool =
             item.kind != .internalCommand || TransactionRequest.isRequest(arguments)
-            || InternalCommand.changeSetting.isNamed(by: arguments[0])
+            || InternalCommand.changeSetting.isNamed(by: arguments[0]) || InternalCommand.clientOrder.isNamed(by: arguments[0])
         guard isAnswered, item.connection != 0, let feeds, let feed = feeds.feed(of: item.owner, item.incarnation) else {
             return execute(reply: writer)
         }

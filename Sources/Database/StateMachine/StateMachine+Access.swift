@@ -43,8 +43,8 @@ package struct MemoryView {
 
     package var budget: MemoryBudget { execution.budget }
     package var parameters: MemoryParameters { execution.memory }
-    /// An importing cluster loses only the keys that its source evicts.
-    package var evicts: Bool { execution.memory.evicts && !execution.isImporting }
+    /// An importing cluster loses only the keys that its source evicts, and a paused one loses none.
+    package var evicts: Bool { execution.memory.evicts && !execution.isImporting && !execution.configuration.isPaused }
     /// The accesses that this node has seen. They guide its choice of keys to evict.
     package var usage: KeyUsage { execution.usage }
     package var scriptBytes: Int { execution.scripting.runner?.bytesUsed ?? 0 }

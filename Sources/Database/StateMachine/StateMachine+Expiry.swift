@@ -82,13 +82,13 @@ extension StateMachine {
         if open == nil { execution.services.compactor.step(in: execution, budget: &budget) }
     }
 
-    /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0 and a live import exclude user keys, but system keys still
-    /// expire.
+    /// The keyspace that expires next. DEBUG SET-ACTIVE-EXPIRE 0, CLIENT PAUSE and a live import exclude user keys, but
+    /// system keys still expire.
     private var earliest: (expiryTime: Int64, keyspace: Keyspace)? { earliest(below: execution.keyspaces.count) }
 
     private func earliest(below end: Int) -> (expiryTime: Int64, keyspace: Keyspace)? {
         var earliest: (expiryTime: Int64, keyspace: Keyspace)?
-        let hasUserKeys: Bool = execution.configuration.removesExpiredKeys && !execution.isImporting
+        let hasUserKeys: Bool = !execution.configuration.keepsExpiredKeys && !execution.isImporting
         for keyspace in execution.keyspaces[(hasUserKeys ? 0 : Execution.databases)..<end] where keyspace.mayHaveExpiries {
             guard var expiryTime = keyspace.nextExpiryTime else { continue }
             if expiryTime <= time.milliseconds, hasLocks(in: keyspace) {

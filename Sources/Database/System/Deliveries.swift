@@ -36,6 +36,8 @@ package final class Deliveries {
         case changedAll
         /// Users or access control parameters have changed.
         case accessChanged
+        /// A `ClientOrder` was applied, or a pause has begun or ended.
+        case clientOrdersChanged
         /// A client was denied permission: an index into `denials`.
         case denied(Int)
         /// A line for the node's log that says which user flushed keys or changed users, as a range of `bytes`. `connection` is 0
@@ -312,6 +314,8 @@ package final class Deliveries {
         if case .accessChanged = list.last { return }
         if localIncarnation != nil { list.append(.accessChanged) }
     }
+
+    func clientOrdersChanged() { if localIncarnation != nil { list.append(.clientOrdersChanged) } }
 
     /// Reports that a local client was denied permission. The number is capped, since a script may retry in a loop.
     func denied(_ denial: Denial, _ command: Command, _ context: Denial.Context, to connection: UInt64) {

@@ -71,6 +71,8 @@ package enum InternalCommand: UInt8, Sendable {
     case resetUsers = 114
     /// A user has changed in the sender's ACL or password file. Arguments: a `UserChange`. Since version 9.
     case userChanged = 115
+    /// CLIENT KILL, PAUSE or UNPAUSE for all nodes. Argument: a `ClientOrder`. A client may wait for its reply. Since version 9.
+    case clientOrder = 117
     /// Sets the memory budget. Arguments: the leader's term, the `maxmemory` and policy that it saw, and a `MemoryBudget.grant`.
     /// Since version 4, like the next case.
     case memoryBudget = 128
@@ -174,6 +176,7 @@ extension StateMachine {
             return internalCommand == .resetUsers ? applyUserReset() : applyUserChange()
         }
         if internalCommand == .changeSetting { return changeSetting(reply) }
+        if internalCommand == .clientOrder { return applyClientOrder(reply) }
         if internalCommand == .backupReport { return applyBackupReport(reply) }
         if internalCommand == .publishRelayed { return publishRelayed() }
         if internalCommand == .subscriberCounts { return execution.storeSubscriberCounts(arguments) }
@@ -282,7 +285,7 @@ extension StateMachine {
             if numbers.count == 1 && clusterVersion >= .distinctCommandTimes { execution.origin.clock.raise(to: numbers[0]) }
         // These were already handled by looking ahead in the log (`scanForScriptDecisions`).
         case .extendScriptQuota, .killScript: return
-        case .userChanged, .resetUsers, .subscriberCounts, .watchesHandedOver: return
+        case .userChanged, .clientOrder, .resetUsers, .subscriberCounts, .watchesHandedOver: return
         // The node handles these itself: digests are not part of the replicated state.
         case .digestRequested, .digestComputed: return
         case .clientDisconnected, .unwatched, .claimDelivery, .nodeAbsent, .keysMissed, .hasTrackingClients, .subscriberNamed,

@@ -102,6 +102,8 @@ package enum SystemKeyKind: UInt8, CaseIterable {
     case resumeNames = 66
     /// The `HistoryID`.
     case historyID = 67
+    /// The latest CLIENT KILL, PAUSE and UNPAUSE commands, and the pause (`ClientOrder`).
+    case clientOrder = 68
 }
 
 /// System keys: replicated state other than user data, such as blocked commands and subscriptions.

@@ -99,7 +99,9 @@ enum SystemTables {
         HeldChangesSystemTable.self,
         LowDiskSystemTable.self,
         RehearsalSystemTable.self,
-        ResumeNameSystemTable.self, HistoryIDSystemTable.self,
+        HistoryIDSystemTable.self,
+        ResumeNameSystemTable.self,
+        ClientOrderSystemTable.self,
     ]
 
     /// The table of a kind.

@@ -198,6 +198,8 @@ extension ClusterVersion {
     @inlinable package static var boundedOutputs: Self { ninth }
     /// During a live import, clients can't write and don't see overdue keys, and no key is evicted.
     @inlinable package static var readOnlyImport: Self { ninth }
+    /// CLIENT KILL, PAUSE and UNPAUSE apply to all nodes, and a pause stops expiry and eviction (`ClientOrder`).
+    @inlinable package static var clientOrders: Self { ninth }
     /// A node applies the changes in its ACL or password file when it starts (`UserChange`).
     @inlinable package static var changedUserFiles: Self { ninth }
     /// Each shard has a `HistoryID`, and the backup schedule reports a replaced history.

@@ -9,7 +9,6 @@ struct ClientComponents {
     let recorder: CommandRecorder
     let responder: Responder
     let pause: ClientPause
-    let pauseBarrier: PauseBarrier
     let replicaWaits: ReplicaWaits
     let messageBatches: MessageBatches
     let subscribers: Subscribers
@@ -23,6 +22,7 @@ struct ClientComponents {
     let guestReads: GuestReads
     let own: OwnShard
     let endpoints: ShardEndpoints
+    let orders: ClientOrders
     let blocked: BlockedClients
     let bounced: BouncedCommands
     let deferred: DeferredCommands
@@ -43,7 +43,6 @@ struct ClientComponents {
         recorder = CommandRecorder(context, replication, monitors, profiler.log)
         responder = Responder(context, table, recorder, profiler)
         pause = ClientPause(context, replication.replica, table, responder)
-        pauseBarrier = PauseBarrier(context, replication, table, pause, responder)
         replicaWaits = ReplicaWaits(context, replication.transport, replication.replica, table, responder)
         messageBatches = MessageBatches(context, replication.replica, table)
         subscribers = Subscribers(context, replication.replica, replication.proposer, table, gate, messageBatches)
@@ -58,6 +57,10 @@ struct ClientComponents {
         guestReads = GuestReads(context, replication.replica, replication.readIndex, replication.misses, profiler)
         own = OwnShard(context, replication, subscribers: subscribers, large: large, callbacks: callbacks, guestReads: guestReads)
         endpoints = ShardEndpoints(context, own, replication.replica, replication.shardLinks, replication.space)
+        let follower: OrderFollower = OrderFollower(
+            context, replication.replica, clients: table, subscribers: subscribers, describer: describer, pause: pause)
+        orders = ClientOrders(
+            context, replication, clients: table, responder: responder, pause: pause, shards: endpoints, follower: follower)
         blocked = BlockedClients(context, replication.replica, table, responder, endpoints)
         bounced = BouncedCommands(context, table, endpoints, callbacks)
         deferred = DeferredCommands(
@@ -66,7 +69,8 @@ struct ClientComponents {
         channelEvents = SubscriptionEvents(context, replication.replica, table, subscribers, endpoints)
         deliveries = DeliveryRouter(
             context, replication, clients: table, recorder: recorder, subscribers: subscribers, blocked: blocked,
-            tracker: tracker, denials: denials, authenticator: authenticator, bounced: bounced, channels: channelEvents)
+            tracker: tracker, denials: denials, authenticator: authenticator, bounced: bounced, channels: channelEvents,
+            orders: orders)
         volatileChannels = VolatileChannels(context, replication, recorder, deliveries, responder)
         localWatches = LocalWatches(
             context, replication, clients: table, recorder: recorder, responder: responder, deliveries: deliveries, own: own)

@@ -8,7 +8,13 @@ final class ClientPause: NodeComponent {
     private let replica: Replica
     private let clients: ClientTable
     private let responder: Responder
-    private var pause: (until: Instant, holdsReads: Bool)?
+    private typealias Span = (until: Instant, holdsReads: Bool)
+    /// The pause that applies: the union of the one that this node has begun, and the cluster's.
+    private var pause: Span?
+    private var own: Span?
+    private var ordered: Span?
+    /// The pause has changed, so a command that it holds may be free.
+    private var hasChanged: Bool = false
     /// Connections whose next command waits for the end of the pause.
     private(set) var paused: [ConnectionID] = []
     /// Connections in DEBUG SLEEP.
@@ -28,18 +34,37 @@ final class ClientPause: NodeComponent {
 
     var endsAt: Instant? { pause?.until }
 
-    /// Of two overlapping pauses, the longer time and the stricter mode apply.
     func begin(until: Instant, holdsReads: Bool) {
-        if isActive, let before = pause {
-            pause = (max(before.until, until), before.holdsReads || holdsReads)
-        } else {
-            pause = (until, holdsReads)
+        own = union(own, (until, holdsReads))
+        update()
+    }
+
+    /// Takes the cluster's pause as of a log time. A log entry ends it, and without a leader this node's monotonic clock does.
+    func follow(_ state: OrderedPause?, at time: WallTime) {
+        ordered = state.map {
+            let rest: Int64 = min(max($0.end, time.milliseconds) - time.milliseconds, ClientOrder.pauseMillisecondsMax)
+            return (context.now.instant + .milliseconds(UInt64(rest)), $0.holdsReads)
         }
+        update()
     }
 
     func end() {
-        if pause != nil { pause?.until = context.now.instant }
-        context.isTurnWanted = true
+        own = nil
+        ordered = nil
+        update()
+    }
+
+    /// Of two overlapping pauses, the longer time and the stricter mode apply.
+    private func union(_ first: Span?, _ second: Span?) -> Span? {
+        let active: [Span] = [first, second].compactMap { $0 }.filter { context.now.instant < $0.until }
+        return active.map(\.until).max().map { ($0, active.contains(where: \.holdsReads)) }
+    }
+
+    private func update() {
+        // `prepareTurn` resumes the clients of a pause that is over.
+        pause = union(own, ordered) ?? pause.map { _ in (context.now.instant, false) }
+        hasChanged = true
+        if !paused.isEmpty { context.isTurnWanted = true }
     }
 
     /// Whether a command must wait. CLIENT, AUTH and status commands never do, so that a pause can be seen and ended.
@@ -98,8 +123,9 @@ final class ClientPause: NodeComponent {
     func prepareTurn() {
         if !delayed.isEmpty { resumeDelayed() }
         if !sleeping.isEmpty { wakeSleepers() }
-        if pause == nil || isActive { return }
-        pause = nil
+        if pause == nil || isActive && !hasChanged { return }
+        hasChanged = false
+        if !isActive { pause = nil }
         for id in paused {
             if let connection = clients[id] { clients.setPaused(connection, false) }
             clients.resume(id)

@@ -16,11 +16,12 @@ final class DeliveryRouter {
     private let authenticator: Authenticator
     private let bounced: BouncedCommands
     private let channels: SubscriptionEvents
+    private let orders: ClientOrders
 
     init(
         _ context: NodeContext, _ replication: ReplicaComponents, clients: ClientTable, recorder: CommandRecorder,
         subscribers: Subscribers, blocked: BlockedClients, tracker: KeyTracker, denials: DenialRecorder,
-        authenticator: Authenticator, bounced: BouncedCommands, channels: SubscriptionEvents
+        authenticator: Authenticator, bounced: BouncedCommands, channels: SubscriptionEvents, orders: ClientOrders
     ) {
         self.context = context
         replica = replication.replica
@@ -33,6 +34,7 @@ final class DeliveryRouter {
         self.authenticator = authenticator
         self.bounced = bounced
         self.channels = channels
+        self.orders = orders
     }
 
     /// Invalidations come last, so that a client gets a value before it is told that the value is stale.
@@ -56,6 +58,7 @@ final class DeliveryRouter {
             case .accessChanged:
                 authenticator.applyUserChanges()
                 for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
+            case .clientOrdersChanged: followOrders()
             case .denied(let place): denials.noteDeniedByStateMachine(at: place)
             case .audit(let range, let node, let connection): logAudit(bytes(range).text, node: node, connection: connection)
             case .log(let level, let range):
@@ -78,6 +81,13 @@ final class DeliveryRouter {
         }
         if hasChanges { tracker.invalidateChanges(in: deliveries, by: isOwn ? item?.connection ?? 0 : 0) }
         deliveries.removeAll()
+    }
+
+    /// The followers' clients are affected too, so they must not wait for the next heartbeat.
+    @inline(never)
+    private func followOrders() {
+        orders.followState()
+        for peer in replica.raft.peerIDs { replica.announceCommit(to: peer) }
     }
 
     /// Only the node that has the client's connection knows its address.

@@ -29,6 +29,7 @@ final class ClientReplies: ReplySink {
     private let transaction: RunningTransaction
     private let responder: Responder
     private let callbacks: CallbackWrites
+    private let orders: ClientOrders
     private var suspended: SuspendedCommand?
     private let discardingWriter: ReplyWriter = ReplyWriter(ByteBuffer(capacity: 64), version: .two, discards: true)
 
@@ -51,6 +52,7 @@ final class ClientReplies: ReplySink {
         self.transaction = transaction
         responder = clients.responder
         callbacks = clients.callbacks
+        orders = clients.orders
     }
 
     // MARK: writes
@@ -233,6 +235,7 @@ final class ClientReplies: ReplySink {
         tracker.invalidateAll()
         authenticator.applyUserChanges()
         deliveries.sendMissedMessages(after: old.drainedSequence)
+        orders.followState()
         // These don't get the skipped messages (`ClientTable.recipient`).
         for connection in clients.all where connection.isClosing && connection.maySubscribe {
             clients.closeForUnknownOutcome(connection)

@@ -264,7 +264,6 @@ final class MemoryManager: NodeComponent {
             governor.proposedThrough = proposer.lastNumber
             return
         }
-        // CLIENT PAUSE doesn't stop eviction, because the other nodes' clients keep writing.
         guard machine.memory.evicts else { return }
         internalCommand.append(byte: InternalCommand.evict.rawValue)
         internalCommand.append(integer: term)

@@ -23,6 +23,7 @@ final class PeerRouter: PeerTransportDelegate {
     private let subscribers: Subscribers
     private let volatileChannels: VolatileChannels
     private let replicaWaits: ReplicaWaits
+    private let orders: ClientOrders
     private let memory: MemoryManager
     private let shutdown: Shutdown
     private let health: HealthExchange
@@ -52,6 +53,7 @@ final class PeerRouter: PeerTransportDelegate {
         subscribers = clients.subscribers
         volatileChannels = clients.volatileChannels
         replicaWaits = clients.replicaWaits
+        orders = clients.orders
         self.memory = memory
         self.shutdown = shutdown
         self.health = health
@@ -120,6 +122,8 @@ final class PeerRouter: PeerTransportDelegate {
         case .leaderWish: keepalives.takeLeaderWish(frame.payload, from: peer, on: link)
         case .snapshotProgress: snapshots.receiveProgress(frame.payload, from: peer, on: link)
         case .healthRequest, .healthReport: health.take(frame, from: transport[peer], on: link, of: transport)
+        case .orderConfirmation:
+            if !orders.receiveConfirmation(frame.payload, from: peer) { transport.close(link, malformed: "confirmation") }
         case .listeners: handshake.takeListenerAddresses(frame.payload, from: peer)
         case .clientAddress: handshake.receiveClientAddress(frame.payload, from: peer)
         case .keyUsage where isOwnGroup: memory.receiveKeyUsage(frame.payload, on: link)

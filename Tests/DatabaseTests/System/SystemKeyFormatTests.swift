@@ -85,6 +85,23 @@ import Testing
         vary(Key(kind: .absentNode, name: number(0xFFFF_FFFF), value: empty), badNames: badNodes, badValues: [empty.byte(0)])
     }
 
+    @Test func clientOrdersAndThePause() {
+        func order(number: UInt64 = 17, kills: UInt64 = 1, time: UInt64 = 5) -> Wire {
+            empty.u64(number, kills, 7).u32(1).u64(time)
+        }
+        let kill: Wire = order().byte(1).words("user u")
+        vary(
+            Key(kind: .clientOrder, name: empty.byte(1), value: kill), badNames: [empty.byte(17), empty.byte(1, 0)],
+            values: [order().byte(3), order().byte(2).u64(9_223_372_036_854).byte(1)],
+            badValues: [
+                order().byte(4), order(kills: 18).byte(3), order(number: 18).byte(3), order(time: .max).byte(3), kill.byte(0),
+                order().byte(2).u64(9_223_372_036_855).byte(1), order().byte(2).u64(1).byte(2),
+            ] + kill.truncations, mayExpire: true)
+        vary(
+            Key(kind: .clientOrder, name: empty, value: empty.byte(1), expires: true), values: [empty.byte(0)],
+            badValues: [empty, empty.byte(2), empty.byte(0, 0)], mayExpire: true)
+    }
+
     @Test func watches() {
         let key = Key(kind: .watch, name: client.byte(15).raw("k"), value: empty.byte(1).u64(.max))
         vary(

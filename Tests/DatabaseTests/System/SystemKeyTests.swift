@@ -137,6 +137,8 @@ import Testing
         absent.append(.strayKeys)
         // It needs cluster version 7. `StreamClaimTests` corrupts it.
         absent.append(.claimTimer)
+        // It needs cluster version 9. `SystemKeyFormatTests` corrupts it.
+        absent.append(.clientOrder)
         for kind in SystemKeyKind.allCases {
             var count = 0
             execution.forEachSystemKey(kind) { _, _, _ in count += 1 }

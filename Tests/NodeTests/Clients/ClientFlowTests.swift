@@ -92,6 +92,7 @@ import Testing
         case .pause:
             cluster.isDiskRunning = true
             cluster.send("CLIENT PAUSE 50\r\n", other, machine)
+            cluster.settle()
         case .room:
             cluster.send(ClientFlowTests.command("SET", "filler", String(repeating: "f", count: 2000)), other, machine)
         }

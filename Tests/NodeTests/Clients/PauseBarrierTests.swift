@@ -1,11 +1,12 @@
 import Base
 import Testing
 
+@testable import Database
 @testable import Node
 @testable import NodeTestSupport
 @testable import TestSupport
 
-/// The reply to CLIENT PAUSE follows the writes that were in flight.
+/// The reply to CLIENT PAUSE follows the writes that were in flight. At cluster version 8 the pause needs no log entry.
 @Suite struct PauseBarrierTests {
     private let cluster: MiniCluster
     private let machine: MiniCluster.Machine
@@ -13,7 +14,7 @@ import Testing
     private let pauser: ConnectionID
 
     init() throws {
-        cluster = try MiniCluster(3)
+        cluster = try MiniCluster(3) { $0.release.heldVersion = .eighth }
         machine = cluster.machines[cluster.elect()]
         (writer, pauser) = (cluster.connect(machine), cluster.connect(machine))
         cluster.run(milliseconds: 10)

@@ -184,14 +184,6 @@ import Testing
         expectEqual(budget?.nodeRemaining, (8_000_000 - (isTiny ? machine.dataBytes : machine.keyBytes)) / 2)
     }
 
-    @Test func evictionContinuesWhileTheLeadersClientsArePaused() throws {
-        expectEqual(ask("CONFIG SET maxmemory 200000 maxmemory-policy allkeys-lru"), "+OK\r\n")
-        expectEqual(ask("CLIENT PAUSE 60000 WRITE", on: leader), "+OK\r\n")
-        fill("k", 200)
-        cluster.run(milliseconds: 50)
-        #expect(try state().keyBytes <= 200_000)
-    }
-
     @Test(arguments: ["allkeys-lru", "allkeys-lfu"]) func noTouchCoversWritesScriptsAndTransactions(policy: String) {
         expectEqual(ask("CONFIG SET maxmemory-policy \(policy) lfu-log-factor 0 lfu-decay-time 0\r\nSET k v"), "+OK\r\n+OK\r\n")
         cluster.run(milliseconds: 2_100)

@@ -46,6 +46,8 @@ final class NodeConditions: Component {
     private var pause: Pause?
     /// The CLIENT UNPAUSE commands without a reply, and when the last one got its reply.
     private var unpauses: (open: Int, answeredAt: Instant) = (0, Instant(nanoseconds: 0))
+    /// The number of the last order in the node's state, which may come from another node's client.
+    private var lastOrder: UInt64 = 0
     private var installCount: UInt64 = 0
     /// The entries of each turn in which the node has installed a state file.
     private var skipped: [ClosedRange<UInt64>] = []
@@ -84,6 +86,7 @@ final class NodeConditions: Component {
         mayCloseSubscribers =
             mayCloseSubscribersNext || isRefusing || wasStuck || node.stateReplacements != installCount && !hasHistory
         mayCloseSubscribersNext = isRefusing || mayCloseSubscribers && !node.openSnapshots.isEmpty
+        if node.machine.appliedIndex != applied || node.stateReplacements != installCount { followOrders(of: node, at: now) }
         if node.stateReplacements != installCount {
             installCount = node.stateReplacements
             heldAt[Condition.replacedState.rawValue] = now
@@ -207,6 +210,23 @@ final class NodeConditions: Component {
         if unpauses.open == 0, unpauses.answeredAt < sentAt {
             pause = Pause(from: now, until: sentAt + length, holdsReads: kind == 1)
         }
+    }
+
+    /// Pauses and their ends reach this node from all others, when it applies them.
+    private func followOrders(of node: Node, at now: Instant) {
+        let orders: [AppliedOrder] = node.machine.appliedOrders
+        let new: [AppliedOrder] = orders.filter { $0.number > lastOrder }
+        let isNews: Bool = orders.last?.number ?? 0 != lastOrder || node.stateReplacements != installCount
+        lastOrder = orders.last?.number ?? 0
+        if new.contains(where: { $0.order.action == .unpause }) {
+            pause = nil
+            unpauses.answeredAt = now
+        }
+        guard isNews, let ordered = node.machine.orderedPause else { return }
+        let kind: Int = ordered.holdsReads ? 1 : 0
+        // The state's time may have advanced since the order, within this turn.
+        let start: Int64 = min(orders.last?.order.time.milliseconds ?? .max, node.machine.time.milliseconds)
+        pauses[kind].end = max(pauses[kind].end, now + .milliseconds(UInt64(max(0, ordered.end - start))))
     }
 
     /// When all pauses are certainly over; nil if that is unknown. Overlapping pauses have the stricter mode and the later end.

@@ -24,6 +24,8 @@ struct SettingsCopy {
         case searchIndex = 12
         /// Since cluster version 9.
         case resumeNames = 13
+        /// The value is the `OrderedPause`. Since cluster version 9.
+        case pause = 14
     }
 
     private let machine: StateMachine
@@ -73,6 +75,7 @@ struct SettingsCopy {
         for (_, value) in stored(.placement) { send(.placement, .empty, value) }
         for rule in execution.changeRules { send(.changeRule, .empty, rule.encoded) }
         for (_, value) in stored(.resumeNames) { send(.resumeNames, .empty, value) }
+        if let pause = execution.orderedPause { send(.pause, .empty, pause.encoded) }
         return parts
     }
 
@@ -206,6 +209,7 @@ struct SettingsCopy {
             if execution.clusterVersion >= .resumeNames && ResumeNames.error(for: value) == nil {
                 execution.setResumeNames(value)
             }
+        case .pause: execution.copyPause(value)
         case .changeRule: execution.copyChangeRule(value)
         case .placement: execution.indexes.placement.copy(value, execution)
         case .searchIndex: SearchCatalog(execution).copy(name, value)
@@ -224,6 +228,7 @@ struct SettingsCopy {
 extension StateMachine {
     /// The newest setting in use that a new shard of an earlier cluster version would ignore; nil if any shard can be added.
     var newShardRequirement: (feature: String, version: ClusterVersion)? {
+        if execution.configuration.isPaused { return ("CLIENT PAUSE", .clientOrders) }
         if execution.systemValue(.resumeNames, .empty) != nil { return (ResumeNames.parameter.description, .resumeNames) }
         if execution.configuration.capturesChanges || !execution.changeQueues.isEmpty {
             return ("change streams", .changeStreams)

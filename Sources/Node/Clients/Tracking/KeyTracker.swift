@@ -216,7 +216,8 @@ final class KeyTracker: NodeComponent {
             case .changedAll:
                 invalidateAll(isFlush: true)
                 if !observers.isEmpty { didChange(nil) }
-            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged, .denied, .audit,
+            case .reply, .claimed, .message, .log, .called, .counted, .caughtError, .readKey, .accessChanged,
+                .clientOrdersChanged, .denied, .audit,
                 .bounced,
                 .subscriptionEvent:
                 break

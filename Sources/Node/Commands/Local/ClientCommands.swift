@@ -2,14 +2,15 @@ import Base
 import Database
 import RESP
 
-/// CLIENT and its subcommands. They apply only to this node's connections.
+/// CLIENT and its subcommands. Apart from KILL, PAUSE and UNPAUSE, they apply only to this node's connections.
 struct ClientCommands: LocalCommandFamily {
     let call: LocalCall
     let clients: ClientTable
     let subscribers: Subscribers
     let pause: ClientPause
-    /// Nil in a transaction, where no reply can be deferred.
-    let barrier: PauseBarrier?
+    let orders: ClientOrders
+    /// No reply can be deferred there.
+    let inTransaction: Bool
 
     func run(_ local: LocalCommand) {
         switch local {
@@ -24,9 +25,7 @@ struct ClientCommands: LocalCommandFamily {
         case .clientPause: clientPause()
         case .clientNoEvict: clientSwitch(\.isNoEvict)
         case .clientNoTouch: clientSwitch(\.isNoTouch)
-        case .clientUnpause:
-            pause.end()
-            connection.writer.ok()
+        case .clientUnpause: clientUnpause()
         case .clientCapabilities:
             // The only capability concerns replicas that refuse writes. Here every node accepts writes.
             if (2..<arguments.count).contains(where: { arguments[$0].equalsIgnoringCase("redirect") }) {
@@ -89,8 +88,7 @@ struct ClientCommands: LocalCommandFamily {
         connection.writer.ok()
     }
 
-    /// CLIENT PAUSE milliseconds [WRITE | ALL]: pauses this node's clients. If pauses overlap, the stricter mode and the later
-    /// end apply.
+    /// CLIENT PAUSE milliseconds [WRITE | ALL]. If pauses overlap, the stricter mode and the later end apply.
     private func clientPause() {
         var holdsReads = true
         if arguments.count > 4 { return replyError("ERR syntax error") }
@@ -105,9 +103,29 @@ struct ClientCommands: LocalCommandFamily {
             return replyError("ERR timeout is not an integer or out of range")
         }
         if milliseconds < 0 { return replyError("ERR timeout is negative") }
-        if milliseconds > Int64.max / 1_000_000 { return replyError("ERR timeout is out of range") }
+        if milliseconds > ClientOrder.pauseMillisecondsMax { return replyError("ERR timeout is out of range") }
+        let action: ClientOrder.Action = .pause(milliseconds: milliseconds, holdsReads: holdsReads)
+        if !order(action) { return }
         pause.begin(until: context.now.instant + .milliseconds(UInt64(milliseconds)), holdsReads: holdsReads)
-        if let barrier { barrier.reply(to: connection) } else { connection.writer.ok() }
+        if inTransaction { connection.writer.ok() } else { orders.awaitCommandsInFlight(of: action, for: connection) }
+    }
+
+    private func clientUnpause() {
+        if !order(.unpause) { return }
+        pause.end()
+        connection.writer.ok()
+    }
+
+    /// Orders an action for all nodes. Returns true if the caller must execute it on this node and reply: in a transaction, or
+    /// before the cluster version that has orders.
+    private func order(_ action: ClientOrder.Action) -> Bool {
+        if !orders.isAvailable { return true }
+        if let error = orders.refusal(of: action) {
+            replyError(error)
+            return false
+        }
+        if inTransaction { orders.submitWithoutWaiting(action) } else { orders.submit(action, for: connection) }
+        return inTransaction
     }
 
     private static let clientHelp = [
@@ -121,8 +139,9 @@ struct ClientCommands: LocalCommandFamily {
         "KILL <option> <value> [<option> <value> [...]]",
         "    Close the connections that match all filters: MAXAGE, IDLE, SKIPME, and the following, which the",
         "    prefix NOT- negates: ID, TYPE, USER, ADDR, LADDR, IP, NAME, LIB-NAME, LIB-VER, DB, FLAGS, CAPA.",
+        "    It applies to all nodes, unless it has ID, ADDR or LADDR.",
         "LIST [<option> <value> [...]]", "    Describe the connections of this node that match the filters of KILL.",
-        "PAUSE <timeout> [WRITE|ALL]", "    Suspend the clients of this node for <timeout> milliseconds.",
+        "PAUSE <timeout> [WRITE|ALL]", "    Suspend the clients of all nodes for <timeout> milliseconds.",
         "REPLY (ON|OFF|SKIP)", "    Turn this connection's replies on or off, or skip the next one.",
         "SETNAME <name>", "    Set this connection's name.",
         "SETINFO <option> <value>", "    Record the client library's name (LIB-NAME) or version (LIB-VER).",
@@ -140,7 +159,8 @@ struct ClientCommands: LocalCommandFamily {
     /// The filters of the current command. Returns nil after replying with an error.
     private func filter(isKill: Bool) -> ClientFilter? {
         do throws(ClientFilter.Invalid) {
-            return try ClientFilter(call, subscribers, node.describer, machine.users, isKill: isKill)
+            return try ClientFilter(
+                arguments, of: connection, at: context.now.instant, subscribers, node.describer, machine.users, isKill: isKill)
         } catch {
             replyError(error.text)
             return nil
@@ -172,6 +192,7 @@ struct ClientCommands: LocalCommandFamily {
         }
         guard let filter = filter(isKill: true) else { return }
         for id in filter.ids { if let error = node.describer.errorForRemoteClient(id) { return replyError(error) } }
+        if !filter.isForOneNode && !order(.kill(filter: Array(arguments.copies.dropFirst(2)))) { return }
         let victims: [ClientConnection] = filter.select(from: clients.ordered).filter { !$0.isClosing }
         for victim in victims { kill(victim) }
         connection.writer.integer(victims.count)

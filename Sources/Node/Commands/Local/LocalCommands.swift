@@ -80,7 +80,7 @@ final class LocalCommands: ScriptNode {
             .clientNoEvict, .clientNoTouch, .clientPause, .clientUnpause, .clientCapabilities, .clientHelp:
             ClientCommands(
                 call: call, clients: clients.table, subscribers: clients.subscribers, pause: clients.pause,
-                barrier: inTransaction ? nil : clients.pauseBarrier
+                orders: clients.orders, inTransaction: inTransaction
             ).run(local)
         case .clientGetRedirection, .clientTracking, .clientTrackingInfo, .clientCaching:
             TrackingCommands(call: call, tracker: clients.tracker).run(local)

@@ -73,6 +73,8 @@ package enum PeerFrameType: UInt8, Sendable {
     case linkProbe = 59
     /// Asks a leader for its status once it has a version of the settings (UInt64).
     case settingsQuery = 60
+    /// The sender has executed a `ClientOrder` of the receiver (`OrderConfirmation`). It may go to any shard. Since cluster version 9.
+    case orderConfirmation = 61
     /// Peer authentication, which precedes the hellos if it is enabled (`PeerAdmission`).
     case challenge = 32
     case proof = 33
@@ -87,7 +89,7 @@ package enum PeerFrameType: UInt8, Sendable {
     package var isCounted: Bool {
         switch self {
         case .slowCommand, .linkProbe: false
-        case .healthRequest, .healthReport: false
+        case .healthRequest, .healthReport, .orderConfirmation: false
         case .raft, .proposals, .stateFileRequest, .stateFilePiece, .guestAttach, .guestFeed, .guestReads, .guestReplies: true
         case .shardHistory, .snapshotProgress, .addressLookup, .settingsQuery, .leaderWish: false
         case .hello, .refusal, .snapshot, .keepalive, .clientAddress, .listeners, .message, .removal, .busyKeepalive, .keyUsage,

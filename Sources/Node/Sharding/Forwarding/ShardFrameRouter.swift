@@ -17,6 +17,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
     private let remoteInterests: RemoteInterests
     private let profiling: ShardProfiling
     private let endpoints: ShardEndpoints
+    private let orders: ClientOrders
     private let raft: RaftDriver
     private let snapshots: SnapshotCoordinator
 
@@ -36,6 +37,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
         self.remoteInterests = remoteInterests
         profiling = clients.profiler.shards
         endpoints = clients.endpoints
+        orders = clients.orders
         self.raft = raft
         self.snapshots = snapshots.coordinator
     }
@@ -118,6 +120,7 @@ final class ShardFrameRouter: PeerTransportDelegate {
             directory.rollbacks.noteStatus(of: node)
             forwarder.noteChange(of: node.id.shard)
         case .settingsQuery: return directory.receiveSettingsQuery(frame.payload, from: node)
+        case .orderConfirmation: return orders.receiveConfirmation(frame.payload, from: node.id)
         case .shardHistory: return directory.rollbacks.receive(frame.payload, from: node)
         case .addressLookup: return directory.addresses.receive(frame.payload, from: node, on: link)
         case .slowCommand:

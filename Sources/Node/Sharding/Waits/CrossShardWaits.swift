@@ -25,6 +25,7 @@ final class CrossShardWaits: NodeComponent {
     private let bounced: BouncedCommands
     private let interests: RemoteInterests
     private let responder: Responder
+    private let pause: ClientPause
     private let shards: ShardEndpoints
     /// By connection.
     private var waits: NumberMap<CrossShardWait> = NumberMap()
@@ -44,6 +45,7 @@ final class CrossShardWaits: NodeComponent {
         bounced = clients.bounced
         self.interests = interests
         responder = clients.responder
+        pause = clients.pause
         shards = clients.endpoints
     }
 
@@ -175,6 +177,8 @@ final class CrossShardWaits: NodeComponent {
         check(wait.phase == .probing && !positions.isEmpty, "an attempt follows a probe, and has a key")
         // Its user has been deleted.
         if connection.login.isRevoked { return close(wait, connection) }
+        // This node may have confirmed the pause already.
+        if pause.isActive && wait.isBlocked && wait.command.consumes { return sleep(wait, connection) }
         wait.phase = .attempting
         wait.attempted.formUnion(positions.filter { wait.findings[$0] == .unknown })
         attempting.append(wait)

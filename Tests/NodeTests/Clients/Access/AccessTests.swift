@@ -182,7 +182,8 @@ private struct Client {
         admin("ACL SETUSER app resetchannels &a -monitor;PUBLISH b late")
         #expect(clients.map(\.isClosed) == [false, true, true] && clients[1]() == "")
         let near = Client(cluster, leader + 1, as: "app x")
-        #expect(admin("CLIENT LIST").contains("user=app") && admin("CLIENT KILL USER app") == ":1" && near.isClosed)
+        #expect(admin("CLIENT LIST").contains("user=app"))
+        #expect(admin("CLIENT KILL USER app LADDR 127.0.0.1:7000") == ":1" && near.isClosed && !clients[0].isClosed)
         admin("MULTI;ACL DELUSER app;ACL SETUSER app on nopass &* +@all;EXEC")
         #expect(clients[0].isClosed)
     }

@@ -265,7 +265,7 @@ import Testing
     @Test func aKilledClientLosesItsUnsentRepliesButTheCallerDoesNot() throws {
         let bench = try Bench()
         for number: UInt64 in 1...2 { _ = bench.connect(number) }
-        expectEqual(bench.ask("CLIENT KILL SKIPME no"), ":2")
+        expectEqual(bench.ask("CLIENT KILL ID 1 2 SKIPME no"), ":2")
         expectEqual(bench.context.effects.closeClients.map(\.afterOutput), [true, false])
         let other = bench.connect(3)
         expectEqual(bench.ask("CLIENT KILL ID 2", on: other), ":0")

@@ -34,7 +34,7 @@ import Testing
         let types: KeyValuePairs<UInt8, PeerFrameType> = [
             1: .hello, 2: .refusal, 3: .raft, 4: .proposals, 5: .snapshot, 6: .keepalive, 7: .clientAddress, 8: .message,
             9: .removal, 10: .busyKeepalive, 11: .keyUsage, 12: .logProbe, 13: .listeners, 16: .stateFileRequest,
-            17: .stateFilePiece, 32: .challenge, 33: .proof,
+            17: .stateFilePiece, 32: .challenge, 33: .proof, 61: .orderConfirmation,
         ]
         for (number, type) in types {
             let bytes: [UInt8] = encodedBytes {

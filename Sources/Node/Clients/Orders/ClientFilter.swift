@@ -23,23 +23,29 @@ struct ClientFilter {
     private var excludedIDs: [UInt64] = []
     /// By the filter's lower-case name.
     private var tests: [(name: String, test: Test)] = []
-    private let call: LocalCall
+    private let arguments: Arguments
+    private let caller: ClientConnection?
+    private let now: Instant
     private let subscribers: Subscribers
     private let describer: ClientDescriber
     private let users: Users
     private let isKill: Bool
 
     /// Reads the arguments after the subcommand.
-    init(_ call: LocalCall, _ subscribers: Subscribers, _ describer: ClientDescriber, _ users: Users, isKill: Bool)
-        throws(Invalid)
-    {
-        self.call = call
+    ///
+    /// - Parameter caller: nil if another node has the connection that has sent them.
+    init(
+        _ arguments: Arguments, of caller: ClientConnection?, at now: Instant, _ subscribers: Subscribers,
+        _ describer: ClientDescriber, _ users: Users, isKill: Bool
+    ) throws(Invalid) {
+        self.arguments = arguments
+        self.caller = caller
+        self.now = now
         self.subscribers = subscribers
         self.describer = describer
         self.users = users
         self.isKill = isKill
-        if isKill { set("skipme", Self.skipping(call.connection)) }
-        let arguments: Arguments = call.arguments
+        if isKill { set("skipme", Self.skipping(caller)) }
         var index: Int = 2
         var followsIDs: Bool = false
         while index < arguments.count {
@@ -58,6 +64,9 @@ struct ClientFilter {
         }
     }
 
+    /// Whether an id or an address restricts it to the connections of one node.
+    var isForOneNode: Bool { !ids.isEmpty || tests.contains { $0.name == "addr" || $0.name == "laddr" } }
+
     func select(from connections: [ClientConnection]) -> [ClientConnection] {
         let (included, excluded): (Set<UInt64>, Set<UInt64>) = (Set(ids), Set(excludedIDs))
         return connections.filter { (connection: ClientConnection) -> Bool in
@@ -71,7 +80,7 @@ struct ClientFilter {
         tests.append((name, test))
     }
 
-    private static func skipping(_ caller: ClientConnection) -> Test { { $0 !== caller } }
+    private static func skipping(_ caller: ClientConnection?) -> Test { { $0 !== caller } }
 
     // MARK: ids
 
@@ -80,7 +89,7 @@ struct ClientFilter {
     /// Reads ids up to the first argument that is not a number, and returns its index.
     private mutating func readIDs(from first: Int, areExcluded: Bool) throws(Invalid) -> Int {
         var found: [UInt64] = []
-        while first + found.count < call.arguments.count, let id = parseInteger(call.arguments[first + found.count]) {
+        while first + found.count < arguments.count, let id = parseInteger(arguments[first + found.count]) {
             if id <= 0 { throw invalidID }
             found.append(UInt64(id))
         }
@@ -101,13 +110,13 @@ struct ClientFilter {
     private func test(_ name: String, _ value: ByteView) throws(Invalid) -> Test? {
         switch name {
         case "skipme":
-            if value.equalsIgnoringCase("yes") { return Self.skipping(call.connection) }
+            if value.equalsIgnoringCase("yes") { return Self.skipping(caller) }
             if value.equalsIgnoringCase("no") { return { _ in true } }
             throw .syntax
         case "maxage", "idle":
             guard let seconds = parseInteger(value) else { throw Invalid("\(name) is not an integer or out of range") }
             if seconds <= 0 { throw Invalid("\(name) should be greater than 0") }
-            let (now, isAge): (Instant, Bool) = (call.node.context.now.instant, name == "maxage")
+            let (now, isAge): (Instant, Bool) = (now, name == "maxage")
             return { (now - (isAge ? $0.openedAt : $0.activity.lastCommandAt)).rawValue / 1_000_000_000 >= UInt64(seconds) }
         default:
             let isNegated: Bool = name.hasPrefix("not-")
