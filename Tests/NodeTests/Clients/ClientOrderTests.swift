@@ -101,6 +101,19 @@ import Testing
         expectEqual([victim(), other()], ["closed", laterOrders > 0 ? "closed" : ""])
     }
 
+    @Test func aKillNamesTheShardOfANodeThatCanStillForwardReads() throws {
+        let cluster = try start(shards: 2)
+        let index = cluster.indexOfLeader(in: 1) == 5 ? 4 : 5
+        for peer in 3...5 where peer != index {
+            cluster.severed.append((min(peer, index), max(peer, index)))
+            cluster.disconnect(peer, index)
+        }
+        let admin: Client = cluster.client(on: 0)
+        expectEqual(admin("CLIENT KILL TYPE normal"), "")
+        cluster.skip(milliseconds: 5_100)
+        #expect(admin().hasPrefix("-ERR the change is committed, but these shards have not confirmed it: 1;"))
+    }
+
     @Test func withoutAQuorumOrdersAreRefusedAndHaveNoEffect() throws {
         let cluster = try start()
         let (admin, other) = (cluster.client(on: 0), cluster.client(on: 0))

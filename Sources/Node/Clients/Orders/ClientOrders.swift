@@ -255,17 +255,19 @@ final class ClientOrders: NodeComponent {
         if missing.isEmpty || isOver { return answer(call, with: success(of: call)) }
         let others: [ShardID] = context.topology.isSharded ? links.slots.shards.filter { $0 != .first } : []
         let lacking: [ShardID] = others.filter { shard in !call.confirmed.contains { $0.shard == shard } }
-        let mayConfirm: Bool = !lacking.isEmpty || missing.contains { $0 == context.id || link(to: $0) != nil }
+        let reachable: [NodeID] = missing.filter { $0 == context.id || link(to: $0) != nil }
         let grace: Nanoseconds = context.options.noLeaderGrace
-        if mayConfirm && waits(until: call.startedAt + grace) { return false }
+        if (!lacking.isEmpty || !reachable.isEmpty) && waits(until: call.startedAt + grace) { return false }
         if call.order.action.isPause {
             // Such a node may still run, and its writes may still reach a log.
             if waits(until: call.startedAt + min(grace, ClientOrders.unlinkedWait)) { return false }
             return answer(call) { $0.error(text: ErrorText.unconfirmedPause(by: missing)) }
         }
-        // A node applies the order before it serves a read that is sent after this reply.
-        if lacking.isEmpty { return answer(call, with: success(of: call)) }
-        return answer(call) { $0.error(text: ErrorText.unconfirmedChange(by: lacking)) }
+        // A node applies the order before it serves a later read of its own shard, but it can still forward one to another.
+        let forwarding: [ShardID] = call.order.isKill && !others.isEmpty ? reachable.map(\.shard) : []
+        let unconfirmed: [ShardID] = Set(lacking + forwarding).ordered()
+        if unconfirmed.isEmpty { return answer(call, with: success(of: call)) }
+        return answer(call) { $0.error(text: ErrorText.unconfirmedChange(by: unconfirmed)) }
     }
 
     /// The nodes of all shards.
