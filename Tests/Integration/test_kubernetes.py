@@ -34,6 +34,7 @@ CERTIFICATES = AUTHORITY + guide("Issue the certificates")
 RESTRICT = "kubectl label namespace coracle pod-security.kubernetes.io/{enforce,warn}=restricted\n"
 APPLY = guide("Start the cluster", 1).replace("apply", "apply --validate=strict --warnings-as-errors")
 HELM_UPGRADE, HOLD, FINALIZE = (guide("Restart or upgrade", index) for index in (1, 2, 3))
+LABEL = guide("Upgrade from 0.7.0")
 NODES = [f"coracle-{ordinal}" for ordinal in range(3)]
 SHARD_1 = [f"coracle-shard-1-{ordinal}" for ordinal in range(10000, 10003)]
 
@@ -139,7 +140,9 @@ def test_variables_of_the_user_replace_those_of_the_chart(tools, tmp_path):
 
 
 def test_added_shards_are_protected_from_rollbacks_and_pruning(tools):
-    rendered = objects(render(tools, "--set shards=3,initialShards=2"))
+    tools(f"""cp -r {CHART} chart; sed -i 's/(lookup "v1" "Service"[^)]*)/.Values.global/' chart/templates/nodes.yaml""")
+    values = "image=coracle,shards=3,initialShards=2,global.metadata.name=coracle-nodes,global.metadata.uid=a"
+    rendered = objects(tools(f"helm template coracle chart --set {values}"))
     argo, helm = {"argocd.argoproj.io/sync-options": "Prune=false"}, {"helm.sh/resource-policy": "keep"}
     for kind in ("StatefulSet", "PodDisruptionBudget"):
         found = [rendered[kind, name]["metadata"].get("annotations") for name in ("coracle", "coracle-shard-1", "coracle-shard-2")]
@@ -299,6 +302,17 @@ def admitted(policy, namespace, labels):
 
     rules = [rule for rule in policy["spec"]["ingress"] if not rule.get("from") or any(map(matches, rule["from"]))]
     return {port["port"] for rule in rules for port in rule["ports"]}
+
+
+def test_no_selector_takes_the_nodes_of_another_application(tools):
+    rendered = objects(render(tools, "--set shards=2,networkPolicy.enabled=true,podMonitor.enabled=true"))
+    policy, other = rendered["NetworkPolicy", "coracle"], {"app.kubernetes.io/name": "shop", "app.kubernetes.io/component": "node"}
+    selectors = [{"matchLabels": rendered["Service", name]["spec"]["selector"]} for name in ("coracle", "coracle-nodes")]
+    for selector in [*selectors, policy["spec"]["podSelector"], rendered["PodMonitor", "coracle"]["spec"]["selector"]]:
+        assert not selects(selector, other)
+        for (kind, _), template in templates(rendered).items():
+            assert selects(selector, template["metadata"]["labels"]) == (kind == "StatefulSet")
+    assert admitted(policy, None, other) == set()
 
 
 def test_network_policy_admits_each_pod_only_to_its_ports(tools):
@@ -547,9 +561,13 @@ def test_helm_chart_spreads_nodes_renews_certificates_and_survives_restarts(kube
     wait_for_new_shard(kubernetes)
     kubernetes.assert_clean_exits()
     kubernetes.shell("helm -n coracle uninstall coracle")
-    assert kubernetes.shell("kubectl -n coracle get statefulsets --output name") == "statefulset.apps/coracle-shard-1\n"
+    wait_until_no_shard_is_left(kubernetes)
     claims = kubernetes.api.ask("GET", "/api/v1/namespaces/coracle/persistentvolumeclaims")["items"]
     assert sum("deletionTimestamp" not in claim["metadata"] for claim in claims) == 7, "the data and the backups stay"
+
+
+def wait_until_no_shard_is_left(kubernetes):
+    until("no shard is left", lambda: not kubernetes.shell("kubectl -n coracle get statefulsets,pdb --output name"), every=0.5)
 
 
 def wait_for_new_shard(kubernetes):
@@ -594,13 +612,26 @@ def test_chart_drops_a_shard_only_after_its_removal(kubernetes):
     assert kubernetes.api.ask("GET", path)
 
 
+def test_a_rollback_keeps_added_shards_and_uninstalling_deletes_them(kubernetes):
+    values = "coracle ./chart --set image=x,nodeSelector.machine=none"
+    kubernetes.shell(f"""helm -n coracle install {values},shards=2 --create-namespace
+        helm -n coracle upgrade {values},shards=3
+        helm -n coracle rollback coracle 1
+        kubectl -n coracle get statefulset,pdb coracle-shard-1 coracle-shard-2
+        helm -n coracle uninstall coracle""")
+    wait_until_no_shard_is_left(kubernetes)
+
+
 def test_upgrade_keeps_variables_that_the_released_chart_set_twice(kubernetes):
     """Helm 3 accepts duplicates, and its patch that removes one entry removes both."""
     env = [{"name": "KVCTL_USER", "value": "operator"}]
     append("values.yaml", yaml.safe_dump({"nodeSelector": {"machine": "none"}, "nodes": {"env": env}, "backup": {"env": env}}))
     kubernetes.shell(f"""git -C {ROOT} archive 541c7637 packaging/helm/coracle | tar -x
-        helm -n coracle install coracle packaging/helm/coracle --create-namespace --server-side=false -f values.yaml --set image=x
-        helm -n coracle upgrade coracle ./chart --reuse-values""")
+        helm -n coracle install coracle packaging/helm/coracle --create-namespace --server-side=false -f values.yaml --set image=x""")
+    upgrade = "helm -n coracle upgrade coracle ./chart --reuse-values"
+    until("the pods exist", lambda: all(kubernetes.api.ask("GET", f"/api/v1/namespaces/coracle/pods/{name}") for name in NODES))
+    assert f"label --overwrite pods {' '.join(NODES)} " in kubernetes.shell(upgrade, code=1)
+    kubernetes.shell(LABEL + upgrade)
     live = json.loads(kubernetes.shell("kubectl -n coracle get statefulsets,deployments,cronjobs --output json"))["items"]
     for key, template in templates(objects(yaml.safe_dump_all(live))).items():
         assert env[0] in template["spec"].get("initContainers", template["spec"]["containers"])[0]["env"], key
@@ -800,7 +831,7 @@ def test_new_manifests_apply_over_the_previous_release_without_locking_anyone_ou
     kubernetes.wait_until_healthy()
     with Writer(kubernetes):
         shutil.copytree(KUSTOMIZE, ".", ignore=shutil.ignore_patterns("kustomization.yaml"), dirs_exist_ok=True)
-        kubernetes.shell(APPLY)
+        kubernetes.shell(LABEL + APPLY)
         kubernetes.wait_for_rollout()
         kubernetes.assert_default_is_disabled()
         kubernetes.assert_only_own_keys()

@@ -6,13 +6,13 @@ metadata:
   name: coracle
 spec:
   podSelector:
-    matchLabels: { app.kubernetes.io/component: node }
+    matchLabels: { app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: peer }, { port: client }]
       from:
         - podSelector:
-            matchLabels: { app.kubernetes.io/component: node }
+            matchLabels: { app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
     # The backup schedule and the Jobs.
     - ports: [{ port: client }]
       from:

@@ -25,7 +25,7 @@ spec:
     matchLabels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
   template:
     metadata:
-      labels: { app.kubernetes.io/name: coracle, app.kubernetes.io/component: node }
+      labels: { app.kubernetes.io/name: coracle, app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
       annotations:
         kubectl.kubernetes.io/default-container: kvd
     spec:

@@ -6,7 +6,7 @@ metadata:
   name: coracle
 spec:
   selector:
-    matchLabels: { app.kubernetes.io/component: node }
+    matchLabels: { app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
   podMetricsEndpoints:
     - port: https
       scheme: https

@@ -8,7 +8,7 @@ spec:
   clusterIP: None
   # A pod is ready only when it has a quorum, so the nodes must find each other before that.
   publishNotReadyAddresses: true
-  selector: { app.kubernetes.io/component: node }
+  selector: { app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
   ports:
     - { name: client, port: 7001 }
     - { name: peer, port: 7101 }
@@ -21,7 +21,7 @@ kind: Service
 metadata:
   name: coracle
 spec:
-  selector: { app.kubernetes.io/component: node }
+  selector: { app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
   ports:
     - { name: client, port: 6379, targetPort: client }
     - { name: cluster, port: 7202, targetPort: cluster }

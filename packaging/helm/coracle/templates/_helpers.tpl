@@ -3,6 +3,11 @@
 {{ if eq (int .) 0 }}coracle{{ else }}coracle-shard-{{ . }}{{ end }}
 {{- end }}
 
+{{/* The nodes of all shards. Their name labels differ, and other applications have a component 'node' too. */}}
+{{- define "coracle.nodeSelector" -}}
+{ app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
+{{- end }}
+
 {{/* 'helm upgrade --reuse-values' leaves out the values that an earlier chart lacked, so these have their defaults here too. */}}
 {{- define "coracle.replicas" -}}
 {{ .Values.nodes.replicas | default 3 }}

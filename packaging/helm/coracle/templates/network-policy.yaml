@@ -6,13 +6,13 @@ metadata:
   name: coracle
 spec:
   podSelector:
-    matchLabels: { app.kubernetes.io/component: node }
+    matchLabels: {{ include "coracle.nodeSelector" $ }}
   policyTypes: [Ingress]
   ingress:
     - ports: [{ port: peer }, { port: client }]
       from:
         - podSelector:
-            matchLabels: { app.kubernetes.io/component: node }
+            matchLabels: {{ include "coracle.nodeSelector" $ }}
     # The backup schedule and the Jobs.
     - ports: [{ port: client }]
       from:

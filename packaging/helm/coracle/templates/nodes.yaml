@@ -2,13 +2,18 @@
 {{- if gt $initial (int .Values.shards) }}
 {{- fail (printf "initialShards=%d is more than shards=%d. Set both for a new cluster, and lower both after 'kvctl shard remove'." $initial (int .Values.shards)) }}
 {{- end }}
+{{- $service := (lookup "v1" "Service" .Release.Namespace "coracle-nodes").metadata }}
 {{- range $shard := until (int .Values.shards) }}
 {{- $name := include "coracle.set" $shard }}
 {{- $labels := printf "{ app.kubernetes.io/name: %s, app.kubernetes.io/component: node }" $name }}
-{{- /* Argo CD and 'helm rollback' skip upgrade-check.yaml. No revision lacks an initial shard, so 'helm uninstall' may delete those. */}}
+{{- /*
+Argo CD and 'helm rollback' skip upgrade-check.yaml, so they must not delete a shard that an earlier revision lacks.
+'helm uninstall' then keeps it too, so the service owns it, and Kubernetes deletes both together.
+*/}}
+{{- $owner := and (ge $shard $initial) $service }}
 {{- $annotations := list }}
 {{- if $shard }}{{ $annotations = append $annotations "argocd.argoproj.io/sync-options: Prune=false" }}{{ end }}
-{{- if ge $shard $initial }}{{ $annotations = append $annotations "helm.sh/resource-policy: keep" }}{{ end }}
+{{- if $owner }}{{ $annotations = append $annotations "helm.sh/resource-policy: keep" }}{{ end }}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -16,6 +21,9 @@ metadata:
   name: {{ $name }}
   {{- with $annotations }}
   annotations: { {{ join ", " . }} }
+  {{- end }}
+  {{- with $owner }}
+  ownerReferences: [{ apiVersion: v1, kind: Service, name: {{ .name }}, uid: {{ quote .uid }} }]
   {{- end }}
 spec:
   serviceName: coracle-nodes
@@ -32,7 +40,7 @@ spec:
     matchLabels: {{ $labels }}
   template:
     metadata:
-      labels: {{ $labels }}
+      labels: { app.kubernetes.io/name: {{ $name }}, app.kubernetes.io/part-of: coracle, app.kubernetes.io/component: node }
       annotations:
         {{- merge (dict) ($.Values.podAnnotations | default dict) (dict "kubectl.kubernetes.io/default-container" "kvd") | toYaml | nindent 8 }}
     spec:
@@ -140,6 +148,9 @@ metadata:
   name: {{ $name }}
   {{- with $annotations }}
   annotations: { {{ join ", " . }} }
+  {{- end }}
+  {{- with $owner }}
+  ownerReferences: [{ apiVersion: v1, kind: Service, name: {{ .name }}, uid: {{ quote .uid }} }]
   {{- end }}
 spec:
   # No 'unhealthyPodEvictionPolicy: AlwaysAllow': a drain could then evict the last nodes of a shard without a quorum.

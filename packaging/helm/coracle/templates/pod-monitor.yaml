@@ -9,7 +9,7 @@ metadata:
   {{- end }}
 spec:
   selector:
-    matchLabels: { app.kubernetes.io/component: node }
+    matchLabels: {{ include "coracle.nodeSelector" $ }}
   podMetricsEndpoints:
     - port: https
       scheme: https

@@ -40,3 +40,13 @@ Without a cluster, as in 'helm template', lookup finds nothing.
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* The services select a label that the pods of chart 1.1.0 lack, and would lose all nodes until the rollout. */}}
+{{- $unlabelled := list }}
+{{- range (lookup "v1" "Pod" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $isNode := and (regexMatch "^coracle(-shard-[0-9]+)?$" (get $labels "app.kubernetes.io/name")) (eq (get $labels "app.kubernetes.io/component") "node") }}
+{{- if and $isNode (ne (get $labels "app.kubernetes.io/part-of") "coracle") }}{{ $unlabelled = append $unlabelled .metadata.name }}{{ end }}
+{{- end }}
+{{- if and $unlabelled .Release.IsUpgrade }}
+{{- fail (printf "The services would lose the running nodes. First run 'kubectl -n %s label --overwrite pods %s app.kubernetes.io/part-of=coracle'." .Release.Namespace (join " " $unlabelled)) }}
+{{- end }}
