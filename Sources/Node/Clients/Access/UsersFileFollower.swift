@@ -13,6 +13,8 @@ struct UsersFileFollower {
     /// The cluster's users when the file was last read.
     private var earlierUsers: Users?
     private var isReading: Bool = false
+    /// The users have changed since that read began, and the file may have too.
+    private var needsAnotherRead: Bool = false
 
     init(_ options: AccessOptions) {
         changes = options.fileChanges
@@ -60,15 +62,16 @@ struct UsersFileFollower {
 
     /// An edit that has reached the cluster in another way is done, and must not be applied at the next start. So this reads the file again.
     mutating func usersChanged(_ context: NodeContext) {
-        guard copy != nil, !isPending, let path = context.options.access.filePath, !exchange(&isReading, with: true) else {
-            return
-        }
+        guard copy != nil, !isPending, let path = context.options.access.filePath else { return }
+        needsAnotherRead = exchange(&isReading, with: true)
+        if needsAnotherRead { return }
         context.effects.usersFiles.append(UsersFileJob(connection: nil, path: path, text: nil))
     }
 
     mutating func fileDone(_ outcome: UsersFileJob.Outcome, _ context: NodeContext, _ replica: Replica) {
         if case .written = outcome { return }
         isReading = false
+        defer { if needsAnotherRead { usersChanged(context) } }
         if case .failed(let reason) = outcome { context.log(.warning, reason) }
         guard case .read(let text) = outcome,
             let file = text.withView({ try? Users(text: $0, path: "", table: context.options.commands) })
