@@ -1,6 +1,7 @@
 """`kvctl machine list`, `drain`, `undrain` and `replace`."""
 
 import contextlib
+import re
 import shutil
 
 import pytest
@@ -158,6 +159,30 @@ def test_empty_nodes_on_a_new_host_replace_a_machine(new_cluster, cleanup, tmp_p
 
     cluster.kill(on(cluster, 1))
     assert until("the new nodes are part of a quorum", lambda: cluster[3].ask("MGET", *keys)) == keys
+
+
+def test_a_replaced_machine_that_boots_does_not_take_the_links_of_its_successor(new_cluster, cleanup, tmp_path):
+    cluster = three_machines(new_cluster).start()
+    moved = on(cluster, 3)
+    old_commands = [node.command("--peer-announce", node.peer_endpoint) for node in moved]
+    cluster.kill(moved)
+    for node in moved:
+        node.data, node.ip = tmp_path / f"new-{node.id}", "127.0.0.4"
+    for node in moved:
+        node.start("--peer-announce", node.peer_endpoint)
+    cluster.kvctl("machine", "replace", "db3", "127.0.0.4")
+
+    cluster.kill(moved)
+    old = [cleanup.enter_context(Process(*words, log=tmp_path / f"old-{n}.log")) for n, words in enumerate(old_commands)]
+    for one in old:
+        until("the old node joins or gives up", lambda one=one: re.search("has its state back|was replaced", one.output()))
+        assert "has its state back" not in one.output()
+    for node in moved:
+        node.start("--peer-announce", node.peer_endpoint)
+    cluster.kvctl("machine", "replace", "db3", "127.0.0.4")
+    cluster.kill(on(cluster, 1))
+    keys = [f"key:{number}" for number in range(20)]
+    assert until("the new nodes are part of a quorum", lambda: cluster[2].ask("MGET", *keys)) == [None] * 20
 
 
 @pytest.mark.parametrize("switch", ["on", "off"])

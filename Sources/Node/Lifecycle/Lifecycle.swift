@@ -3,6 +3,8 @@ struct Lifecycle {
     var isIncarnationDurable: Bool = false
     /// WAL records that must be durable before the node sends anything more (`RejoinGuard`).
     var awaitedRecords: Int = 0
+    /// Another directory has served this node's id since this one, and no member has dialled this node yet (`Handshake`).
+    var mayBeReplaced: Bool = false
     /// A graceful shutdown has begun.
     var isStopping: Bool = false
     /// The state machine has been told that this incarnation's connections are closing.

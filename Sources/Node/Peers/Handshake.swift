@@ -5,10 +5,14 @@ import Storage
 
 /// Opens a peer link. Both sides send a hello first. No other frame is accepted until the hello's protocol version, cluster,
 /// sender and receiver are checked.
+///
+/// A node with an outdated directory may be on a replaced machine, so it gets only the links that the members dial
+/// (docs/internals/standing.md).
 final class Handshake {
     private let context: NodeContext
     private let disk: Disk
     private let transport: PeerTransport
+    private let shardLinks: ShardLinks
     private let replica: Replica
     private let proposer: Proposer
     private let rejoin: RejoinGuard
@@ -25,6 +29,7 @@ final class Handshake {
         self.context = context
         disk = replication.disk
         transport = replication.transport
+        shardLinks = replication.shardLinks
         replica = replication.replica
         proposer = replication.proposer
         rejoin = replication.rejoin
@@ -62,7 +67,14 @@ final class Handshake {
             return false
         }
         let newPeer: Peer? = membership.admitUnknownNode(hello)
-        if rejectionReason(hello, on: link) == nil { return !rejoin.recordsFirstContact(before: hello) }
+        if rejectionReason(hello, on: link) == nil && !comesFromOutdatedDirectory(hello, on: link) {
+            if rejoin.isDirectoryOutdated(by: hello) {
+                // A record of this contact would make the directory look current.
+                if link.isDialled { return true }
+                context.lifecycle.mayBeReplaced = false
+            }
+            return !rejoin.recordsFirstContact(before: hello)
+        }
         // Remove a rejected new peer, or this node would wait forever for a handshake with it.
         if let newPeer { transport.remove(newPeer) }
         return true
@@ -104,6 +116,8 @@ final class Handshake {
         if link.isDialled, link.peer.flatMap({ transport[$0] }) == nil { return transport.close(link) }
         if let reason = rejectionReason(hello, on: link) { return transport.reject(link, reason, hello: hello) }
         guard let peer = transport[hello.sender] else { return transport.close(link) }
+        if comesFromOutdatedDirectory(hello, on: link) { return rejectOutdatedDirectory(of: peer, hello, on: link) }
+        if link.isDialled && rejoin.isDirectoryOutdated(by: hello) { return waitToBeDialled(hello, on: link) }
         if !rejoin.checkForDataLoss(hello) { return }
         rejoin.noteHandshakeCompleted(peer)
         if let earlier = peer.link, earlier != link.id, let old = transport.links[earlier.rawValue] {
@@ -127,6 +141,30 @@ final class Handshake {
         keepalives.send(on: link)
         replica.linkChanged(to: peer.id, isConnected: true)
         proposer.linkChanged(to: peer.id)
+    }
+
+    private func comesFromOutdatedDirectory(_ hello: PeerHello, on link: PeerLink) -> Bool {
+        let last: Incarnation = hello.knownState.knownIn
+        return !link.isDialled && last != Incarnation(0) && last < transport[hello.sender]?.knownState.incarnation ?? last
+    }
+
+    /// This node's hello shows the sender what it has missed.
+    private func rejectOutdatedDirectory(of peer: Peer, _ hello: PeerHello, on link: PeerLink) {
+        peer.awaitsDial = true
+        sendHello(on: link, to: peer.id)
+        let reason: String =
+            "node \(peer.id) has an outdated directory, so it can join only at \(peer.address); stop it if its machine was replaced"
+        transport.reject(link, reason, hello: hello)
+    }
+
+    private func waitToBeDialled(_ hello: PeerHello, on link: PeerLink) {
+        if rejoin.checkForDataLoss(hello) { transport.close(link) }
+        if exchange(&context.lifecycle.mayBeReplaced, with: true) { return }
+        shardLinks.closeAll()
+        context.log(
+            .error,
+            "node \(context.id) has run with another directory since this one, so it joins only if the members dial its address. "
+                + "If this machine was replaced, stop this node. If the node has moved, start it with an empty directory")
     }
 
     /// A later shard with the same number has another log, but Raft would take equal terms for equal entries.
@@ -161,6 +199,7 @@ final class Handshake {
         // Reject a second process with the id of a running node. Otherwise the running node would later seem to have lost the
         // votes and acknowledgements of the second process.
         guard let known = transport.openLink(to: peer.id), known.id != link.id, peer.incarnation != hello.incarnation,
+            !comesFromOutdatedDirectory(hello, on: link),
             context.now.instant - known.heardAt < Nanoseconds(Keepalives.interval.rawValue * 2)
         else { return nil }
         return "node \(hello.sender) is already connected, as incarnation \(peer.incarnation) at \(known.address): "

@@ -12,6 +12,8 @@ final class Peer {
     /// The link in use, open or in its handshake.
     var link: PeerLinkID?
     var isDialling: Bool = false
+    /// It was refused for its outdated directory, so this node dials it even if it has the larger id.
+    var awaitsDial: Bool = false
     var dialAt: Instant
     var retryDelay: Nanoseconds
     /// Nil while there is an open link.

@@ -224,8 +224,10 @@ package struct PeerHello: Equatable, Sendable {
     static let magic: UInt32 = 0x4C43_5243
     /// A newer version may only append fields, and must not send an older peer anything else that the peer does not know.
     package static let protocolVersion: UInt32 = 4
-    /// Precedes `Release.heldVersion`, the last field.
+    /// Precedes `Release.heldVersion`.
     private static let holdTag: UInt8 = 0xA6
+    /// Precedes `KnownPeerState.knownIn`, the last field.
+    private static let contactTag: UInt8 = 0xA7
 
     package var version: UInt32
     package var clusterID: ClusterID
@@ -278,6 +280,10 @@ package struct PeerHello: Equatable, Sendable {
         buffer.append(text: release.name)
         shard?.encode(into: buffer)
         if let held = release.heldVersion { buffer.append([PeerHello.holdTag, held.rawValue]) }
+        if knownState.knownIn != Incarnation(0) {
+            buffer.append(byte: PeerHello.contactTag)
+            buffer.append(integer: knownState.knownIn.rawValue)
+        }
         PeerFrame.end(start, in: buffer)
     }
 
@@ -315,6 +321,11 @@ package struct PeerHello: Equatable, Sendable {
         let end: Int = reader.offset
         shard = ShardHello(&reader)
         if shard == nil { reader.offset = end }
-        if let hold = reader.bytes(2), hold[0] == PeerHello.holdTag { release.heldVersion = ClusterVersion(rawValue: hold[1]) }
+        var tag: UInt8? = reader.integer(UInt8.self)
+        if tag == PeerHello.holdTag, let held = reader.integer(UInt8.self) {
+            release.heldVersion = ClusterVersion(rawValue: held)
+            tag = reader.integer(UInt8.self)
+        }
+        if tag == PeerHello.contactTag, let last = reader.integer(UInt64.self) { knownState.knownIn = Incarnation(last) }
     }
 }

@@ -78,7 +78,7 @@ final class PeerTransport: NodeComponent {
     /// an address that the other node lacks, or it may have been removed, in which case no node dials it any more.
     private func dialDue(_ peer: Peer) -> Instant {
         if peer.link != nil || peer.isDialling { return .never }
-        if context.id > peer.id { return peer.dialAt }
+        if context.id > peer.id || peer.awaitsDial { return peer.dialAt }
         return peer.unlinkedSince.map { max(peer.dialAt, $0 + context.options.reverseDialTimeout) } ?? .never
     }
 
@@ -151,6 +151,7 @@ final class PeerTransport: NodeComponent {
         link.output.buffer.charge(to: context.account)
         peer.link = link.id
         peer.unlinkedSince = nil
+        peer.awaitsDial = false
         peer.retryDelay = context.options.dialRetryMin
         peer.lastFailure = ""
     }

@@ -157,6 +157,12 @@ final class RejoinGuard {
         return nil
     }
 
+    /// Whether the sender has met this node since this directory was last in use. It is then an older copy, or on a replaced machine.
+    func isDirectoryOutdated(by hello: PeerHello) -> Bool {
+        let known: Incarnation = disk.log.knownState(of: hello.sender).knownIn
+        return known != Incarnation(0) && known < hello.knownState.incarnation && loss(shownBy: hello) != nil
+    }
+
     /// While the clock is behind, numbers are counted up from the disk's. An older copy of the disk then repeats one.
     private func isNumberReused(_ hello: PeerHello) -> Bool {
         hello.knownState.incarnation == context.incarnation && !metPeers.contains(hello.sender)
@@ -232,6 +238,7 @@ final class RejoinGuard {
     func resyncEndIsDurable() {
         replica.endResync()
         lossReason = ""
+        context.lifecycle.mayBeReplaced = false
         context.isTurnWanted = true
         context.log(.notice, "this node has its state back: it votes and serves clients again")
     }

@@ -239,8 +239,19 @@ final class ShardLinks: NodeComponent {
     func dialled(_ id: PeerLinkID, to node: NodeID) {
         defer { noteChange(of: node.shard) }
         guard let peer = transport[node] else { return context.effects.closePeers.append(id) }
+        if context.lifecycle.mayBeReplaced {
+            context.effects.closePeers.append(id)
+            return transport.dialFailed(to: node, reason: replacedText)
+        }
         if let link = transport.dialled(id, to: node, address: peer.address) { sendHello(on: link, to: node) }
     }
+
+    func closeAll() {
+        for link in transport.orderedLinks { transport.close(link) }
+        noteChange()
+    }
+
+    private var replacedText: String { "node \(context.id) has an outdated directory, and may be on a replaced machine" }
 
     /// Sends a frame that snapshots count, unless the link has ended.
     @inline(__always)
@@ -299,6 +310,7 @@ final class ShardLinks: NodeComponent {
             return "it claims to be node \(hello.sender), but authenticated as node \(authenticated)"
         }
         if let reason = hello.mismatch(with: context.options) { return reason }
+        if context.lifecycle.mayBeReplaced { return replacedText }
         if let expected = link.peer, expected != hello.sender {
             return "node \(hello.sender) answers at the address of node \(expected): check the list of peers"
         }

@@ -109,6 +109,38 @@ import Testing
         }
     }
 
+    @Test(arguments: [3, 5]) func aReplacedMachineTakesNoLinksWhileItsSuccessorIsDown(index: Int) throws {
+        let cluster: MiniCluster = try .serving(shards: 2, nodes: 3)
+        let successor: MiniCluster.Machine = cluster.machines[index]
+        let former: MiniCluster.Machine = MiniCluster.Machine(successor.id)
+        cluster.crash(index)
+        former.disk.files = exchange(&successor.disk.files, with: [:])
+        try cluster.start(successor)
+        cluster.skip(milliseconds: 4_000)
+        try #require(successor.node?.raft.isResyncing == false)
+        func linkedIncarnations() -> [Incarnation] {
+            cluster.machines.prefix(6).compactMap { machine in
+                guard let parts = machine.node?.components.replication else { return nil }
+                let transport: PeerTransport = machine.id.shard == .first ? parts.shardLinks.transport : parts.transport
+                return transport.openLink(to: successor.id) == nil ? nil : transport[successor.id]?.incarnation
+            }
+        }
+
+        cluster.crash(index)
+        // The others dial the first machine with that id. The list of peers must not have it twice.
+        cluster.configure = { options in options.members = Array(options.members.prefix(3)) }
+        cluster.machines.append(former)
+        try cluster.start(former)
+        cluster.skip(milliseconds: 7_000)
+        expectEqual(linkedIncarnations(), [])
+        expectEqual(former.lines.count { $0.contains("If this machine was replaced") }, 1)
+
+        try cluster.start(successor)
+        cluster.skip(milliseconds: 2_000)
+        expectEqual(linkedIncarnations(), Array(repeating: try #require(successor.node?.incarnation), count: 5))
+        #expect(successor.node?.raft.isResyncing == false)
+    }
+
     @Test func nodeOfAFormerShardDoesNotJoinTheGroupOfItsSuccessor() throws {
         let console: Console = Console(try .serving(shards: 2, nodes: 3), on: 0)
         let identity: UInt64 = try #require(console.cluster.machines[0].node?.machine.shard?.record.identity)
