@@ -16,6 +16,7 @@ package struct Access: Sendable {
     var isForRedis: Bool = false
 
     private static let chosen = Mutex(Access())
+    private static let chosenTimeout: Mutex<Nanoseconds> = Mutex(.milliseconds(5000))
     private static let origin: Mutex<(values: Values, tls: FileVersions, login: FileVersions)?> = Mutex(nil)
 
     /// Reloads the files that have changed, because a schedule or a mirror outlives certificates and passwords.
@@ -29,6 +30,10 @@ package struct Access: Sendable {
         }
         return chosen.withLock { $0 }
     }
+
+    /// The time for a TLS handshake or a login, also with Redis.
+    static var connectTimeout: Nanoseconds { chosenTimeout.withLock { $0 } }
+    static let timeoutAdvice: String = ". If the server is only busy, raise --connect-timeout"
 
     /// Keeps only the password that a server has accepted, so that later connections cause no failed logins.
     static func keep(password: String) {
@@ -47,6 +52,7 @@ package struct Access: Sendable {
         return switch error.cause {
         case .wrongName: ". Give a name that it has with \(prefix)-server-name\(other)"
         case .untrustedCertificate: ". Check \(prefix)-ca-file\(other)"
+        case .timeout: Access.timeoutAdvice
         default: ""
         }
     }
@@ -75,17 +81,33 @@ package struct Access: Sendable {
     private static let name = Setting(
         "tls-server-name", "name", "Name to verify in server certificates, instead of the host name")
 
-    package static let options: [any Declaration] = [
+    private static let timeout: Setting = Setting(
+        "connect-timeout", "seconds",
+        "Time for each TLS handshake and login, 5 by default; a TCP connection gets a third of it")
+
+    package static let options: [any Declaration] = credentialOptions + [timeout.option]
+    /// The options that apply only to Coracle.
+    package static let credentialOptions: [any Declaration] = [
         user.option, password.option, passwordFile.option, tlsFlag, authorities.option, certificate.option, key.option,
         name.option,
     ]
 
     /// Loads the settings from options, the environment and files. Call it before opening any connection.
     package static func choose(_ values: Values) throws(Failure) {
+        try chooseTimeout(values)
         let tlsFiles: FileVersions = FileVersions([authorities, certificate, key].map { $0.value(values) })
         origin.withLock { $0 = (values, tlsFiles, FileVersions([passwordFile.value(values)])) }
         let access = Access(tls: try context(values), serverName: name.value(values), login: try login(values))
         chosen.withLock { $0 = access }
+    }
+
+    /// The part of `choose` for a command that connects only to Redis.
+    package static func chooseTimeout(_ values: Values) throws(Failure) {
+        guard let text = timeout.value(values) else { return }
+        guard let seconds = Double(text), (0.001...3600).contains(seconds) else {
+            throw .usage("--connect-timeout takes a number of seconds from 0.001 to 3600, not '\(text)'")
+        }
+        chosenTimeout.withLock { $0 = Nanoseconds(UInt64(seconds * 1e9)) }
     }
 
     private static func context(_ values: Values) throws(Failure) -> (any TLSContext)? {

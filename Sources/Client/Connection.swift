@@ -42,10 +42,12 @@ package final class Connection {
     /// A hint for error messages. If the server has never replied, this may be its peer or HTTP port.
     private var portAdvice: String { hasReplied ? "" : "; check that the node is running and that this is its client port" }
 
-    /// Connects, sets up TLS and logs in according to `Access`. Each of these steps may take `timeout`.
-    package init(to address: Address, timeout: Nanoseconds = .milliseconds(2000), access other: Access? = nil) throws(Failure) {
+    /// Connects, sets up TLS and logs in according to `Access`. `--connect-timeout` limits each of these steps.
+    package init(to address: Address, access other: Access? = nil) throws(Failure) {
         self.address = address
-        stream = try connect(to: address, deadline: monotonicNow() + timeout)
+        let timeout: Nanoseconds = Access.connectTimeout
+        // The kernel accepts a connection even while the node is busy, so a dead machine need not cost the whole timeout.
+        stream = try connect(to: address, deadline: monotonicNow() + Nanoseconds(timeout.rawValue / 3))
         let access = other ?? Access.current
         if let context = access.tls {
             let deadline: Instant = monotonicNow() + timeout
@@ -59,7 +61,10 @@ package final class Connection {
         }
         guard let (user, passwords) = access.login else { return }
         for (number, password) in zip(1..., passwords) {
-            let reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout)
+            let reply: Reply
+            do throws(Failure) { reply = try ask(["AUTH", user, password], deadline: monotonicNow() + timeout) } catch {
+                throw error.isTimeout ? Failure(error.message + Access.timeoutAdvice, isTimeout: true) : error
+            }
             if !reply.isError {
                 // The first password may still be wrong, because a loading node accepts any.
                 if other == nil && number > 1 { Access.keep(password: password) }

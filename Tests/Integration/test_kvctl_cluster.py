@@ -3,6 +3,7 @@
 import os
 import shutil
 import signal
+import threading
 
 import pytest
 from harness import Process, kvctl, until
@@ -142,6 +143,20 @@ def test_a_cluster_with_a_password_is_started_without_it(new_cluster):
     assert "--password-file" in cluster.kvctl("cluster", "up", "--detach").stderr
     assert cluster.kvctl("--password", "secret", "set", "key", 1).stdout == "OK\n"
     cluster.down()
+
+
+def test_one_option_sets_the_time_for_a_login(new_cluster):
+    cluster = new_cluster(nodes=1).start()
+    node = cluster[1]
+    node.ask("CONFIG", "SET", "requirepass", "secret")
+    cluster.password = "secret"
+    words = ["--server", node.endpoint, "--password", "secret"]
+    assert "--connect-timeout takes" in kvctl(*words, "--connect-timeout", 0, "status", code=64).stderr
+    node.pause()
+    assert "raise --connect-timeout" in kvctl(*words, "--connect-timeout", 0.5, "status", code=1).stderr
+    # The node is busy for longer than the status request that follows the login may take.
+    threading.Timer(2.5, node.resume).start()
+    assert "leader" in kvctl(*words, "--connect-timeout", 60, "status").stdout
 
 
 def test_another_cluster_on_the_same_ports_is_left_alone(new_cluster, tmp_path):

@@ -152,7 +152,7 @@ enum Servers {
         var advice: String?
         let attempts = Fanout.untilSuccess(cluster.candidates(), timeout: .milliseconds(500)) {
             (node, timeout) throws(Failure) -> Connection in
-            let connection = try Connection(to: node.client, timeout: timeout)
+            let connection = try Connection(to: node.client)
             // A paused process still accepts connections. Only a reply shows that the node is alive and in this cluster.
             try requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + timeout)
             return connection

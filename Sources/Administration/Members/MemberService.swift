@@ -33,7 +33,7 @@ struct MemberService {
         while true {
             var reason: Failure?
             let attempts = Fanout.inTurn(addresses) { [localID] (address) throws(Failure) -> [ShardListing] in
-                let connection: Connection = try Connection(to: address, timeout: .milliseconds(1000))
+                let connection: Connection = try Connection(to: address)
                 if let localID {
                     try Servers.requireNode(of: localID, connection, deadline: monotonicNow() + .milliseconds(2000))
                 }
@@ -138,7 +138,7 @@ struct MemberService {
 
     private func ask(_ address: Address) throws(Failure) -> Leader {
         let deadline = monotonicNow() + .milliseconds(2000)
-        let connection = try Connection(to: address, timeout: .milliseconds(1000))
+        let connection = try Connection(to: address)
         if let localID { try Servers.requireNode(of: localID, connection, deadline: deadline) }
         let reply = try connection.ask(["KV.MEMBER", "LIST"], deadline: deadline)
         guard !reply.isError, let elements = reply.elements else { throw Failure("\(address): \(reply.text ?? "error")") }

@@ -29,7 +29,7 @@ package struct ShardListing: Equatable, Sendable {
     /// - Throws: also if the user may not run the command.
     static func all(at address: Address) throws(Failure) -> [ShardListing] {
         let timeout: Nanoseconds = .milliseconds(1000)
-        let reply: Reply = try Connection(to: address, timeout: timeout).ask(["KV.SHARDS"], deadline: monotonicNow() + timeout)
+        let reply: Reply = try Connection(to: address).ask(["KV.SHARDS"], deadline: monotonicNow() + timeout)
         if reply.isError { throw Failure("\(address)", reply: reply) }
         return try all(in: reply)
     }

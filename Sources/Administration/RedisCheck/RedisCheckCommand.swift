@@ -22,7 +22,9 @@ enum RedisCheckCommand {
         declares: [address, configuration] + Access.redisOptions,
         unusedOptions: [.rejected(Tool.server, "it connects only to Redis; give that address as the argument")]
             + [Tool.data, Tool.raw, Tool.formatted, Tool.resp3].map { (option: any Declaration) in .ignored(option) }
-            + Access.options.map { .rejected($0, "it connects only to Redis; use the options that begin with --redis-") },
+            + Access.credentialOptions.map {
+                .rejected($0, "it connects only to Redis; use the options that begin with --redis-")
+            },
         action: .checkRedis)
 
     static func run(_ values: Values) throws(Failure) -> Int32 {
@@ -31,6 +33,7 @@ enum RedisCheckCommand {
         var (converted, assessment): (RedisConfiguration?, RedisAssessment?) = (nil, nil)
         if let path { converted = try read(path) }
         if let server {
+            try Access.chooseTimeout(values)
             let access: Access = try Access.redis(values)
             var survey: RedisSurvey = try RedisSurvey(try Connection(to: server, access: access))
             survey.methods = try ImportMethods(survey.info) { () throws(Failure) in try Connection(to: server, access: access) }

@@ -47,7 +47,7 @@ struct ShardLinkReport {
             if let found = status.text("cluster-id"), found != clusterID {
                 return "the node at \(address) has the cluster ID \(printable(found)), not \(clusterID)"
             }
-            let connection: Connection = try Connection(to: address, timeout: .milliseconds(1000))
+            let connection: Connection = try Connection(to: address)
             let reply: Reply = try connection.ask(["INFO", "sharding"], deadline: monotonicNow() + .milliseconds(2000))
             if reply.isError { return "the node at \(address) answers: \(printable(reply.text ?? "error"))" }
             let lines: [Substring] = (reply.text ?? "").split(whereSeparator: \.isNewline)

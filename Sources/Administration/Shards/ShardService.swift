@@ -175,7 +175,7 @@ final class ShardService {
             () throws(Failure) -> Connection? in
             for node in cluster.candidates(in: shard) where node.client != NodeStatus.unknownAddress {
                 do throws(Failure) {
-                    let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
+                    let connection: Connection = try Connection(to: node.client)
                     let found: NodeStatus = try Self.status(of: connection, in: cluster)
                     problem = "node \(node.id) is not the leader"
                     guard found.isLeader, found.number("id") == Int64(node.id) else { continue }
@@ -218,7 +218,7 @@ final class ShardService {
 
     private static func ask(node id: Int, of cluster: ClusterFile, _ words: [String]) throws(Failure) -> Reply {
         guard let node = cluster.nodes.first(where: { $0.id == id }) else { throw Failure("its client address is unknown") }
-        let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
+        let connection: Connection = try Connection(to: node.client)
         if try status(of: connection, in: cluster).number("id") != Int64(id) {
             throw Failure("\(node.client) leads to another node")
         }

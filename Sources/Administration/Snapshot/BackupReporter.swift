@@ -161,7 +161,7 @@ final class BackupReporter {
         var problem: String = "no address of its nodes is known"
         for node in cluster.candidates(in: shard) where node.client != NodeStatus.unknownAddress {
             do throws(Failure) {
-                let connection: Connection = try Connection(to: node.client, timeout: .milliseconds(1000))
+                let connection: Connection = try Connection(to: node.client)
                 let deadline: Instant = monotonicNow() + .milliseconds(2000)
                 try Servers.requireNode(of: cluster.clusterID, connection, deadline: deadline)
                 let reply: Reply = try connection.ask(["KV.SNAPSHOT"] + words, deadline: deadline)

@@ -24,7 +24,7 @@ final class LogSource {
         let history: HistoryID
     }
 
-    private static let connectTimeout: Nanoseconds = .milliseconds(1_000)
+    private static let statusTimeout: Nanoseconds = .milliseconds(1_000)
     private static let replyTimeout: Nanoseconds = .milliseconds(3_000)
     /// The pause between attempts to move to the leader, which may be unreachable from here.
     private static let moveInterval: Nanoseconds = .milliseconds(10_000)
@@ -103,8 +103,8 @@ final class LogSource {
             connection = current.connection
             self.current = nil
         } else {
-            connection = try Connection(to: node.client, timeout: Self.connectTimeout)
-            try Servers.requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + Self.connectTimeout)
+            connection = try Connection(to: node.client)
+            try Servers.requireNode(of: cluster.clusterID, connection, deadline: monotonicNow() + Self.statusTimeout)
         }
         let reply: Reply = try connection.ask(["KV.SNAPSHOT", "LOG", "\(index)"], deadline: monotonicNow() + Self.replyTimeout)
         if reply.isError { throw Failure(printable(reply.text ?? "error")) }

@@ -14,7 +14,6 @@ struct SnapshotServer {
     private var connection: Connection?
 
     private static let replyTimeout = Nanoseconds.milliseconds(10_000)
-    private static let connectTimeout = Nanoseconds.milliseconds(1_000)
     /// The bytes to fetch per request, which is the server's limit.
     private static let chunkBytes = 1 << 20
     /// Further requests in flight, so that the node reads and sends while a chunk is processed, and a round trip costs no time.
@@ -51,7 +50,7 @@ struct SnapshotServer {
 
     private mutating func connected() throws(Failure) -> Connection {
         if let connection { return connection }
-        let opened: Connection = try Connection(to: node.client, timeout: SnapshotServer.connectTimeout)
+        let opened: Connection = try Connection(to: node.client)
         opened.stop = stop
         if let clusterID {
             try Servers.requireNode(of: clusterID, opened, deadline: monotonicNow() + SnapshotServer.replyTimeout)

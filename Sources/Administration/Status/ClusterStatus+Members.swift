@@ -77,7 +77,7 @@ extension ClusterMember {
     /// One node's member list; nil if the request fails.
     static func known(to address: Address) -> [ClusterMember]? {
         let timeout = Nanoseconds.milliseconds(1000)
-        let reply = try? Connection(to: address, timeout: timeout).ask(["KV.MEMBER", "LIST"], deadline: monotonicNow() + timeout)
+        let reply = try? Connection(to: address).ask(["KV.MEMBER", "LIST"], deadline: monotonicNow() + timeout)
         return try? reply?.elements?.map { try ClusterMember($0) }
     }
 }

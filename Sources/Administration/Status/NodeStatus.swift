@@ -121,11 +121,11 @@ package struct NodeStatus: Equatable, Sendable {
 
     /// Sends KV.STATUS, and marks the node unreachable if that fails.
     mutating func ask(timeout: Nanoseconds = .milliseconds(1000)) {
-        let deadline = monotonicNow() + timeout
         failure = nil
         loadedText = nil
         do throws(Failure) {
-            let connection = try Connection(to: client, timeout: timeout)
+            let connection = try Connection(to: client)
+            let deadline: Instant = monotonicNow() + timeout
             let reply: Reply = try connection.ask(["KV.STATUS"], deadline: deadline)
             if reply.errorCode == .loading {
                 let info = ServerInfo((try? connection.ask(["INFO", "persistence"], deadline: deadline))?.text ?? "")

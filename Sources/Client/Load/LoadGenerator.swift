@@ -84,7 +84,7 @@ package final class LoadGenerator {
         if epoll < 0 { throw .system("can't create an epoll instance") }
         for index in 0..<load.clients {
             let address = addresses[index % addresses.count]
-            let stream = try Connection(to: address, timeout: .milliseconds(5000)).stream
+            let stream = try Connection(to: address).stream
             (clients + index).initialize(to: Client(stream: stream, address: address))
             clientCount += 1
             if !watch(index, coracle_epollin(), EPOLL_CTL_ADD) { throw .system("can't watch a connection") }
