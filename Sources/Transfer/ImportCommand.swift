@@ -5,7 +5,7 @@ import RESP
 
 /// `kvctl import FILE.rdb`: imports the keys of a Redis RDB file into a cluster.
 ///
-/// The first pass validates the whole file, so that a damaged file changes nothing. The second sends the keys with RESTORE.
+/// The first pass validates the whole file, so that a damaged file changes nothing. The second sends the keys with SET or RESTORE.
 package enum ImportCommand {
     /// Larger values are rebuilt with many small commands, because one huge RESTORE would stall other clients.
     static let restoreBytesMax = 16 << 20
@@ -141,6 +141,28 @@ package enum ImportCommand {
     /// left this marker of 40 hexadecimal digits in the file.
     private static func isTransferMark(_ rest: ByteView) -> Bool {
         rest.isEmpty || rest.count == 40 && rest.array.allSatisfy { (0x30...0x39).contains($0) || (0x61...0x66).contains($0) }
+    }
+
+    /// Writes SET, which costs both sides much less than RESTORE. Returns false for a key that needs RESTORE.
+    static func writeSet(_ key: RDBFileReader.Key, replaces: Bool, to writer: CommandWriter) -> Bool {
+        let attributes: RDBFileReader.Attributes = key.attributes
+        guard key.type == .string, attributes.idleSeconds == nil, attributes.frequency == nil, let value = plainString(key.value)
+        else { return false }
+        writer.begin((replaces ? 3 : 4) + (attributes.expiryTime == nil ? 0 : 2))
+        writer.argument("SET")
+        writer.argument(key.name)
+        writer.argument(value)
+        if !replaces { writer.argument("NX") }
+        if let time = attributes.expiryTime {
+            writer.argument("PXAT")
+            writer.argument(text: String(max(1, time)))
+        }
+        return true
+    }
+
+    /// The bytes of an RDB string with a length of 6 or 14 bits. Nil if it is longer, compressed or an integer.
+    private static func plainString(_ value: ByteView) -> ByteView? {
+        value[0] < 0x80 ? value.dropFirst(value[0] < 0x40 ? 1 : 2) : nil
     }
 
     /// Writes the RESTORE command for a key.

@@ -8,14 +8,20 @@ import RESP
 struct ImportRun {
     /// Which command a reply belongs to.
     private enum Step {
-        /// A key's RESTORE. It carries the value if that was sent unchanged, to diagnose a rejection.
-        case key([UInt8], RDBType, ByteView?)
+        /// A key's SET or RESTORE. It carries the value if that was sent unchanged, to diagnose a rejection.
+        case key(Name, RDBType, ByteView?)
         /// A command that builds a `StagedValue`.
         case part
         /// A command that must find the temporary key of a `StagedValue` intact.
         case lease
         /// A command whose reply the run waits for.
         case question
+    }
+
+    private enum Name {
+        case inFile(ByteView)
+        /// It is compressed or an integer in the file.
+        case decoded([UInt8])
     }
 
     /// The results so far. A class, because the pipeline's reply handler shares it.
@@ -38,7 +44,12 @@ struct ImportRun {
                 if let error {
                     // The server's error has no details, so decode the value here to find the cause.
                     let problem = reply.errorCode == .generic ? value.flatMap { Outcome.problem(type, $0) } : nil
-                    key.withView { report.note(refusal: error, problem, key: $0) }
+                    switch key {
+                    case .inFile(let name): report.note(refusal: error, problem, key: name)
+                    case .decoded(let name): name.withView { report.note(refusal: error, problem, key: $0) }
+                    }
+                } else if case .null = reply {
+                    report.kept += 1
                 } else {
                     report.imported += 1
                 }
@@ -137,8 +148,8 @@ struct ImportRun {
             case .key(let key) where slots.shardCount == 1 || slots.owner(of: key.name, rules) == shard: try send(key)
             default: break
             }
-            bar.show(
-                (shard.rawValue * file.view.count + reader.offset) / slots.shardCount, of: file.view.count, keys: report.imported)
+            let done: Int = (shard.rawValue * file.view.count + reader.offset) / slots.shardCount
+            bar.show(done, of: file.view.count, keys: outcome.report.imported)
         }
         try pipeline.drain()
     }
@@ -186,8 +197,12 @@ struct ImportRun {
             database = key.database
         }
         if key.decompressedBytes > ImportCommand.restoreBytesMax && RDBRebuild.canRebuild(key.type) { return try rebuild(key) }
-        ImportCommand.writeRestore(key, replaces: replaces, to: pipeline.writer)
-        try pipeline.written(.key(key.name.array, key.type, key.isValueInFile ? key.value : nil))
+        if !ImportCommand.writeSet(key, replaces: replaces, to: pipeline.writer) {
+            ImportCommand.writeRestore(key, replaces: replaces, to: pipeline.writer)
+        }
+        let isNameInFile: Bool = (0..<file.view.count).contains(key.name.start - file.view.start)
+        let name: Name = isNameInFile ? .inFile(key.name) : .decoded(key.name.array)
+        try pipeline.written(.key(name, key.type, key.isValueInFile ? key.value : nil))
     }
 
     /// Imports a large value as a `StagedValue`.

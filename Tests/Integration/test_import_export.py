@@ -88,6 +88,20 @@ def test_every_type_is_imported_and_exported(cluster, new_redis, load_into_redis
     assert content(other) == expected
 
 
+def test_strings_of_every_length_encoding_are_imported_or_kept(cluster, new_redis):
+    source, node = new_redis("--rdbcompression", "no"), cluster[1]
+    values = {str(length): "x" * length for length in (0, 63, 64, 16383, 16384)}
+    for name, value in values.items():
+        source.ask("SET", name, value)
+    words = ["--server", node.endpoint, "import", saved(source)]
+    node.ask("RPUSH", "63", "old")
+    node.ask("SET", "64", "old", "EX", 100_000)
+    report = kvctl(*words, "--json", code=1).json()
+    assert (report["imported"], report["kept"], node.ask("TYPE", "63"), node.ask("GET", "64")) == (3, 2, "list", "old")
+    kvctl(*words, "--replace")
+    assert (node.ask("MGET", *values), node.ask("TTL", "64")) == (list(values.values()), -1)
+
+
 def test_functions_are_imported_and_exported(cluster, new_redis, load_into_redis, tmp_path):
     def load(server, library, function):
         code = f"#!lua name={library}\nredis.register_function('{function}', function() return '{library}' end)"
