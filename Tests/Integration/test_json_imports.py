@@ -9,6 +9,7 @@ import pytest
 from harness import ReplyError, kvctl, until
 from harness.faults import preloadable
 from test_migration import Migration
+from test_rollback import export_once
 from transfers import assert_equal, call, contents
 
 pytestmark = pytest.mark.full
@@ -164,6 +165,18 @@ def test_the_comparison_reports_a_last_digit_and_fails_for_more(start):
     migration.follow(source, "--cut-over").exits(
         0, "except for the last digit of floats in 1 JSON document", '"van": 114.13428061603929 -> 114.13428061603928'
     )
+
+
+def test_the_way_back_needs_consent_to_overwrite_a_long_number(start):
+    migration = start()
+    node, redis = migration.coracle, migration.redis()
+    for server in (node, redis):
+        call(server, f"JSON.SET wallet $ [{BALANCE}]")
+    refusal = export_once(node, redis, "--replace", code=1)
+    assert f'"wallet": {BALANCE} -> 1.2345678901234569e23' in refusal and "--allow-shortened-numbers" in refusal
+    assert call(redis, "JSON.GET wallet") == f"[{BALANCE}]"
+    assert "numbers lost digits in 1 JSON document" in export_once(node, redis, "--replace", "--allow-shortened-numbers")
+    assert call(redis, "JSON.GET wallet") == "[1.2345678901234569e23]"
 
 
 @pytest.mark.parametrize("method", ["file", "full sync", "stream", "scan"])

@@ -51,10 +51,15 @@ final class ChangedNumbers {
     static let consentFlag: String = "--allow-shortened-numbers"
 
     private let allowsShortened: Bool
+    /// The long numbers were in the target, so a later pass doesn't find them again.
+    private let isExport: Bool
     private var rounded: Group = Group()
     private var shortened: Group = Group()
 
-    init(allowsShortened: Bool = false) { self.allowsShortened = allowsShortened }
+    init(allowsShortened: Bool = false, isExport: Bool = false) {
+        self.allowsShortened = allowsShortened
+        self.isExport = isExport
+    }
 
     var lacksConsent: Bool { shortened.count > 0 && !allowsShortened }
 
@@ -73,7 +78,7 @@ final class ChangedNumbers {
     /// Call it before a pass that reads every document again.
     func removeAll() {
         rounded = Group()
-        shortened = Group()
+        if !isExport { shortened = Group() }
     }
 
     func requireConsent() throws(Failure) {

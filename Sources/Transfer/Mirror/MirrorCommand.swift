@@ -74,7 +74,7 @@ package struct MirrorCommand {
         redis = RedisEnd(addresses, access: access, stop: stop)
         progress = MirrorProgress(
             direction.rawValue, isJSON: options.isJSON, finishes: options.finishes,
-            numbers: ChangedNumbers(allowsShortened: options.allowsShortenedNumbers))
+            numbers: ChangedNumbers(allowsShortened: options.allowsShortenedNumbers, isExport: direction != .import))
         indexes = IndexCopier(
             isStrict: direction == .import && !options.skipsUnsupported, allowsMissingAliases: options.allowsMissingAliases,
             progress)
