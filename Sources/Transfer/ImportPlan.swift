@@ -86,6 +86,11 @@ package struct ImportPlan {
         if skipsKeys || indexes.count < sample.indexes.count {
             flags.append("--skip-unsupported")
         }
+        if method == .scan, sample.indexes.contains(where: { $0.aliases == nil }) {
+            flags.append(IndexCopier.consentFlag)
+            let advice: String = "accept that with \(IndexCopier.consentFlag), and add any aliases with FT.ALIASADD"
+            add("index", "aliases", "--scan can't copy \(IndexList.hiddenFeatures); \(advice)")
+        }
         if let documents = ImportPlan.describe(sample.shortened) {
             flags.append(ChangedNumbers.consentFlag)
             let advice: String = "store them as strings, or accept the change with \(ChangedNumbers.consentFlag)"

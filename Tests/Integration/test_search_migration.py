@@ -125,6 +125,21 @@ def test_a_file_brings_its_indexes(start, shards, tmp_path):
     assert exported["omittedSearchIndexes"] == ["numbers"]
 
 
+def test_a_scan_needs_consent_to_miss_aliases(start):
+    migration, source, node = start()
+    send(source, "FT._CREATEIFNX numbers PREFIX 1 h: SCHEMA n NUMERIC")
+    assert kvctl("check-redis", "--json", source.port, code=None).json()["server"]["importFlags"] == []
+    call(source, "ACL SETUSER default -psync -sync")
+    advice = kvctl("check-redis", source.port, code=1).stdout
+    assert "use: kvctl import --follow --scan --allow-missing-aliases\n" in advice
+
+    words = ["--follow", source.endpoint, "--scan", "--cut-over"]
+    migration.start_import(*words).exits(1, "add --allow-missing-aliases")
+    assert (node.ask("DBSIZE"), node.ask("FT._LIST")) == (0, [])
+    migration.start_import(*words, "--allow-missing-aliases").exits(0, "Add any aliases with FT.ALIASADD")
+    assert search(node, "numbers") == FOUND
+
+
 @pytest.mark.parametrize("shards", [(1, 3), (3, 1)], ids=str)
 def test_a_copy_between_clusters_follows_the_indexes(searching, shards, tmp_path, cleanup):
     source, target = (searching(count)[1] for count in shards)

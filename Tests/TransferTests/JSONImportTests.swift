@@ -111,6 +111,11 @@ extension JSONComparison {
         expectEqual(plan { $0.add(write: "graph.query", isOfModule: true) }, [scan, "module"])
         expectEqual(plan { $0.types["pathhash"] = 1 }, [scan, "type", "pathhash"])
         expectEqual(plan { $0.add(document: payload("1e-400"), key: [66]) }, [plain + " --allow-shortened-numbers", "numbers"])
+        let scanned = plan {
+            $0.add(write: "graph.query", isOfModule: true)
+            $0.indexes = RecordedIndexes.fromInfo.dropLast()
+        }
+        expectEqual(scanned, [scan + " --allow-missing-aliases", "module", "aliases"])
         let deep = String(repeating: "[", count: 129) + String(repeating: "]", count: 129)
         expectEqual(plan { $0.add(document: payload(deep), key: [66]) }, [plain, "documents"])
     }

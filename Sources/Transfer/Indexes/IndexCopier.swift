@@ -5,6 +5,8 @@ import RESP
 ///
 /// It drops only indexes that it has seen in the source. Any other may be one that an import left out, or its substitute.
 final class IndexCopier {
+    static let consentFlag: String = "--allow-missing-aliases"
+
     /// Whether the target may have been sent a command that it has not answered.
     private(set) var isWriting: Bool = false
     /// The source's indexes that the target lacks, by the last attempt.
@@ -91,7 +93,7 @@ final class IndexCopier {
         if indexes.contains(where: { $0.aliases == nil }) {
             let problem: String =
                 "Redis doesn't show whether its search indexes have \(IndexList.hiddenFeatures), so those are not copied. "
-            if !allowsMissingAliases { throw .fatal(problem + "To accept that, add --allow-missing-aliases") }
+            if !allowsMissingAliases { throw .fatal(problem + "To accept that, add \(IndexCopier.consentFlag)") }
             progress.warnOnce(problem + "Add any aliases with FT.ALIASADD")
         }
         return indexes

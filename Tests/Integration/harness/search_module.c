@@ -1,4 +1,5 @@
 // A Redis module that stands in for the search module as the source of a migration. It has no indexes.
+// After FT._CREATEIFNX, FT._LIST and FT.INFO describe one like Redis: `numbers`, on the field `n` of the hashes `h:*`.
 //
 // It replicates its commands verbatim, and writes its arguments into every RDB file as the record of the definitions: an argument
 // with a point is a double, one that begins with a digit is an integer, and any other is a string with a terminating zero.
@@ -18,9 +19,11 @@ static void (*SaveUnsigned)(Handle, unsigned long);
 static void (*SaveDouble)(Handle, double);
 static int (*ReplicateVerbatim)(Handle);
 static int (*ReplyWithCString)(Handle, const char *);
+static int (*ReplyWithArray)(Handle, long);
 
 enum { before_keys = 1, version = 23 };
 static char **parts;
+static int has_index;
 
 static void save(Handle file, int when) {
     for (char **part = parts; *part; part++) {
@@ -32,14 +35,32 @@ static void save(Handle file, int when) {
 
 static int replicate(Handle context, Handle *words, int count) {
     ReplicateVerbatim(context);
+    has_index |= !strcmp(StringPtrLen(words[0], NULL), "FT._CREATEIFNX");
     return ReplyWithCString(context, "OK");
+}
+
+// A word such as *2 begins an array.
+static int reply(Handle context, const char *text) {
+    char *copy = strdup(text);
+    for (char *word = strtok(copy, " "); word; word = strtok(NULL, " ")) {
+        *word == '*' ? ReplyWithArray(context, atol(word + 1)) : ReplyWithCString(context, word);
+    }
+    free(copy);
+    return 0;
+}
+
+static int list(Handle context, Handle *words, int count) { return reply(context, has_index ? "*1 numbers" : "*0"); }
+
+static int describe(Handle context, Handle *words, int count) {
+    return reply(context, "*4 index_definition *6 key_type HASH prefixes *1 h: default_score 1 "
+                          "attributes *1 *6 identifier n attribute n type NUMERIC");
 }
 
 int RedisModule_OnLoad(Handle context, Handle *arguments, int count) {
     int (*find)(const char *, void *) = *(void **)context;
 #define FIND(name) find("RedisModule_" #name, &name)
     FIND(CreateCommand), FIND(CreateDataType), FIND(SetModuleAttribs), FIND(StringPtrLen), FIND(SaveStringBuffer);
-    FIND(SaveUnsigned), FIND(SaveDouble), FIND(ReplicateVerbatim), FIND(ReplyWithCString);
+    FIND(SaveUnsigned), FIND(SaveDouble), FIND(ReplicateVerbatim), FIND(ReplyWithCString), FIND(ReplyWithArray);
 
     SetModuleAttribs(context, "search", 1, 1);
     parts = calloc(count + 1, sizeof *parts);
@@ -54,5 +75,5 @@ int RedisModule_OnLoad(Handle context, Handle *arguments, int count) {
     for (size_t index = 0; index < sizeof names / sizeof *names; index++) {
         if (CreateCommand(context, names[index], replicate, "write", 0, 0, 0)) return 1;
     }
-    return 0;
+    return CreateCommand(context, "FT._LIST", list, "readonly", 0, 0, 0) || CreateCommand(context, "FT.INFO", describe, "readonly", 0, 0, 0);
 }
